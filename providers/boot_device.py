@@ -17,6 +17,7 @@ from metalswarm.machine.spec import MachineSpec, generation_of
 from metalswarm.machine.unsaved import begun_generation, continue_installation
 from metalswarm.providers import leftovers, preview, process
 from metalswarm.providers.resource import HostResource, incarnation_of
+from metalswarm.providers.unsaved import unsaved
 from metalswarm.rollout.change import Installed
 from metalswarm.rollout.disks import known_loss
 from metalswarm.settings.codec import decode
@@ -47,7 +48,10 @@ class BootDeviceProvider(HostResource):
             report = keep_boot(ctx, spec, int(before["installed"]), guid=str(before.get("bmc_guid") or ""))
         else:
             report = arm_boot(ctx, spec, process.records(owner))
-        system = before.get("system") if report.system is None else report.system
+        # A killed run may have finished the installation. Only its journal then has the name of the system.
+        killed = unsaved.earlier(owner).get(self.identity(props))
+        known = killed.props if killed and killed.operation == "create" else before
+        system = known.get("system") if report.system is None else report.system
         made = {"device": report.device, "installed": report.installed, "bmc_guid": report.guid}
         return made if system is None else {**made, "system": system}
 
