@@ -8,7 +8,7 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from types import FrameType
@@ -35,6 +35,7 @@ def run(
     folder: Path = _CHECKOUT,
     environment: Mapping[str, str] | None = None,
     capture: bool = False,
+    follow: Callable[[Iterable[str]], None] | None = None,
     timeout: float = _END_SECONDS,
     limit: float = 0,
 ) -> tuple[int, str]:
@@ -43,6 +44,7 @@ def run(
     SIGINT, SIGTERM and SIGHUP are passed on to the child's process group, except for signals that are ignored.
 
     :param folder: the command's working directory.
+    :param follow: reads the lines of standard output and standard error while the command runs.
     :param timeout: seconds from the first signal until the child is killed.
     :param limit: seconds after which the child gets SIGINT; 0 for no limit.
     :raises SystemExit: a signal came. After the child has ended, with 128 and the number of the first signal.
@@ -55,7 +57,8 @@ def run(
             cwd=folder,
             env=environment,
             stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE if capture else None,
+            stdout=subprocess.PIPE if capture or follow else None,
+            stderr=subprocess.STDOUT if follow else None,
             text=True,
             # A signal to the session or the group of this process must not come to the child twice.
             start_new_session=True,
@@ -63,6 +66,8 @@ def run(
     ):
         signals.pass_to(child)
         signal.setitimer(signal.ITIMER_REAL, limit)
+        if follow and child.stdout:
+            follow(child.stdout)
         output, _ = child.communicate()
     if signals.first is not None:
         cause = "its time limit" if signals.first is signal.SIGALRM else signals.first.name

@@ -6,6 +6,7 @@ import os
 import shlex
 import shutil
 import sys
+from collections.abc import Iterable
 from typing import NoReturn
 
 import typer
@@ -14,11 +15,14 @@ from lab.api import Lab
 from lab.install import docker_cli
 from lab.register import other_lab
 from metalswarm.cli.demo.environment import CHECKOUT, Demo
+from metalswarm.cli.demo.progress import shorten
 from metalswarm.cli.locks import left_locks
 from metalswarm.cli.process import run
 from metalswarm.wait import Run
 
 __all__ = ["app"]
+
+_AGAIN = "fix the error and run `make demo` again; it resumes"
 
 app = typer.Typer(no_args_is_help=True, help="Virtual servers, from powered off to a running swarm.")
 
@@ -35,21 +39,29 @@ def up(
     """
     _root_only()
     demo = Demo.of_metal() if metal else Demo()
-    lab = Lab.from_spec(demo.lab, run=Run(progress=lambda line: print(line, file=sys.stderr, flush=True)))
-    lab.up()
-    docker = docker_cli(lab.spec.directory / "mirror" / "www" / lab.spec.system, demo.folder / "docker")
+    demo.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+    print("starting the virtual servers' network and BMCs", flush=True)
+    with (demo.folder / "lab.log").open("w", encoding="utf-8", buffering=1) as log:
+        lab = Lab.from_spec(demo.lab, run=Run(progress=lambda line: print(line, file=log)))
+        lab.up()
+    docker = docker_cli(lab.spec.directory / "mirror" / "www" / lab.spec.system, lab.spec.cache / "docker-cli")
     demo.prepare(docker=docker, ssh_key=lab.ssh_key, bmc_login=lab.spec.bmc_login)
     user = _User(demo)
     user.must(*user.select)
-    user.must("pulumi", "up", "--yes")
+    if metal:
+        # The steps of the installation are what this demo shows.
+        user.must("pulumi", "up", "--yes")
+    else:
+        user.update()
     user.must("metalswarm", "status")
     for cluster in demo.clusters:
         user.must("metalswarm", "context", cluster)
     if demo.page:
         user.must("curl", "-sS", "-m", "10", demo.page)
-    print(f"\nRun such commands yourself, after this one:\n  {user.load}")
-    if not demo.clusters:
-        print(f"Log in: metalswarm ssh {lab.spec.machines[0].name}")
+    to_try = [user.load, f"metalswarm ssh {lab.spec.machines[0].name}"]
+    if demo.page:
+        to_try.append("metalswarm scale web 3 && pulumi preview")
+    print("\nTry these commands:", *to_try, sep="\n  ")
     print("\nRemove it all: make demo-down")
 
 
@@ -86,6 +98,7 @@ class _User:
     def __init__(self, demo: Demo) -> None:
         self.load = f". {demo.env_file.relative_to(CHECKOUT)}"
         self.select = ("pulumi", "stack", "select", "--create", demo.stack)
+        self._log = demo.folder / "pulumi-up.log"
         self._environment = demo.variables()
         if not shutil.which("pulumi", path=self._environment["PATH"]):
             _fail("starting the demo", "no `pulumi` on PATH", "`make demo` gets one")
@@ -100,14 +113,28 @@ class _User:
         # Without a terminal as its input, Pulumi writes a line for each step.
         return run(command, environment=self._environment)[0]
 
+    def update(self) -> None:
+        """Run `pulumi up`, with a line for each host and stage; end this program if it fails."""
+        log = self._log.relative_to(CHECKOUT)
+        print(f"\n$ pulumi up --yes  # full output: {log}", flush=True)
+        if code := run(("pulumi", "up", "--yes"), environment=self._environment, follow=self._show)[0]:
+            print(self._log.read_text(encoding="utf-8").rpartition("Diagnostics:")[2].partition("\nOutputs:")[0])
+            _fail("pulumi up", f"exit code {code}, see above and {log}", _AGAIN)
+
+    def _show(self, lines: Iterable[str]) -> None:
+        with self._log.open("w", encoding="utf-8", buffering=1) as log:
+
+            def logged(line: str) -> str:
+                log.write(line)
+                return line
+
+            for line in shorten(map(logged, lines)):
+                print(line, flush=True)
+
     def must(self, *command: str) -> None:
         """Run a command; end this program if it fails."""
         if code := self.run(*command):
-            _fail(
-                " ".join(command),
-                f"exit code {code}, see above",
-                "mend what it names and run `make demo` again; it resumes",
-            )
+            _fail(" ".join(command), f"exit code {code}, see above", _AGAIN)
 
 
 def _fail(step: str, cause: str, next_step: str) -> NoReturn:

@@ -1,0 +1,34 @@
+"""The lines of `pulumi up` that the demo shows."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+
+__all__ = ["shorten"]
+
+_STAGES = {
+    "HostReady": "system installed and reachable",
+    "DockerEngine": "Docker Engine running",
+    "ConsulMember": "registered in Consul",
+    "SwarmNode": "joined the swarm",
+    "ManagerNode": "StackEngine running",
+    "DockerStacks": "services running",
+}
+_DONE = re.compile(r"/metalswarm:(\w+) (\S+) (created|updated|deleted)\b")
+_SHOWN_SECTIONS = ("Resources:", "Duration:")
+
+
+def shorten(lines: Iterable[str]) -> Iterator[str]:
+    """Yield one line for each host and stage, then Pulumi's result."""
+    seen = set()
+    updating = result = False
+    for line in lines:
+        updating = updating or line.startswith("Updating")
+        result = result or (updating and line.startswith(_SHOWN_SECTIONS))
+        if result and line.strip():
+            yield line.rstrip()
+        elif (done := _DONE.search(line)) and done[1] in _STAGES and done[0] not in seen:
+            seen.add(done[0])
+            kind, name, action = done.groups()
+            yield f"{name}: {_STAGES[kind] if action == 'created' else f'{kind} {action}'}"
