@@ -7,10 +7,10 @@ TOOLS := $(PYTHON) -m tools
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help venv test test-full test-lab lint demo demo-metal demo-down bench bench-ansible bench-bmc bench-lifecycle bench-netboot bench-scale lock
+.PHONY: help venv test test-integration test-long test-full test-lab lint demo demo-metal demo-down bench bench-ansible bench-bmc bench-lifecycle bench-netboot bench-scale lock
 
 help:  ## this list
-	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 demo:  ## six virtual servers, from powered off to a running swarm (as root)
 	@$(TOOLS) demo
@@ -24,10 +24,16 @@ demo-down: venv  ## destroy the demos and remove them; downloads and builds stay
 venv:  ## the Python environment, from requirements.lock
 	@$(TOOLS) venv >/dev/null
 
-test:  ## what must pass before a change is merged; as root with virtual servers. MINUTES=30 adds long tests until then
+test:  ## lint, unit and BMC tests, and the main engine tests; needs no root
 	@$(TOOLS) test $(if $(MINUTES),--minutes $(MINUTES))
 
-test-full:  ## the same and every long test
+test-integration:  ## the other engine tests, the browser, and the main path on virtual servers (as root)
+	@$(TOOLS) test --suite integration
+
+test-long:  ## the long tests (as root); MINUTES=15 sets a time budget
+	@$(TOOLS) test --suite long $(if $(MINUTES),--minutes $(MINUTES))
+
+test-full:  ## every test (as root); resumes after an interruption
 	@$(TOOLS) test --full
 
 test-lab:  ## tests on virtual servers of one folder: make test-lab FOLDER=metalswarm/swarm

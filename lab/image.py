@@ -1,4 +1,4 @@
-"""Base systems of the hosts, each made once with debootstrap: the lower layer of every host's disk."""
+"""Base systems of the hosts, each made once with mmdebstrap: the lower layer of every host's disk."""
 
 from __future__ import annotations
 
@@ -97,18 +97,18 @@ def ensure_image(cache: Path, system: System, run_: Run) -> Path:
         root = partial / "root"
         log = cache / "image.log"
         include = f"--include={','.join(_PACKAGES)}"
-        debootstrap = ["debootstrap", "--variant=minbase", include, source.suite, str(root), source.uri]
+        command = ["mmdebstrap", "--variant=minbase", include, source.suite, str(root), source.uri]
         with log.open("wb") as output:
             result = run(
                 # The kernel ends the namespaces with this process, and with them all mounts and processes.
-                ["setpriv", "--pdeathsig", "KILL", *namespaced(debootstrap)],
+                ["setpriv", "--pdeathsig", "KILL", *namespaced(command)],
                 stdout=output,
                 stderr=subprocess.STDOUT,
             )
         if result.returncode:
             raise LabError(
                 "the base image could not be made",
-                tried=["debootstrap from the machine's own apt source"],
+                tried=["mmdebstrap from the machine's own apt source"],
                 seen=" / ".join(log.read_text(errors="replace").splitlines()[-3:]),
                 next_step=f"read {log}; run again, it starts over",
             )

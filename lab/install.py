@@ -21,13 +21,13 @@ __all__ = ["docker_cli", "fill_cache", "install", "missing"]
 _NEEDED = {
     "curl": ("curl",),
     "debian-archive-keyring": (),
-    "debootstrap": ("debootstrap",),
     "gcc": ("gcc",),
     "iproute2": ("ip",),
     "ipmitool": ("ipmitool",),
     "iptables": ("iptables-save",),
     "libc6-dev": (),
     "libopenipmi-dev": (),
+    "mmdebstrap": ("mmdebstrap",),
     "openipmi": ("ipmi_sim",),
     "openssh-client": ("ssh-keygen",),
     "systemd-container": ("systemd-nspawn",),
@@ -85,7 +85,7 @@ def fill_cache(cache: Path, system: System, run_: Run, *, emulated: bool = False
     """Download and build all that labs share, so that the first `up` only starts programs."""
     if emulated:
         ensure_cloud_image(cache, system, run_)
-    ensure_packages(cache, system, run_)
+    docker_cli(ensure_packages(cache, system, run_), cache / "docker-cli")
     ensure_program("stackengine")
     ensure_modules(cache)
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 import gzip
 import hashlib
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -35,9 +36,10 @@ __all__ = [
     "mirror_answers",
     "mirror_daemon",
     "offer",
+    "supplied_consul",
 ]
 
-CONSUL_VERSION = "1.22.7"
+CONSUL_VERSION = "1.15.4"
 _STACKENGINE_VERSION = "1.0.0"
 _PACKAGES = {
     System.DEBIAN_12: ("docker.io", "busybox-static"),
@@ -157,6 +159,24 @@ def ensure_program(name: str) -> Path:
     return Path(result.stdout.decode().strip())
 
 
+def supplied_consul() -> tuple[str, Path] | None:
+    """Return version and path of the Consul binary that METALSWARM_LAB_CONSUL names; None if it is not set."""
+    if not (given := os.environ.get("METALSWARM_LAB_CONSUL")):
+        return None
+    binary = Path(given).expanduser().resolve()
+    try:
+        said = subprocess.run([binary, "version"], capture_output=True, errors="replace", timeout=30).stdout
+    except (OSError, subprocess.TimeoutExpired) as error:
+        said = str(error)
+    if version := re.match(r"Consul v([\w.+-]+)", said):
+        return version[1], binary
+    raise LabError(
+        f"METALSWARM_LAB_CONSUL={given} is not a Consul binary for this machine",
+        seen=said.strip()[:200] or "`version` printed nothing",
+        next_step="set it to the path of the unpacked `consul` program, or unset it",
+    )
+
+
 def offer(binary: Path, path: Path) -> None:
     """Link `path` to `binary`, and write its digest beside it in the format of sha256sum(1)."""
     path.parent.mkdir(parents=True, exist_ok=True)
@@ -177,9 +197,11 @@ def fill_mirror(spec: LabSpec, run: Run) -> Path:
     put_link(www / spec.system, packages)
     images = made_once(packages.with_name(f"registry-{packages.name}"), lambda folder: write_registry(folder, packages))
     put_link(www / "v2", images / "v2")
-    # Stacks that name an older version keep it.
+    # Stacks that name the version of an earlier build keep it.
     for binary in (*sorted(spec.cache.glob("consul-*/consul")), ensure_program("consul")):
         offer(binary, www / "consul" / binary.parent.name.split("-")[1] / "consul")
+    if supplied := supplied_consul():
+        offer(supplied[1], www / "consul" / supplied[0] / "consul")
     offer(ensure_program("stackengine"), www / "stackengine" / _STACKENGINE_VERSION / "stackengine")
     if spec.emulated:
         offer(ensure_cloud_image(spec.cache, spec.system, run), www / "images" / f"{spec.system}.qcow2")

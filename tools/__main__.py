@@ -10,28 +10,24 @@ from pathlib import Path
 
 from tools.arguments import write_arguments
 from tools.cache import ROOT, ToolError, say
-from tools.docker import docker_plugin
+from tools.docker import build_docker_plugin, docker_plugin
 from tools.environment import python_environment
 from tools.gobuild import go_program
 from tools.jobs import run_jobs
 from tools.machine import require
 from tools.prepare import preparation
 from tools.pulumi import pulumi
-from tools.tests import run_tests
+from tools.testing.commands import SUITES, run_tests, summarize
 
-CONSUL_VERSION = "1.22.7"
-PREVIOUS_CONSUL_VERSION = "1.15.4"
+CONSUL_VERSION = "1.15.4"
+"""A release under the MPL. Current releases are not open source, so this project does not build them."""
 
 
-def consul(folder: str = "consul", version: str = CONSUL_VERSION) -> Path:
+def consul() -> Path:
     """Return a Consul for the lab, built from its Go module."""
-    variable = "github.com/hashicorp/consul/version.Version"
-    return go_program(ROOT / "tools" / "go" / folder, "github.com/hashicorp/consul", version, version_variable=variable)
-
-
-def previous_consul() -> Path:
-    """Return the Consul from which tests upgrade."""
-    return consul("previous/consul", PREVIOUS_CONSUL_VERSION)
+    package = "github.com/hashicorp/consul"
+    variable = f"{package}/version.Version"
+    return go_program(ROOT / "tools/go/consul", package, CONSUL_VERSION, version_variable=variable, trimmed=True)
 
 
 def stackengine() -> Path:
@@ -47,6 +43,16 @@ def portainer() -> Path:
 def actionlint() -> Path:
     """Return the checker of GitHub workflows, built from its Go module."""
     return go_program(ROOT / "tools" / "go" / "actionlint", "github.com/rhysd/actionlint/cmd/actionlint", "1.7.12")
+
+
+def gitea() -> Path:
+    """Return the forge for the tests of pull requests."""
+    module, tags = ROOT / "tools/go/gitea", "sqlite,sqlite_unlock_notify"
+    return go_program(module, "code.gitea.io/gitea", "1.26.0", version_variable="main.Version", tags=tags, cgo=True)
+
+
+def gitea_runner() -> Path:
+    return go_program(ROOT / "tools/go/gitea-runner", "gitea.com/gitea/runner", "1.0.9")
 
 
 def demo_metal() -> None:
@@ -67,10 +73,14 @@ def demo(*options: str) -> None:
 
 
 COMMANDS: Mapping[str, Callable[[], Path | None]] = {
-    "pulumi": pulumi,
+    "pulumi": lambda: pulumi(complete=True),
+    "lab-pulumi": pulumi,
     "docker": docker_plugin,
+    "docker-plugin": build_docker_plugin,
+    "gitea": gitea,
+    "gitea-runner": gitea_runner,
     "consul": consul,
-    "previous-consul": previous_consul,
+    "previous-consul": consul,  # its name in release 0.2
     "stackengine": stackengine,
     "portainer": portainer,
     "actionlint": actionlint,
@@ -84,16 +94,21 @@ COMMANDS: Mapping[str, Callable[[], Path | None]] = {
 def main() -> int:
     """Run the command line; 130 after Ctrl-C."""
     parser = argparse.ArgumentParser(prog="python -m tools", description=__doc__)
-    parser.add_argument("name", choices=[*COMMANDS, "test"])
+    parser.add_argument("name", choices=[*COMMANDS, "test", "test-summary"])
+    parser.add_argument("--suite", choices=SUITES, help="test: only this suite")
     parser.add_argument("--full", action="store_true", help="test: with every long test")
     parser.add_argument("--folder", help="test: only what is about this folder, on virtual servers")
-    parser.add_argument("--minutes", type=float, help="test: with the long tests that end within this time")
+    parser.add_argument("--minutes", type=float, help="test: with long tests, for this many minutes")
     options = parser.parse_args()
     if options.minutes is not None and not options.minutes > 0:
         parser.error("argument --minutes: must be above 0")
     try:
         if options.name == "test":
-            return run_tests(full=options.full, folder=options.folder, minutes=options.minutes)
+            suite = "long" if options.folder else options.suite
+            suites = [suite] if suite else SUITES if options.full or options.minutes else ["quick"]
+            return run_tests(suites, folder=options.folder, minutes=options.minutes)
+        if options.name == "test-summary":
+            return summarize()
         path = COMMANDS[options.name]()
     except ToolError as error:
         say(str(error))

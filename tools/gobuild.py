@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import fcntl
 import hashlib
+import json
 import os
 import shutil
 import subprocess
+import tempfile
 import time
 from collections import deque
 from collections.abc import Sequence
@@ -14,11 +16,12 @@ from contextlib import suppress
 from pathlib import Path
 
 from tools.cache import SHARED, ToolError, cached, say
+from tools.gotrim import Trim
 from tools.jobs import WAITING
 
 __all__ = ["COMPILER_FLAGS", "go_program"]
 
-COMPILER_FLAGS = "-gcflags=all=-dwarf=false -l"
+COMPILER_FLAGS = "-gcflags=all=-dwarf=false -l -c=1"
 """Leave out debug information, which no program keeps, and inlining, which takes a quarter of the build."""
 _EVERY = 3.0
 """Seconds between two lines of progress."""
@@ -33,6 +36,8 @@ def go_program(
     tags: str = "disable_grpc_modules",
     cgo: bool = False,
     beside: Sequence[Path] = (),
+    trimmed: bool = False,
+    prefix: str = "",
 ) -> Path:
     """Return the program of a Go module; a missing one is built.
 
@@ -42,6 +47,8 @@ def go_program(
     :param tags: build tags.
     :param cgo: with the parts in C, which need gcc.
     :param beside: files of this checkout that the program looks for in its own folder.
+    :param trimmed: without the parts that `trim.toml` beside go.mod names.
+    :param prefix: start of the name of the program's directory in the cache.
     :raises ToolError: the build failed; with the end of the compiler's output.
     """
     name, key = module.name, hashlib.sha256()
@@ -49,8 +56,8 @@ def go_program(
         key.update(path.read_bytes())
     flags = f"-ldflags=-s -w -X {version_variable}={version}"
     folder = cached(
-        f"{name}-{version}-{key.hexdigest()[:12]}",
-        lambda draft: _build(module, package, tags, flags, draft / name, cgo=cgo),
+        f"{prefix}{name}-{version}-{key.hexdigest()[:12]}",
+        lambda draft: _build(module, package, tags, flags, draft / name, cgo=cgo, trimmed=trimmed),
     )
     for path in beside:
         with suppress(FileExistsError):
@@ -59,7 +66,7 @@ def go_program(
     return folder / name
 
 
-def _build(module: Path, package: str, tags: str, flags: str, binary: Path, *, cgo: bool) -> None:
+def _build(module: Path, package: str, tags: str, flags: str, binary: Path, *, cgo: bool, trimmed: bool) -> None:
     go = shutil.which("go")
     if go is None:
         next_step = (
@@ -79,13 +86,26 @@ def _build(module: Path, package: str, tags: str, flags: str, binary: Path, *, c
         # Go keeps its files there.
         environment |= {"GOCACHE": str(SHARED / "go" / "build"), "GOMODCACHE": str(SHARED / "go" / "modules")}
     say("fetching Go modules")
-    total = len(_run([go, "list", "-deps", package], module, environment))
-    build = [go, "build", "-v", COMPILER_FLAGS, flags, "-o", str(binary), package]
-    with (SHARED / "go-build.lock").open("w") as lock:
+    with tempfile.TemporaryDirectory(dir=binary.parent) as work, (SHARED / "go-build.lock").open("w") as lock:
+        if trimmed:
+            module = _trimmed(go, module, Path(work), environment)
+        # Go downloads as many modules at a time as it may use CPUs.
+        total = len(_run([go, "list", "-deps", package], module, {**environment, "GOMAXPROCS": "16"}))
         # One build fills the processors, and leaves the next one what both need.
         say(WAITING)
         fcntl.flock(lock, fcntl.LOCK_EX)
-        _run(build, module, environment, total)
+        _run([go, "build", "-v", COMPILER_FLAGS, flags, "-o", str(binary), package], module, environment, total)
+
+
+def _trimmed(go: str, module: Path, work: Path, environment: dict[str, str]) -> Path:
+    """Return a copy of `module` in `work` that builds from trimmed sources."""
+    trim = Trim.read(module / "trim.toml")
+    found = json.loads("".join(_run([go, "mod", "download", "-json", trim.module], work, environment)))
+    copy = work / module.name
+    shutil.copytree(module, copy)
+    trim.copy(Path(found["Dir"]), found["Sum"], copy / "source")
+    _run([go, "mod", "edit", f"-replace={found['Path']}=./source"], copy, environment)
+    return copy
 
 
 def _run(command: list[str], folder: Path, environment: dict[str, str], total: int = 0) -> list[str]:
@@ -104,7 +124,8 @@ def _run(command: list[str], folder: Path, environment: dict[str, str], total: i
     ) as process:
         assert process.stdout is not None
         for line in process.stdout:
-            last.append(line.rstrip())
+            if " " in line:  # not the name of a finished package
+                last.append(line.rstrip())
             if not line.startswith("go: downloading"):
                 lines.append(line)
             if total and time.monotonic() > due:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import os
 import queue
 import re
@@ -12,7 +13,7 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -21,7 +22,9 @@ __all__ = ["WAITING", "Job", "run_jobs", "seconds_left"]
 _COUNT = re.compile(r"(\d+)(?: of (\d+)|%)")
 WAITING = "waiting for another build"
 """Output of a job while another one fills the processors."""
-_EVERY = 15.0
+_CLEANUP = 90
+"""Seconds that a job has to clean up when its time is over."""
+_EVERY = 60.0
 """Seconds between two lines where there is no terminal that rewrites one."""
 
 
@@ -32,6 +35,8 @@ class Job:
     :ivar after: jobs that must succeed before this one starts.
     :ivar seconds: usual length on 2 cores, for the estimate of the time left.
     :ivar builds: it fills all processors; such jobs wait for each other.
+    :ivar timeout: seconds after which the job is stopped, and fails.
+    :ivar cut_short: it was stopped because the time of the whole run was over.
     :ivar code: exit code; None before the end, and for a job that was not started.
     :ivar last: last line of the output.
     :ivar counting: time and number at which the output began to count, as in "30 of 200" or "15%".
@@ -44,12 +49,27 @@ class Job:
     seconds: float = 10
     builds: bool = False
     environment: Mapping[str, str] = field(default_factory=dict)
+    timeout: float = math.inf
+    cut_short: bool = False
     code: int | None = None
     last: str = ""
     counting: tuple[float, int] | None = None
     started: float = 0
     length: float = 0
     _process: subprocess.Popen[str] | None = None
+    _stopped: float = 0
+
+    def log(self, logs: Path) -> Path:
+        return logs / (re.sub(r"\W+", "-", self.name).strip("-") + ".log")
+
+    def stop_if_late(self, now: float, until: float | None) -> None:
+        """Interrupt a job whose time is over, and kill it if it does not end."""
+        if self._stopped:
+            if now > self._stopped + _CLEANUP:
+                self.signal(signal.SIGKILL)
+        elif self.code is None and now > min(self.started + self.timeout, until or math.inf):
+            self._stopped, self.cut_short = now, now <= self.started + self.timeout
+            self.signal(signal.SIGINT)
 
     def start(self, log: Path, ended: queue.SimpleQueue[Job | float]) -> None:
         """Start the command; put the job into `ended` when it has ended or cannot start."""
@@ -80,6 +100,8 @@ class Job:
             with log.open("w", encoding="utf-8", buffering=1) as file:
                 for line in process.stdout:
                     file.write(line)
+                    if line.startswith("installing Debian packages:"):
+                        print("\r\x1b[K" * sys.stdout.isatty() + line, end="", flush=True)
                     self.read(line, time.monotonic())
             code = process.wait()
         except OSError as error:  # the disk is full, or the log's folder is gone
@@ -120,12 +142,21 @@ class Job:
         return max(self.seconds - (now - since), 1)
 
 
-def run_jobs(jobs: Sequence[Job], logs: Path, *, lanes: int = 8, until: float | None = None) -> int:
+def run_jobs(
+    jobs: Sequence[Job],
+    logs: Path,
+    *,
+    lanes: int = 8,
+    until: float | None = None,
+    ended: Callable[[Job], None] = lambda _: None,
+) -> int:
     """Run the jobs in their order; return 0, or the exit code of the first one that failed.
 
     :param logs: folder for the output of each job; the output of a failed one is also shown.
     :param lanes: number of jobs that run at the same time.
-    :param until: monotonic seconds; a job that usually takes longer than that is not started.
+    :param until: monotonic seconds; a job that usually takes longer than that is not started, and one that still
+        runs then is stopped.
+    :param ended: called for each job that has ended, unless the run is being interrupted.
     :raises KeyboardInterrupt: a signal to end arrived, and every command has ended; a third signal kills them.
     """
     logs.mkdir(parents=True, exist_ok=True)
@@ -145,19 +176,23 @@ def run_jobs(jobs: Sequence[Job], logs: Path, *, lanes: int = 8, until: float | 
                 fits = until is None or time.monotonic() + job.seconds < until
                 free = len(running) < lanes and not orders
                 if free and fits and not job.started and all(needed.code == 0 for needed in job.after):
-                    job.start(_log(logs, job), events)
+                    job.start(job.log(logs), events)
                     running.append(job)
             if not running:
                 break
             try:
                 event = events.get(timeout=0.5)
             except queue.Empty:
+                for job in running:
+                    job.stop_if_late(time.monotonic(), until)
                 left = seconds_left(jobs, lanes)
                 screen.show(running, left if until is None else min(left, max(until - time.monotonic(), 1)))
                 continue
             if isinstance(event, Job):
                 running.remove(event)
-                screen.end(event, _log(logs, event), shown=not orders)
+                screen.end(event, event.log(logs), shown=not (orders or event.cut_short))
+                if not orders:
+                    ended(event)
             # `make` and `timeout` send the signal that they got to this process and to its group: that is one order.
             elif not orders or event - orders[-1] > 1:
                 orders.append(event)
@@ -169,10 +204,6 @@ def run_jobs(jobs: Sequence[Job], logs: Path, *, lanes: int = 8, until: float | 
     if orders:
         raise KeyboardInterrupt
     return next((job.code for job in jobs if job.code), 0)
-
-
-def _log(logs: Path, job: Job) -> Path:
-    return logs / f"{job.name.replace(' ', '-').replace('/', '-')}.log"
 
 
 def seconds_left(jobs: Sequence[Job], lanes: int) -> float:
@@ -187,7 +218,7 @@ def seconds_left(jobs: Sequence[Job], lanes: int) -> float:
 
 
 class _Screen:
-    """Line with the progress: rewritten on a terminal, else written every 15 s."""
+    """Line with the progress: rewritten on a terminal, else written every minute."""
 
     def __init__(self) -> None:
         self._started = time.monotonic()
@@ -202,8 +233,10 @@ class _Screen:
         self._due = now + (0 if self._terminal else _EVERY)
         passed = int(now - self._started)
         about = f"{left / 60:.0f} min" if left > 90 else f"{left:.0f} s"
+        late = left < 10 and any(now - job.started > job.seconds for job in running)
+        estimate = "taking longer than usual" if late else f"about {about} left"
         what = "; ".join(f"{job.name}: {job.last}" if job.last else job.name for job in running)
-        line = f"{passed // 60}:{passed % 60:02}, about {about} left | {what}"
+        line = f"{passed // 60}:{passed % 60:02}, {estimate} | {what}"
         columns = shutil.get_terminal_size().columns - 1 if self._terminal else 240
         sys.stderr.write(f"\r\x1b[K{line[:columns]}" if self._terminal else f"{line[:columns]}\n")
         sys.stderr.flush()
@@ -217,7 +250,7 @@ class _Screen:
             sys.stderr.write("\r\x1b[K")
             sys.stderr.flush()
         if job.code and not shown:
-            print(f"{job.name}: interrupted")
+            print(f"{job.name}: {'stopped, the time budget is used up' if job.cut_short else 'interrupted'}")
         elif job.code:
             print(log.read_text(encoding="utf-8", errors="replace") if log.is_file() else job.last)
             print(f"{job.name}: exit code {job.code} after {job.length:.0f} s; its output is above and in {log}")

@@ -86,7 +86,7 @@ def _install_uv(folder: Path, pinned: str) -> None:
     run([sys.executable, "-m", "venv", folder])
     requirement = folder / "uv.txt"
     requirement.write_text(pinned)
-    pip = [folder / "bin" / "python", "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-input"]
+    pip = [f"{folder}/bin/python", "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-input"]
     run([*pip, "--require-hashes", "--requirement", requirement])
 
 

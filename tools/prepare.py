@@ -7,24 +7,15 @@ import sys
 from tools.cache import ROOT
 from tools.jobs import Job
 
-__all__ = ["LOGS", "PYTHON", "preparation"]
+__all__ = ["LOGS", "PYTHON", "preparation", "tool"]
 
 LOGS = ROOT / ".metalswarm" / "logs"
 PYTHON = str(ROOT / ".venv" / "bin" / "python")
 
-_FOR_TESTS = """
-if ! [ -x /usr/sbin/sshd ]; then
-    # Tests start servers of their own; nobody asked for one that listens to the network.
-    if [ -d /run/systemd/system ]; then systemctl mask ssh.service ssh.socket; fi
-    apt-get -qq update
-    apt-get -qq -oDPkg::Lock::Timeout=300 install --yes --no-install-recommends openssh-server
-fi
-# Ubuntu has Chromium only as a snap, which a container cannot install.
-if ! command -v chromium >/dev/null && grep -q '^ID=debian' /etc/os-release; then
-    apt-get -qq update
-    apt-get -qq -oDPkg::Lock::Timeout=300 install --yes --no-install-recommends chromium fonts-dejavu-core
-fi
-"""
+
+def tool(title: str, name: str, *, seconds: float) -> Job:
+    """Describe the job that builds a program."""
+    return Job(title, [sys.executable, "-m", "tools", name], seconds=seconds, builds=True)
 
 
 def preparation(*, lab: bool = True, for_tests: bool = False, emulated: bool = False) -> list[Job]:
@@ -34,12 +25,13 @@ def preparation(*, lab: bool = True, for_tests: bool = False, emulated: bool = F
     :param for_tests: with the SSH server and the browser that unit tests start.
     :param emulated: with emulated servers, which long tests install over the network.
     """
-    tools = [sys.executable, "-m", "tools"]
-    python = Job("Python environment", [*tools, "venv"], seconds=15)
-    jobs = [python, Job("Pulumi", [*tools, "pulumi"], seconds=150, builds=True)]
+    python = Job("Python environment", [sys.executable, "-m", "tools", "venv"], seconds=15)
+    jobs = [python, tool("Pulumi", "lab-pulumi", seconds=200)]
+    before = [python]
+    if for_tests:
+        before = [Job("test programs", ["sh", str(ROOT / "tools/testing/install.sh")], after=before, seconds=40)]
+        jobs += before
     if lab:
-        options = " --uefi 1" if emulated else ""
-        install = f"set -e\n{_FOR_TESTS if for_tests else ''}exec {PYTHON} -m metalswarm.cli.main lab{options} install"
-        jobs.append(Job("Consul", [*tools, "consul"], seconds=310, builds=True))
-        jobs.append(Job("virtual servers", ["sh", "-c", install], after=[python], seconds=90))
+        install = [PYTHON, "-m", "metalswarm.cli.main", "lab", *(["--uefi", "1"] if emulated else []), "install"]
+        jobs += [tool("Consul", "consul", seconds=100), Job("virtual servers", install, after=before, seconds=200)]
     return jobs

@@ -12,7 +12,7 @@ import tempfile
 import urllib.request
 from pathlib import Path
 
-from tools.cache import ROOT, ToolError, cached, is_cached, say
+from tools.cache import CACHE, ROOT, ToolError, cached, is_cached, say
 from tools.gobuild import go_program
 
 __all__ = ["pulumi"]
@@ -31,16 +31,18 @@ _LANGUAGE_HOST = "pulumi-language-python"
 _STAND_INS = ("languagehost/pulumi-language-python", "command/pulumi-resource-command")
 
 
-def pulumi() -> Path:
+def pulumi(*, complete: bool = False) -> Path:
     """Return the path of a Pulumi CLI that has a Python language host.
 
+    :param complete: one that is built gets all commands and state backends, which takes twice as long.
     :raises ToolError: there is none, and none could be made.
     """
-    if found := _on_path():
+    if (found := _on_path()) and not (complete and found.resolve() in CACHE.glob("lab-pulumi-*/pulumi")):
         return found
     official = f"pulumi-{VERSION}-official"
+    prefix = "" if complete else "lab-"
     release = RELEASES.get((platform.system(), platform.machine()))
-    if release and (is_cached(official) or not is_cached(f"pulumi-v{VERSION}-*/pulumi")):
+    if release and (is_cached(official) or not is_cached(f"{prefix}pulumi-v{VERSION}-*/pulumi")):
         url = f"https://github.com/pulumi/pulumi/releases/download/v{VERSION}/pulumi-v{VERSION}-{release[0]}.tar.gz"
         try:
             return cached(official, lambda folder: unpack_release(url, release[1], folder)) / "pulumi"
@@ -52,6 +54,8 @@ def pulumi() -> Path:
         f"v{VERSION}",
         version_variable="github.com/pulumi/pulumi/sdk/v3/go/common/version.Version",
         beside=[ROOT / "tools" / path for path in _STAND_INS],
+        trimmed=not complete,
+        prefix=prefix,
     )
 
 

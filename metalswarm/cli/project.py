@@ -117,7 +117,7 @@ def pulumi_path() -> str:
 
 def _get_pulumi(folder: Path) -> str:
     """Return the advice for a project without the Pulumi CLI. A checkout can bring its own."""
-    if any(folder.glob(".metalswarm/cache/pulumi-*/pulumi")):
+    if any(folder.glob(".metalswarm/cache/*pulumi-*/pulumi")):
         return f"`{typed_in(folder, '. ./.envrc')}`"
     if folder == CHECKOUT:
         return f"`{typed_in(folder, f'{GET_PULUMI} && . ./.envrc')}`"

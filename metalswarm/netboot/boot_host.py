@@ -41,7 +41,8 @@ __all__ = [
     "remove_service",
 ]
 
-_ROOT = "/var/lib/metalswarm-boot"
+# Tests that use the same machine as their boot host set the variable.
+_ROOT = f"{os.environ.get('METALSWARM_TEST_VAR_LIB', '/var/lib')}/metalswarm-boot"
 _START_SECONDS = 30.0
 
 _UNIT = """\

@@ -2,7 +2,7 @@
 
 The engine, the provider server, the provider classes and every decision are the real ones; metal, engines, Consul and
 swarm are a file (`tests/engine/fakemetal`). The engine writes its state only at the end of a run, so after a killed one
-the next run begins with the state from before. `make test` walks a few fixed seeds, the long part new ones and every
+the next run begins with the state from before. Integration tests walk a fixed seed, long tests new ones and every
 boundary.
 """
 
@@ -275,6 +275,7 @@ def test_a_join_that_was_killed_and_taken_back(walks: Callable[[str], Walk], tmp
 
 
 @pytest.mark.full
+@pytest.mark.job
 @pytest.mark.parametrize("change", ["join", "removal", "demotion", "reinstall"])
 def test_every_boundary_of_a_change_that_is_taken_back(
     walks: Callable[[str], Walk], tmp_path: Path, change: str
@@ -313,6 +314,7 @@ def test_new_seeds_of_each_commit(walks: Callable[[str], Walk], tmp_path: Path, 
 
 
 @pytest.mark.full
+@pytest.mark.job
 @pytest.mark.parametrize(("change", "victim"), [(change, victim) for change in CHANGES for victim in victims(change)])
 def test_every_boundary(walks: Callable[[str], Walk], tmp_path: Path, change: str, victim: str) -> None:
     failed = {}

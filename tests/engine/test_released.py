@@ -15,7 +15,11 @@ from tests.engine.project import CHECKOUT
 RELEASES = sorted((CHECKOUT / "tests" / "released").iterdir())
 SEED = "7Hh1N9j+yAVn3q8wd5X3dcUi7IZXILJ2WNQhlb8S2tk="
 
-pytestmark = [pytest.mark.engine, pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.name)]
+pytestmark = [
+    pytest.mark.engine,
+    pytest.mark.quick,
+    pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.name),
+]
 
 
 @pytest.fixture

@@ -32,7 +32,7 @@ HostResource._take_down = lambda self, seen: None
 runpy.run_module("metalswarm.providers.server", run_name="__main__", alter_sys=True)
 """
 
-pytestmark = pytest.mark.engine
+pytestmark = [pytest.mark.engine, pytest.mark.quick]
 
 
 @pytest.fixture

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import json
 import re
 import shlex
 import threading
@@ -293,6 +294,11 @@ class Members:
     def catalog(self, through: str) -> Iterator[Callable[[], dict[str, CatalogMember]]]:
         with leader_api(self.ctx, self.consul(through), deadline=self.run.deadline(30)) as api:
             yield lambda: read_catalog(api, self.run)
+
+    def prefer_wal(self, name: str) -> None:
+        """Let a Consul server that starts without data use the log store that newer releases use by default."""
+        setting = json.dumps({"raft_logstore": {"backend": "wal"}})
+        self.ssh(name).script('umask 022; mkdir -p /etc/consul.d; echo "$1" >/etc/consul.d/wal.json', setting)
 
     def main_pid(self, name: str, unit: str) -> str:
         return self.ssh(name).run(["systemctl", "show", "--property=MainPID", unit]).stdout.strip()

@@ -17,13 +17,12 @@ from typing import Any
 import httpx
 
 from tests.waiting import wait_for
+from tools import __main__ as tools
 from tools.cache import ROOT
-from tools.gobuild import go_program
 
 __all__ = ["Gitea", "gitea"]
 
 _GITEA = ROOT / "tools" / "go" / "gitea"
-_RUNNER = ROOT / "tools" / "go" / "gitea-runner"
 _SETTINGS = """\
 I_AM_BEING_UNSAFE_RUNNING_AS_ROOT = true
 RUN_USER = root
@@ -101,7 +100,7 @@ class Gitea:
 
     def command(self, *arguments: str) -> str:
         """Run a command of Gitea's own program."""
-        command = [str(_gitea()), "--config", str(self.folder / "app.ini"), *arguments]
+        command = [str(tools.gitea()), "--config", str(self.folder / "app.ini"), *arguments]
         done = subprocess.run(command, capture_output=True, text=True, check=False)
         assert done.returncode == 0, done.stdout + done.stderr
         return done.stdout.strip()
@@ -123,7 +122,7 @@ class Gitea:
     @contextmanager
     def runner(self, environment: Mapping[str, str]) -> Iterator[subprocess.Popen[bytes]]:
         """Run jobs on this machine, in folders that the runner deletes after each job."""
-        program, folder = str(_runner()), self.folder / "runner"
+        program, folder = str(tools.gitea_runner()), self.folder / "runner"
         folder.mkdir(exist_ok=True)
         config = folder / "config.yaml"
         config.write_text(_RUNNER_SETTINGS.format(folder=folder))
@@ -150,7 +149,7 @@ def gitea(folder: Path) -> Iterator[Gitea]:
     (folder / "app.ini").write_text(settings)
     found = Gitea(folder, f"http://127.0.0.1:{port}")
     found.command("migrate")
-    command = [str(_gitea()), "--config", str(folder / "app.ini"), "web"]
+    command = [str(tools.gitea()), "--config", str(folder / "app.ini"), "web"]
     with ExitStack() as stack:
         stack.enter_context(_started(command, folder, os.environ, seconds=30))
         wait_for("Gitea answers", lambda: _answers(found.url))
@@ -160,15 +159,6 @@ def gitea(folder: Path) -> Iterator[Gitea]:
         content = base64.b64encode(_CHECKOUT.encode()).decode()
         found.ask("POST", "repos/actions/checkout/contents/action.yml", json={"content": content})
         yield found
-
-
-def _gitea() -> Path:
-    tags = "sqlite,sqlite_unlock_notify"
-    return go_program(_GITEA, "code.gitea.io/gitea", "1.26.0", version_variable="main.Version", tags=tags, cgo=True)
-
-
-def _runner() -> Path:
-    return go_program(_RUNNER, "gitea.com/gitea/runner", "1.0.9")
 
 
 def _answers(url: str) -> bool:

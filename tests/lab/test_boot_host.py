@@ -113,7 +113,7 @@ def test_a_service_moves_to_another_interface(stack: LabStack) -> None:
     assert stack.ssh("n1", "systemctl is-active metalswarm-boot-metalswarm.dev.rack3") == "active"
 
 
-@pytest.mark.full
+@pytest.mark.job("installer")
 def test_the_installer_of_a_distribution_gets_its_answers(stack: LabStack, running: list[RunningUp]) -> None:
     """Debian's own installer reads the file and runs its report.
 

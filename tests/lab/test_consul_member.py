@@ -54,6 +54,7 @@ def members(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Memb
 
 @pytest.fixture(scope="module")
 def formed(members: Members) -> Members:
+    members.prefer_wal("n3")
     reports = members.together(lambda ctx, name: ensure_member(ctx, members.consul(name)), SERVERS)
     assert [report.version for report in reports] == [CONSUL_VERSION] * 3
     assert wait_formed(members.ctx, "blue").voters == ("n1", "n2", "n3")
@@ -160,33 +161,46 @@ def test_a_server_with_a_full_disk_is_unhealthy_and_no_other_one_may_stop(formed
     host = formed.lab.host("n2")
     host.fault("disk-full")
     try:
+        with leader_api(formed.ctx, formed.consul("n1"), deadline=formed.run.deadline(30)) as api:
+            within(60, lambda: not is_healthy(api, "n2"))
+            assert read_voters(api, formed.run).healthy == {"n1", "n3"}
+            told = {server["Name"]: server["Healthy"] for server in api.autopilot()["Servers"]}
+        assert told["n2"], "Consul itself does not notice"
+        with formed.catalog("n1") as catalog:
+            assert [name for name, member in catalog().items() if not member.healthy] == ["n2"]
         gate = NodeHealth(formed.ctx, "n3", formed.ctx.access("n3"))
         waits = Pending("Consul: without it 1 of 3 servers would be healthy, 2 are needed")
-        # systemd restarts the agent again and again, so that it is healthy for moments.
-        within(60, lambda: gate.blocks_quorum(View("", ())) == waits)
+        assert gate.blocks_quorum(View("", ())) == waits
     finally:
         host.clear_faults()
     assert wait_formed(formed.ctx, "blue").voters == ("n1", "n2", "n3")
 
 
-def test_a_server_with_a_damaged_log_is_repaired_as_the_error_says(formed: Members) -> None:
-    ssh = formed.ssh("n2")
+@pytest.mark.parametrize(
+    ("name", "file", "cause"),
+    [
+        ("n2", "raft.db", "invalid database"),
+        ("n3", "wal/wal-meta.db", "fail to open write-ahead-log: failed to open wal-meta.db: invalid database"),
+    ],
+    ids=["BoltDB", "WAL"],
+)
+def test_a_server_with_a_damaged_log_is_repaired_as_the_error_says(formed: Members, name, file, cause) -> None:
+    ssh = formed.ssh(name)
     with leader_api(formed.ctx, formed.consul("n1"), deadline=formed.run.deadline(30)) as api:
         api.put("kv/orders", b"42")
     # A power cut can leave pages without their content.
-    ssh.script("""
+    ssh.script(f"""
 systemctl stop consul
-dd if=/dev/zero of=/var/lib/consul/raft/wal/wal-meta.db bs=4k count=4 conv=notrunc 2>/dev/null
+dd if=/dev/zero of=/var/lib/consul/raft/{file} bs=4k count=4 conv=notrunc,nocreat 2>/dev/null
 systemctl start consul
 """)
     with pytest.raises(HostError, match="because a file is damaged") as refused:
-        ensure_member(formed.ctx, replace(formed.consul("n2"), known=True))
-    cause = "Failed to start Raft: fail to open write-ahead-log: failed to open wal-meta.db: invalid database"
-    assert cause in str(refused.value.seen)
+        ensure_member(formed.ctx, replace(formed.consul(name), known=True))
+    assert f"Failed to start Raft: {cause}" in str(refused.value.seen)
     ssh.script(advised(refused.value))
     assert wait_formed(formed.ctx, "blue").voters == ("n1", "n2", "n3")
-    ensure_member(formed.ctx, replace(formed.consul("n2"), known=True))
-    with member_api(formed.ctx, formed.consul("n2"), "n2", deadline=formed.run.deadline(30)) as api:
+    ensure_member(formed.ctx, replace(formed.consul(name), known=True))
+    with member_api(formed.ctx, formed.consul(name), name, deadline=formed.run.deadline(30)) as api:
         assert base64.b64decode(api.get("kv/orders", stale="")[0]["Value"]) == b"42"
 
 

@@ -1,4 +1,7 @@
-"""Upgrade of a running cluster from the previous Consul, and a hand-over between servers after it."""
+"""Upgrade of a running cluster to a Consul with the WAL log store, and a hand-over between servers after it.
+
+METALSWARM_LAB_CONSUL names the binary to upgrade to.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +10,7 @@ from collections.abc import Iterator
 import pytest
 
 from lab.api import Lab
-from lab.mirror import CONSUL_VERSION, ensure_program, offer
+from lab.mirror import CONSUL_VERSION, ensure_program, offer, supplied_consul
 from metalswarm.consul import spec as paths
 from metalswarm.consul.connect import leader_api
 from metalswarm.consul.formed import wait_formed
@@ -15,19 +18,23 @@ from metalswarm.consul.join import ensure_member
 from metalswarm.consul.register import line_key, old_line_key, session_body
 from metalswarm.consul.state import observe_files, raft_id
 from tests.lab.fleets import Members, reinstall_all
-from tools.__main__ import PREVIOUS_CONSUL_VERSION
 
 pytestmark = [pytest.mark.lab, pytest.mark.full]
-COVERS = ("metalswarm/consul", "tools/go/previous", "tools/go/consul")
+COVERS = ("metalswarm/consul", "tools/go/consul")
 
 SERVERS = ["n1", "n2", "n3"]
 ALL = [*SERVERS, "n4"]
+SUPPLIED = supplied_consul()
+NEXT = SUPPLIED[0] if SUPPLIED else f"{CONSUL_VERSION}+1"
 
 
 @pytest.fixture(scope="module")
 def members(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Members]:
-    place = lab.spec.directory / "mirror" / "www" / "consul" / PREVIOUS_CONSUL_VERSION / "consul"
-    offer(ensure_program("previous-consul"), place)
+    if not SUPPLIED:
+        # The same program with another digest, so that hosts replace it.
+        binary = tmp_path_factory.mktemp("next") / "consul"
+        binary.write_bytes(ensure_program("consul").read_bytes() + b"\0")
+        offer(binary, lab.spec.directory / "mirror" / "www" / "consul" / NEXT / "consul")
     reinstall_all(lab, ALL)
     members = Members(lab, tmp_path_factory.mktemp("consul"), SERVERS, ["n4"])
     yield members
@@ -47,9 +54,9 @@ def raft_files(members: Members, name: str) -> list[str]:
 
 
 def test_an_upgrade_keeps_the_data_and_replaces_old_entries_of_the_node_list(members: Members) -> None:
-    members.consul_version = PREVIOUS_CONSUL_VERSION
+    members.consul_version = CONSUL_VERSION
     members.want(SERVERS, ["n4"])
-    assert ensure(members) == dict.fromkeys(ALL, PREVIOUS_CONSUL_VERSION)
+    assert ensure(members) == dict.fromkeys(ALL, CONSUL_VERSION)
     address = members.ctx.access("n4").address
     members.ssh("n4").run(["systemctl", "stop", paths.ENTRY_TIMER])
     with leader_api(members.ctx, members.consul("n1"), deadline=members.run.deadline(30)) as api:
@@ -60,9 +67,13 @@ def test_an_upgrade_keeps_the_data_and_replaces_old_entries_of_the_node_list(mem
     with members.catalog("n1") as read:
         assert all(member.listed for member in read().values())
 
-    members.consul_version = CONSUL_VERSION
+    for name in ALL:
+        members.prefer_wal(name)
+    before = {members.main_pid(name, "consul.service") + name for name in ALL}
+    members.consul_version = NEXT
     members.want(SERVERS, ["n4"])
-    assert ensure(members) == dict.fromkeys(ALL, CONSUL_VERSION)
+    assert ensure(members) == dict.fromkeys(ALL, NEXT if SUPPLIED else CONSUL_VERSION)
+    assert not before & {members.main_pid(name, "consul.service") + name for name in ALL}
     with leader_api(members.ctx, members.consul("n1"), deadline=members.run.deadline(30)) as api:
         assert api.get("kv/tests/before", raw="") == "kept"
         listed = api.get(f"kv/{paths.NODE_PREFIX}/", keys="")

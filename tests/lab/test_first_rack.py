@@ -7,9 +7,10 @@ from pathlib import Path
 import pytest
 import yaml
 
+from lab.mirror import CONSUL_VERSION
 from tests.lab.labs import small_lab
 from tests.lab.stack import LabStack
-from tests.lab.test_netboot import fleet
+from tests.lab.test_netboot import booting_stack
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
 COVERS = ("docs/installation.md", "lab/machine", "metalswarm/discover", "metalswarm/netboot", "metalswarm/settings")
@@ -18,8 +19,8 @@ INVENTORY = "inventory/prod.yaml"
 
 
 def test_a_server_that_is_off_becomes_a_swarm(pulumi_bin: Path) -> None:
-    with small_lab(hosts=1, uefi=1) as lab:
-        spec, stack = lab.spec, LabStack(lab.spec.directory / "stack", pulumi_bin, lab, fleet(lab))
+    with small_lab(hosts=1, uefi=1) as lab, booting_stack(pulumi_bin, lab) as stack:
+        spec = lab.spec
         inventory = stack.project.folder / INVENTORY
         inventory.parent.mkdir(exist_ok=True)
         lab_ports = ("--port", str(spec.bmc_port), "--redfish-port", "0")
@@ -36,8 +37,12 @@ def test_a_server_that_is_off_becomes_a_swarm(pulumi_bin: Path) -> None:
         settings = written["config"]["metalswarm:fleet"]
         settings |= {key: stack.fleet[key] for key in ("boot", "systems")}
         settings["deadlines"] = {**stack.fleet["deadlines"], "evict": 10}
-        consul = f"{spec.mirror_url}/consul/{settings['consul']['version']}/consul"
-        settings["consul"] |= {"url": consul, "sha256": Path(f"{served(stack, consul)}.sha256").read_text().split()[0]}
+        consul = f"{spec.mirror_url}/consul/{CONSUL_VERSION}/consul"
+        settings["consul"] |= {
+            "version": CONSUL_VERSION,
+            "url": consul,
+            "sha256": Path(f"{served(stack, consul)}.sha256").read_text().split()[0],
+        }
         packages = {"apt": {"sources_list": f"deb [trusted=yes] {spec.mirror_url}/{spec.system} ./\n"}}
         (stack.project.folder / "mirror.yaml").write_text(yaml.safe_dump(packages))
         install = {"generation": 1, "system": "ours", "disk": {"size": {"at_least": "1GB"}}, "user_data": "mirror.yaml"}

@@ -15,6 +15,7 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from lab.api import Lab
+from lab.mirror import CONSUL_VERSION
 from metalswarm.settings.checks import CONSUL
 from tests.lab.fleets import reinstall_all
 from tests.lab.labs import small_lab, ssh
@@ -72,10 +73,11 @@ def environment(home: Path, pulumi: Path) -> dict[str, str]:
 
 def take_consul_from(lab: Lab, settings: Path) -> None:
     """Replace the address of Consul, because the hosts have no internet."""
-    url = f"{lab.spec.mirror_url}/consul/{CONSUL['version']}/consul"
+    url = f"{lab.spec.mirror_url}/consul/{CONSUL_VERSION}/consul"
     file = lab.spec.directory / "mirror" / "www" / url.removeprefix(f"{lab.spec.mirror_url}/")
     digest = file.with_name("consul.sha256").read_text().split()[0]
-    settings.write_text(settings.read_text().replace(CONSUL["url"], url).replace(CONSUL["sha256"], digest))
+    text = settings.read_text().replace(CONSUL["url"], url).replace(CONSUL["sha256"], digest)
+    settings.write_text(text.replace(CONSUL["version"], CONSUL_VERSION))
 
 
 def logins(lab: Lab) -> list[int]:
@@ -84,6 +86,7 @@ def logins(lab: Lab) -> list[int]:
     return [int(ssh(lab, machine.name, count)) for machine in lab.spec.machines]
 
 
+@pytest.mark.job
 @pytest.mark.parametrize(
     ("source", "hosts"),
     [
@@ -105,7 +108,7 @@ def test_an_empty_folder_becomes_a_swarm(source: Callable[[Path], list[str]], ho
         shutil.copy(lab.ssh_key, key)
         with Terminal(folder, environment(Path(home), pulumi_bin)) as terminal:
             terminal.type(make)
-            terminal.type(re.sub('".+"', f'"{first}"', install))
+            terminal.type(install.replace("~/metalswarm", f'"{first}"'))
             for command in documented("README.md", "## First real server", "pulumi login"):
                 terminal.type(command)
             named = " ".join(f"{machine.name}={machine.address},bmc={machine.bmc}" for machine in machines)

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any
 
 import pytest
@@ -25,7 +27,6 @@ COVERS = (
 )
 
 HOSTS = ("n1", "n2")
-ROOT = Path("/var/lib/metalswarm-boot")
 
 
 def fleet(lab: Lab) -> dict[str, Any]:
@@ -50,26 +51,35 @@ def fleet(lab: Lab) -> dict[str, Any]:
     }
 
 
-def folder_of(lab: Lab) -> Path:
+@contextmanager
+def booting_stack(pulumi: Path, lab: Lab) -> Iterator[LabStack]:
+    """Give a stack whose boot service shares no directory with that of another test."""
+    with TemporaryDirectory(prefix="metalswarm-", dir="/var/tmp") as directory:
+        Path(directory).chmod(0o755)
+        stack = LabStack(lab.spec.directory / "stack", pulumi, lab, fleet(lab))
+        stack.project.environment["METALSWARM_TEST_VAR_LIB"] = directory
+        yield stack
+
+
+def folder_of(stack: LabStack) -> Path:
     """Return the folder of the boot service on the lab's interface."""
-    return ROOT / f"metalswarm.dev.{lab.spec.interface}"
+    root = Path(stack.project.environment["METALSWARM_TEST_VAR_LIB"], "metalswarm-boot")
+    return root / f"metalswarm.dev.{stack.lab.spec.interface}"
 
 
 @pytest.fixture(scope="module")
 def stack(pulumi_bin: Path) -> Iterator[LabStack]:
-    with small_lab(hosts=2, bios=1, uefi=1) as lab:
-        stack = LabStack(lab.spec.directory / "stack", pulumi_bin, lab, fleet(lab))
+    with small_lab(hosts=2, bios=1, uefi=1) as lab, booting_stack(pulumi_bin, lab) as stack:
         yield stack
         stack.destroy().expect()
-        assert not folder_of(lab).exists()
-        # Another test's boot service may run beside this one. The last one to end removes the root.
-        assert any(ROOT.glob("metalswarm.*")) == ROOT.exists()
+        assert not folder_of(stack).parent.exists()
 
 
 def data_disk(stack: LabStack, host: str) -> Path:
     return stack.lab.spec.machine(host).machine_directory / "data.raw"
 
 
+@pytest.mark.job("discover")
 def test_servers_that_run_nothing_tell_their_hardware(stack: LabStack) -> None:
     spec = stack.lab.spec
     bmcs = [str(spec.machine(host).bmc) for host in HOSTS]
@@ -125,7 +135,7 @@ def test_servers_without_a_system_are_installed(stack: LabStack, running: list[R
         assert marks[host].read_bytes().startswith(b"precious"), "only the chosen disk was written"
         line = f"{host},{stack.lab.spec.machine(host).address} {outputs['host_key']}"
         assert line in stack.metalswarm("known_hosts", "--stack", "dev").stdout.splitlines()
-    folder = folder_of(stack.lab)
+    folder = folder_of(stack)
     assert (folder / "machines/n2").exists()
     assert [*(folder / "tasks").iterdir()] == [], "no secret is left"
     assert set(stack.up().expect().changes) == {"same"}

@@ -204,6 +204,7 @@ def pools(stack: LabStack, **hosts: list[str]) -> dict[str, Any]:
     return {name: {**pool, "hosts": hosts.get(name, pool["hosts"])} for name, pool in stack.fleet["pools"].items()}
 
 
+@pytest.mark.job("maintenance")
 def test_the_nightly_job_proposes_a_free_server_for_a_dead_one(team: Team) -> None:
     dead = team.stack.lab.host("n2")
     dead.unplug()
@@ -251,6 +252,7 @@ def test_a_push_leads_to_a_comment_an_approval_a_merge_and_a_deploy(team: Team) 
     assert team.forge.jobs(REPOSITORY, deployed["id"])["deploy"]["completed_at"] <= waited["started_at"]
 
 
+@pytest.mark.job("maintenance")
 def test_a_run_by_hand_undoes_manual_changes(team: Team) -> None:
     file = "/etc/docker/daemon.json"
     before = team.stack.ssh("n2", f"cat {file}")
@@ -265,6 +267,7 @@ def test_a_run_by_hand_undoes_manual_changes(team: Team) -> None:
     assert team.stack.ssh("n2", f"cat {file}") == before
 
 
+@pytest.mark.job("maintenance")
 def test_the_check_of_a_stopped_runner_fails(team: Team) -> None:
     _, commit = team.propose("nothing")
     jobs = team.forge.folder / "runner" / "jobs"

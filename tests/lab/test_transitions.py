@@ -26,7 +26,7 @@ DEADLINES = {"swarm": "6m", "consul": "6m", "manager": "4m", "engine": "6m", "pa
 
 
 def _marked(scenario: Scenario) -> Any:
-    return pytest.param(scenario, id=scenario.name, marks=[pytest.mark.full] if scenario.full else [])
+    return pytest.param(scenario, id=scenario.name, marks=[pytest.mark.job(scenario.name)] if scenario.full else [])
 
 
 pytestmark = [pytest.mark.root, pytest.mark.lab, pytest.mark.engine]

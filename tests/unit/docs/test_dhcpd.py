@@ -10,6 +10,8 @@ import pytest
 
 from tests.unit.docs.markdown import CHECKOUT, Document
 
+pytestmark = pytest.mark.integration
+
 
 @pytest.fixture(scope="module")
 def dhcpd(tmp_path_factory: pytest.TempPathFactory) -> str:

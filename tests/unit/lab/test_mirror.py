@@ -54,17 +54,31 @@ def test_a_binary_is_offered_with_its_digest_and_follows_a_new_one(tmp_path: Pat
         assert digest == f"{hashlib.sha256(content).hexdigest()}  tool\n"
 
 
-def test_stacks_that_name_an_older_consul_still_find_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    for version in ("1.15.4", CONSUL_VERSION):
+def test_stacks_that_name_an_earlier_build_or_a_supplied_consul_find_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for version in ("1.22.7", CONSUL_VERSION):
         binary = tmp_path / "cache" / f"consul-{version}-0123456789ab" / "consul"
         binary.parent.mkdir(parents=True)
         binary.write_text(version)
     monkeypatch.setattr(mirror, "ensure_packages", lambda *_, **__: tmp_path)
     monkeypatch.setattr(mirror, "write_registry", lambda *_: None)
     monkeypatch.setattr(mirror, "ensure_program", lambda name: binary)
+    own = tmp_path / "own consul"
+    own.write_text("#!/bin/sh\necho Consul v1.23.1\n")
+    own.chmod(0o755)
+    monkeypatch.setenv("METALSWARM_LAB_CONSUL", str(own))
     www = mirror.fill_mirror(LabSpec(directory=tmp_path / "lab", cache=tmp_path / "cache"), Run())
-    for version in ("1.15.4", CONSUL_VERSION):
+    for version in ("1.22.7", CONSUL_VERSION):
         assert (www / "consul" / version / "consul").read_text() == version
+    assert (www / "consul/1.23.1/consul").samefile(own)
+
+
+@pytest.mark.parametrize("path", ["/no/consul", "/", "/bin/true", __file__])
+def test_a_supplied_file_that_is_not_consul_is_refused(monkeypatch: pytest.MonkeyPatch, path: str) -> None:
+    monkeypatch.setenv("METALSWARM_LAB_CONSUL", path)
+    with pytest.raises(mirror.LabError, match="is not a Consul binary"):
+        mirror.supplied_consul()
 
 
 pytestmark = pytest.mark.root

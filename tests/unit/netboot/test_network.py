@@ -21,8 +21,10 @@ from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.installation import BootSpec, Dhcp
 from tests.waiting import wait_for
 
-if os.geteuid() != 0 or not all(map(shutil.which, ("dnsmasq", "ip", "iptables"))):
-    pytest.skip("needs root, dnsmasq-base, iproute2 and iptables", allow_module_level=True)
+pytestmark = pytest.mark.skipif(
+    os.geteuid() != 0 or not all(map(shutil.which, ("dnsmasq", "ip", "iptables"))),
+    reason="needs root, dnsmasq-base, iproute2 and iptables",
+)
 
 MAC, OTHER = "52:54:00:00:00:01", "52:54:00:00:00:02"
 

@@ -24,7 +24,7 @@ def need_sshd() -> None:
     """The test runner installs it as root; who is not root may be without it."""
     if SSHD is None and os.geteuid() != 0:
         pytest.skip("no sshd: install openssh-server")
-    assert SSHD, "openssh-server is not installed; `make test` does that as root"
+    assert SSHD, "openssh-server is not installed; `make test-integration` does that as root"
 
 
 def make_key(path: Path, kind: str = "ed25519") -> str:

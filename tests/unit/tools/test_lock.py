@@ -43,5 +43,11 @@ def test_the_lab_offers_the_consul_that_is_built() -> None:
     from tools import __main__ as tools
 
     assert mirror.CONSUL_VERSION == tools.CONSUL_VERSION
-    for folder, version in (("consul", tools.CONSUL_VERSION), ("previous/consul", tools.PREVIOUS_CONSUL_VERSION)):
-        assert f"hashicorp/consul v{version}" in (ROOT / "tools/go" / folder / "go.mod").read_text()
+    assert f"hashicorp/consul@v{tools.CONSUL_VERSION}" in (ROOT / "tools/go/consul/trim.toml").read_text()
+
+
+def test_no_build_can_download_the_consul_modules_that_are_not_open_source() -> None:
+    # Go refuses a module without a checksum.
+    sums = "".join(path.read_text() for path in ROOT.glob("tools/go/**/go.sum"))
+    assert set(re.findall(r"hashicorp/consul (v[\d.]+) ", sums)) == {"v1.15.4"}
+    assert not re.findall("consul/(?:envoyextensions|troubleshoot)", sums)

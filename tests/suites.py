@@ -1,0 +1,83 @@
+"""Plugin that puts each test into one suite, and writes the files that the test runner reads."""
+
+from __future__ import annotations
+
+import json
+import os
+from pathlib import Path
+
+import pytest
+
+_NEEDS_MORE = {"root", "integration", "engine", "skipif"}
+_PROGRAMS = {"pulumi_bin", "sshd", "own", "ipmi_sim"}
+"""Fixtures that start a program which is slow, or which not every machine has."""
+
+
+def suite_of(item: pytest.Item) -> str:
+    marks = {mark.name for mark in item.iter_markers()}
+    in_lab = item.nodeid.startswith("tests/lab/")
+    if "full" in marks or (in_lab and "smoke" not in marks):
+        return "long"
+    if "quick" in marks:
+        return "quick"
+    in_engine = item.nodeid.startswith("tests/engine/")
+    return "integration" if in_lab or in_engine or marks & _NEEDS_MORE or _PROGRAMS & {*item.fixturenames} else "quick"
+
+
+def job_of(item: pytest.Item) -> str:
+    """Name the job of a test: its module, and the part that the mark `job` names."""
+    module = item.nodeid.partition("::")[0].removeprefix("tests/").removesuffix(".py").replace("/test_", "/")
+    mark = item.get_closest_marker("job")
+    return f"{module} {mark.args[0] if mark.args else item.name.removeprefix('test_')}" if mark else module
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--suite", choices=["quick", "integration", "long"], help="run only the tests of this suite")
+    parser.addoption("--job", help="run only the tests of this job")
+    parser.addoption("--listing", type=Path, help="write suite, job and module of each test to this file")
+    parser.addoption("--results", type=Path, help="append the outcome of each test to this file")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    if config.option.results and not hasattr(config, "workerinput"):
+        config.pluginmanager.register(_Results(config.option.results))
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    suite, job = config.option.suite, config.option.job
+    items[:] = [item for item in items if suite in (None, suite_of(item)) and job in (None, job_of(item))]
+    if config.option.listing:
+        rows = [
+            (suite_of(item), job_of(item), item.nodeid.partition("::")[0], getattr(item.module, "COVERS", ()))
+            for item in items
+        ]
+        config.option.listing.write_text(json.dumps(rows))
+
+
+def _fail_if_skipped_in_ci(report):
+    if report.skipped and os.environ.get("CI") == "true":
+        report.outcome, report.longrepr = "failed", f"{report.longrepr[2]}. CI must run every test."
+    return report
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_runtest_makereport():
+    return _fail_if_skipped_in_ci((yield))
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_make_collect_report():
+    return _fail_if_skipped_in_ci((yield))
+
+
+class _Results:
+    def __init__(self, path: Path) -> None:
+        self._path = path
+
+    def pytest_runtest_logreport(self, report) -> None:
+        if report.when == "call" or not report.passed:
+            reason = report.longrepr[2].removeprefix("Skipped: ") if report.skipped else ""
+            with self._path.open("a") as file:
+                print(json.dumps([report.nodeid, report.outcome, reason]), file=file)
+
+    pytest_collectreport = pytest_runtest_logreport

@@ -1,0 +1,168 @@
+"""The test runner, with the real pytest on small test modules."""
+
+import json
+import os
+import re
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import pytest
+
+from tools.cache import ROOT, ToolError
+from tools.testing import commands
+from tools.testing.checkout import fingerprint
+from tools.testing.plan import groups_of
+from tools.testing.results import is_success, summary
+from tools.testing.run import Check, Run
+
+PYTEST = [sys.executable, "-m", "pytest", "-p", "tests.suites"]
+
+
+@pytest.fixture
+def run(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.delenv("CI", raising=False)
+    monkeypatch.setenv("PYTHONPATH", str(ROOT))
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    return Run(tmp_path / "results.json", tmp_path)
+
+
+def module(text, path="test_a.py"):
+    Path(path).parent.mkdir(parents=True, exist_ok=True)
+    Path(path).write_text(f"import os, pytest\n{text}\n")
+    return Check(path, [*PYTEST, path], 1)
+
+
+def shell(name, script, seconds=0, size=1):
+    return Check(name, ["sh", "-c", script], seconds, size)
+
+
+@pytest.mark.parametrize(
+    ("ci", "last"), [("", "1 passed, 0 failed, 2 skipped"), ("true", "1 passed, 2 failed, 0 skipped")]
+)
+def test_a_skipped_test_is_no_success_and_fails_in_ci(run, monkeypatch, ci, last):
+    monkeypatch.setenv("CI", ci)
+    text = "def test_a(): ...\ndef test_b(): pytest.skip('no docker')\n"
+    run.check([module(text + "@pytest.mark.skipif(True, reason='no sshd')\ndef test_c(): ...")], lanes=1)
+    assert summary(run.results)[-1] == last
+    assert not is_success(run.results)
+
+
+def test_errors_outside_of_tests_count_as_failures(run):
+    teardown = module("@pytest.fixture\ndef lab():\n yield\n raise OSError\ndef test_a(lab): ...")
+    run.check([teardown, module("import nothing", "test_b.py"), shell("lint", "exit 2")], lanes=1)
+    assert summary(run.results) == [
+        "failed: test_a.py::test_a",
+        "failed: test_b.py",
+        "failed: lint (exit code 2)",
+        "0 flaky, 0 left out",
+        "0 passed, 3 failed, 0 skipped",
+    ]
+
+
+def test_a_second_run_tells_flaky_tests_from_broken_ones(run):
+    checks = [module("def test_a(): assert os.path.exists('ran') or os.mkdir('ran')"), shell("broken", "exit 1")]
+    run.check(checks, lanes=1)
+    run.retry(checks)
+    assert summary(run.results) == [
+        "flaky: test_a.py::test_a",
+        "failed: broken (exit code 1)",
+        "1 flaky, 0 left out",
+        "1 passed, 1 failed, 0 skipped",
+    ]
+
+
+def test_a_failure_stands_if_there_is_no_time_for_a_second_run(run):
+    checks = [shell("broken", "exit 1")]
+    run.check(checks, lanes=1)
+    run.retry(checks, until=time.monotonic())
+    assert run.results["broken"].failed
+
+
+def test_tests_beyond_the_time_budget_are_counted_and_none_at_all_is_no_success(run):
+    checks = [shell("too long", "exit 1", 100, 7), shell("slower than usual", "exec sleep 100", size=2)]
+    run.check(checks, lanes=2, until=time.monotonic() + 1)
+    assert summary(run.results)[0].startswith("0 flaky, 9 left out")
+    assert not is_success(run.results)
+
+
+def test_an_interrupted_run_repeats_only_what_has_not_passed(run, tmp_path):
+    checks = [
+        shell("passes", "echo a >>ran"),
+        shell("fails", "echo b >>ran; test -e second"),
+        shell("interrupted", "echo c >>ran; test -e second || { kill -INT $PPID; while :; do :; done; }"),
+        shell("later", "echo d >>ran"),
+    ]
+    with pytest.raises(KeyboardInterrupt):
+        run.check(checks, lanes=1)
+    Path("second").touch()
+    resumed = Run(tmp_path / "results.json", tmp_path, resume=True)
+    resumed.check(checks, lanes=1)
+    assert Path("ran").read_text().split() == [*"abcbcd"]
+    assert [result.complete for result in resumed.results.values()] == [True] * 4
+
+
+def test_a_run_is_not_resumed_on_other_code(tmp_path):
+    commit = "git -c user.name=a -c user.email=a@example.net commit --allow-empty -m"
+    seen = []
+    for step in ("git init", f"{commit} 1", "echo a >f", "echo b >f", f"git add f; {commit} 2", "echo c >f"):
+        subprocess.run(step, shell=True, cwd=tmp_path, check=True)
+        seen.append(fingerprint(tmp_path))
+    assert (seen[0], len(set(seen)), seen[-1]) == ("", 6, fingerprint(tmp_path))
+
+
+def test_each_test_has_one_suite_and_one_job(run):
+    def marked(*marks):
+        return "".join(f"@pytest.mark.{mark}\ndef test_{at}(): ...\n" for at, mark in enumerate(marks))
+
+    module(marked("other", "root", "skipif(False, reason='')", "full"), "tests/unit/test_a.py")
+    module(marked("other", "quick"), "tests/engine/test_b.py")
+    module("COVERS = ('lab',)\n" + marked("smoke", "other", "full", "job", "job('x')"), "tests/lab/test_c.py")
+    subprocess.run([*PYTEST, "--collect-only", "--listing=all.json"], check=True)
+    groups = groups_of(json.loads(Path("all.json").read_text()))
+    assert [f"{group.suite}: {group.name}: {group.size}" for group in groups] == [
+        "integration: engine/b: 1",
+        "quick: engine/b: 1",
+        "integration: lab/c: 1",
+        "long: lab/c (long): 2",
+        "long: lab/c 3 (long): 1",
+        "long: lab/c x (long): 1",
+        "quick: unit/a: 1",
+        "integration: unit/a: 2",
+        "long: unit/a (long): 1",
+    ]
+    assert groups[3].covers == ("lab",)
+
+
+@pytest.mark.parametrize("suites", [["integration"], ["long"], commands.SUITES])
+def test_tests_that_need_root_are_refused_without_it(monkeypatch, suites):
+    monkeypatch.setattr(os, "geteuid", lambda: 1000)
+    with pytest.raises(ToolError, match="not root"):
+        commands.run_tests(suites)
+
+
+def test_make_test_has_the_programs_and_states_of_released_versions():
+    released = {path.name: path.read_text() for path in ROOT.glob("tests/**/test_released*.py")}
+    assert {"test_released.py", "test_released_services.py", "test_released_surface.py"} <= released.keys()
+    for name, text in released.items():
+        assert not re.search(r"mark\.(full|root|skip|lab|integration)", text), name
+        assert "mark.engine" not in text or "mark.quick" in text, name
+
+
+@pytest.mark.parametrize("apt", ["exit 0", "exit 100", "kill -TERM $PPID"])
+def test_installing_sshd_removes_its_own_mask_and_no_other(tmp_path, apt):
+    systemctl = 'case "$*" in show*service) echo not-found;; show*) echo masked;; -*) ;; *) echo "$*";; esac'
+    for name, text in {"dpkg-query": "exit 1", "apt-get": apt, "systemctl": systemctl, "grep": "exit 1"}.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{text}\n")
+        (tmp_path / name).chmod(0o755)
+    script = ["/bin/sh", ROOT / "tools/testing/install.sh"]
+    done = subprocess.run(script, env={"PATH": str(tmp_path)}, capture_output=True, text=True)
+    assert done.stdout.splitlines() == [
+        "mask --runtime ssh.service",
+        "installing Debian packages: dnsmasq-base openssh-server",
+        "unmask --runtime ssh.service",
+        "disable ssh.service",
+    ]
+    assert (done.returncode == 0) == (apt == "exit 0")

@@ -1,3 +1,0 @@
-module github.com/hashicorp/consul/envoyextensions
-
-go 1.24

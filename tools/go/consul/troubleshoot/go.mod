@@ -1,3 +1,0 @@
-module github.com/hashicorp/consul/troubleshoot
-
-go 1.24

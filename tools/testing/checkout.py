@@ -1,0 +1,42 @@
+"""What git knows about the code under test."""
+
+from __future__ import annotations
+
+import hashlib
+import shutil
+import subprocess
+from pathlib import Path
+
+__all__ = ["changed_files", "commit_day", "fingerprint"]
+
+_RECENT = 3 * 3600
+"""Seconds before the newest commit in which a change counts as part of it."""
+
+
+def changed_files(root: Path) -> list[str]:
+    """List the files of the newest commit and of those shortly before it."""
+    newest = int(_git(root, "log", "-1", "--format=%ct") or 0)
+    return _git(root, "log", f"--since={newest - _RECENT}", "--name-only", "--format=").split()
+
+
+def commit_day(root: Path) -> str:
+    return _git(root, "log", "-1", "--format=%cs")
+
+
+def fingerprint(root: Path) -> str:
+    """Identify the commit together with uncommitted changes; empty outside a repository."""
+    if not (head := _git(root, "rev-parse", "--verify", "--quiet", "HEAD")):
+        return ""
+    digest = hashlib.sha256(_git(root, "diff", "--binary", "HEAD", "--", ":!tests/durations.json").encode())
+    for name in _git(root, "ls-files", "-z", "--others", "--exclude-standard").split("\0"):
+        if (root / name).is_file():
+            digest.update(name.encode() + (root / name).read_bytes())
+    return f"{head[:12]}-{digest.hexdigest()[:12]}"
+
+
+def _git(root: Path, *arguments: str) -> str:
+    if not shutil.which("git"):
+        return ""
+    # Root in a container may ask about another user's checkout.
+    command = ["git", "-c", f"safe.directory={root}", *arguments]
+    return subprocess.run(command, cwd=root, capture_output=True, errors="replace", check=False).stdout.strip()

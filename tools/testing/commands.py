@@ -1,0 +1,156 @@
+"""Steps of `make test`, `test-integration`, `test-long`, `test-full` and `test-lab`."""
+
+from __future__ import annotations
+
+import importlib.util
+import json
+import os
+import time
+from collections.abc import Mapping, Sequence
+
+from tools.cache import CACHE, ROOT, SHARED, ToolError, say, usable
+from tools.gobuild import COMPILER_FLAGS
+from tools.jobs import Job, run_jobs
+from tools.prepare import LOGS, PYTHON, preparation, tool
+from tools.testing.checkout import changed_files, commit_day, fingerprint
+from tools.testing.plan import Group, groups_of, in_order
+from tools.testing.results import Result, is_success, summary
+from tools.testing.run import Check, Run, read_results
+
+__all__ = ["SUITES", "run_tests", "summarize"]
+
+SUITES = ("quick", "integration", "long")
+
+_RESULTS = ROOT / ".metalswarm" / "results"
+_DURATIONS = ROOT / "tests" / "durations.json"
+_PYTEST = (PYTHON, "-m", "pytest", "-q")
+_UNIT = ("tests/unit", "tests/bmc")
+_UNKNOWN = 300.0
+_RETRY = 420
+"""Seconds after the time budget in which failed long tests may run again."""
+
+
+def run_tests(suites: Sequence[str], *, folder: str | None = None, minutes: float | None = None) -> int:
+    """Prepare this machine and run tests; return an exit code. A run of every test can be resumed.
+
+    :param folder: run only the long tests that cover this directory.
+    :param minutes: time budget of the long tests, with their preparation.
+    :raises ToolError: this machine cannot run the tests.
+    """
+    _require(suites)
+    full = suites == SUITES and not minutes
+    code = fingerprint(ROOT) if full else ""
+    file = usable(_RESULTS) / (f"full-{code}.json" if full else f"{'-'.join(suites)}.json")
+    run = Run(file, usable(LOGS), resume=bool(code))
+    if run.results:
+        say(f"resuming: {len(run.results)} jobs have passed on this code; to start over, delete {file}")
+    elif full and not code:
+        say("this is not a git repository, so an interrupted run starts over")
+    # Last, so that an installed Docker CLI is preferred to the lab's.
+    os.environ["PATH"] += "".join(f":{cache}/docker-cli/usr/bin" for cache in (CACHE, SHARED))
+    if "quick" in suites:
+        _quick(run)
+    if "integration" in suites:
+        _integration(run)
+    if "long" in suites:
+        _long(run, folder, time.monotonic() + minutes * 60 if minutes else None)
+    if full and is_success(run.results):
+        durations = {name: round(result.seconds) for name, result in run.results.items()}
+        _DURATIONS.write_text(json.dumps(durations, indent=1, sort_keys=True) + "\n", encoding="utf-8")
+        file.unlink()
+    return _conclude(run.results)
+
+
+def summarize() -> int:
+    """Write the sum of the latest run of each suite; return an exit code."""
+    results: dict[str, Result] = {}
+    for suite in SUITES:
+        results |= read_results(_RESULTS / f"{suite}.json") or {suite: Result(failed=[f"{suite} tests did not run"])}
+    return _conclude(results)
+
+
+def _conclude(results: Mapping[str, Result]) -> int:
+    print("", *summary(results), sep="\n")
+    return 0 if is_success(results) else 1
+
+
+def _require(suites: Sequence[str]) -> None:
+    if list(suites) != ["quick"]:
+        if os.geteuid() != 0:
+            next_step = 'put `sudo -E env "PATH=$PATH"` before the command, or run `make test`, which needs no root'
+            raise ToolError("starting tests on virtual servers", seen="not root", next_step=next_step)
+    elif importlib.util.find_spec("ensurepip") is None:
+        # As root, `make venv` would install the package.
+        next_step = "`sudo apt-get install --yes python3-venv`"
+        raise ToolError("creating the Python environment", seen="Python has no ensurepip", next_step=next_step)
+
+
+def _prepared(run: Run, jobs: Sequence[Job]) -> bool:
+    run_jobs(jobs, LOGS)
+    for job in jobs:
+        if job.code:
+            run.record(job.name, Result.of(job.name, job.code, (), job.length))
+    return all(job.code == 0 for job in jobs)
+
+
+def _quick(run: Run) -> None:
+    if _prepared(run, preparation(lab=False)):
+        lint = _check("lint", ["make", "--no-print-directory", "lint"])
+        engine = _check("main engine tests", [*_PYTEST, "--suite=quick", "tests/engine"])
+        run.check([_unit("unit tests", "quick"), lint, engine], lanes=2)
+
+
+def _integration(run: Run) -> None:
+    say("Missing Debian packages are installed and stay: those of the lab, Chromium, dnsmasq-base and openssh-server.")
+    if _prepared(run, preparation(for_tests=True)):
+        # The flags of other builds, so that the standard library is compiled once.
+        flags = {"CGO_ENABLED": "0", "GOFLAGS": f"-trimpath '{COMPILER_FLAGS}'"}
+        go = Check("Go tests", ["go", "-C", "lab/stackengine", "test", "./..."], 20, environment=flags)
+        run.check([_unit("tests with other programs", "integration"), go], lanes=2)
+        checks = [_of_group(group) for group in _groups(run, "integration", "tests/engine", "tests/lab")]
+        run.check(sorted(checks, key=lambda check: -check.seconds), lanes=2)
+
+
+def _long(run: Run, folder: str | None, until: float | None) -> None:
+    if not _prepared(run, preparation(lab=False)):
+        return
+    groups = in_order(_groups(run, "long", "tests"), changed_files(ROOT), commit_day(ROOT))
+    if folder:
+        groups = _about(folder, groups)
+    say("Missing Debian packages are installed and stay: those of `make test-integration`, QEMU and its firmware.")
+    jobs = preparation(for_tests=True, emulated=True)
+    if not (until or folder):
+        # A test would otherwise spend the minutes of its job on these builds.
+        jobs += [tool(name, name, seconds=300) for name in ("gitea", "gitea-runner", "docker-plugin")]
+    if _prepared(run, jobs):
+        checks = [_of_group(group) for group in groups]
+        run.check(checks, lanes=2, until=until)
+        run.retry(checks, until=until and until + _RETRY)
+
+
+def _groups(run: Run, suite: str, *paths: str) -> list[Group]:
+    listing = _RESULTS / f"listing-{suite}.json"
+    collect = [*_PYTEST, "-q", "--collect-only", f"--suite={suite}", f"--listing={listing}", *paths]
+    found = _prepared(run, [Job(f"list of {suite} tests", collect, seconds=15)])
+    return groups_of(json.loads(listing.read_text(encoding="utf-8"))) if found else []
+
+
+def _about(folder: str, groups: Sequence[Group]) -> list[Group]:
+    found = [group for group in groups if group.is_about([os.path.relpath(ROOT / folder, ROOT)])]
+    if not found:
+        covers = " ".join(sorted({path for group in groups for path in group.covers}))
+        raise ToolError(f"FOLDER={folder}", seen="no long test covers it", next_step=f"choose one of {covers}")
+    return found
+
+
+def _unit(name: str, suite: str) -> Check:
+    # More workers than CPUs, because many of these tests wait for timeouts.
+    return _check(name, [*_PYTEST, f"--suite={suite}", "--dist=worksteal", "-n4", *_UNIT])
+
+
+def _of_group(group: Group) -> Check:
+    return _check(group.name, [*_PYTEST, f"--suite={group.suite}", f"--job={group.job}", group.path], group.size)
+
+
+def _check(name: str, command: Sequence[str], size: int = 1) -> Check:
+    return Check(name, command, json.loads(_DURATIONS.read_text(encoding="utf-8")).get(name, _UNKNOWN), size)

@@ -1,0 +1,57 @@
+"""Division of the tests into jobs, and their order."""
+
+from __future__ import annotations
+
+import random
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+__all__ = ["LONGEST", "Group", "groups_of", "in_order"]
+
+LONGEST = 600
+"""Seconds that a job should take at most, because an interrupted job starts over."""
+
+
+@dataclass(frozen=True)
+class Group:
+    """Tests of one module that run in one process.
+
+    :ivar covers: directories and files that the module tests.
+    :ivar size: number of tests.
+    """
+
+    suite: str
+    job: str
+    path: str
+    covers: tuple[str, ...] = ()
+    size: int = 1
+
+    @property
+    def name(self) -> str:
+        # A module can have tests in several suites.
+        return f"{self.job} (long)" if self.suite == "long" else self.job
+
+    def is_about(self, changed: Iterable[str]) -> bool:
+        """Check for one of the changed files, or directories, among those that the module tests."""
+        own = (*self.covers, self.path)
+        return any(a == b or a.startswith(b + "/") or b.startswith(a + "/") for a in changed for b in own)
+
+
+def groups_of(listing: Iterable[Sequence[Any]]) -> list[Group]:
+    """Group the rows that `pytest --listing` has written."""
+    counted = Counter((suite, job, path, tuple(covers)) for suite, job, path, covers in listing)
+    return [Group(*row, size) for row, size in counted.items()]
+
+
+def in_order(groups: Sequence[Group], changed: Sequence[str], seed: str) -> list[Group]:
+    """Shuffle the groups, so that each gets its turn in some run, and put those of changed files first.
+
+    Every module gets one job before any module gets a second one.
+    """
+    shuffled = list(groups)
+    random.Random(seed).shuffle(shuffled)
+    lots = {group.path: random.Random(seed + group.path).random() for group in groups}
+    turn = {group: sum(other.path == group.path for other in shuffled[:at]) for at, group in enumerate(shuffled)}
+    return sorted(shuffled, key=lambda group: (turn[group], not group.is_about(changed), lots[group.path]))

@@ -1,0 +1,74 @@
+"""Results of test jobs, and the summary of a run."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+
+from tools.testing.plan import LONGEST
+
+__all__ = ["Result", "is_success", "summary"]
+
+
+@dataclass(frozen=True)
+class Result:
+    """Result of one job.
+
+    :ivar failed: names of the tests.
+    :ivar skipped: the reason of each test.
+    :ivar flaky: tests that failed, and passed in a second run.
+    :ivar left_out: number of tests for which the time budget had no room.
+    """
+
+    passed: int = 0
+    failed: list[str] = field(default_factory=list)
+    skipped: list[str] = field(default_factory=list)
+    flaky: list[str] = field(default_factory=list)
+    left_out: int = 0
+    seconds: float = 0
+
+    @classmethod
+    def of(cls, name: str, code: int, rows: Iterable[Sequence[str]], seconds: float) -> Result:
+        """Judge a job by its exit code and the rows that `pytest --results` has written."""
+        # A failed teardown follows the row of its test.
+        last = {test: (outcome, reason) for test, outcome, reason in rows}
+        failed = [test for test, (outcome, _) in last.items() if outcome == "failed"]
+        return cls(
+            passed=sum(outcome == "passed" for outcome, _ in last.values()),
+            failed=failed or ([f"{name} (exit code {code})"] if code else []),
+            skipped=[reason for outcome, reason in last.values() if outcome == "skipped"],
+            seconds=seconds,
+        )
+
+    @property
+    def complete(self) -> bool:
+        return not (self.failed or self.skipped or self.left_out)
+
+    def retried(self, second: Result) -> Result:
+        """Return the result of a failed job after its second run."""
+        return replace(second, flaky=self.failed) if second.complete else self
+
+
+def is_success(results: Mapping[str, Result]) -> bool:
+    """Check that tests ran, and that none failed or was skipped."""
+    return any(one.passed for one in results.values()) and not any(
+        one.failed or one.skipped for one in results.values()
+    )
+
+
+def summary(results: Mapping[str, Result]) -> list[str]:
+    """Return the last lines of a run."""
+    every = results.values()
+    failed = [test for one in every for test in one.failed]
+    flaky = [test for one in every for test in one.flaky]
+    skipped = Counter(reason for one in every for reason in one.skipped)
+    left_out = sum(one.left_out for one in every)
+    return [
+        *(f"slow: {name} took {one.seconds:.0f} s; split it" for name, one in results.items() if one.seconds > LONGEST),
+        *(f"flaky: {test}" for test in flaky),
+        *(f"could not run {count} of the tests: {reason}" for reason, count in skipped.items()),
+        *(f"failed: {test}" for test in failed),
+        f"{len(flaky)} flaky, {left_out} left out" + (" for lack of time (`make test-full` runs all)" * bool(left_out)),
+        f"{sum(one.passed for one in every)} passed, {len(failed)} failed, {skipped.total()} skipped",
+    ]

@@ -1,0 +1,94 @@
+"""A run of test jobs. It saves each result at once, so that the run can be resumed."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, field, replace
+from pathlib import Path
+
+from tools.jobs import Job, run_jobs
+from tools.testing.results import Result
+
+__all__ = ["Check", "Run", "read_results"]
+
+_TIMEOUT = 1800
+
+
+@dataclass(frozen=True)
+class Check:
+    """Command that tests something.
+
+    :ivar seconds: its usual length.
+    :ivar size: number of tests, if known.
+    """
+
+    name: str
+    command: Sequence[str]
+    seconds: float
+    size: int = 1
+    environment: Mapping[str, str] = field(default_factory=dict)
+
+
+def read_results(file: Path) -> dict[str, Result]:
+    """Read the results that a run has saved; a missing file has none."""
+    saved = json.loads(file.read_text(encoding="utf-8")) if file.exists() else {}
+    return {name: Result(**values) for name, values in saved.items()}
+
+
+class Run:
+    """Results by job.
+
+    :param resume: do not repeat the jobs that have passed according to `file`.
+    """
+
+    def __init__(self, file: Path, logs: Path, *, resume: bool = False) -> None:
+        self.results = {name: one for name, one in read_results(file).items() if one.complete} if resume else {}
+        self._file, self._logs = file, logs
+        self._save()
+
+    def record(self, name: str, result: Result) -> None:
+        self.results[name] = result
+        self._save()
+
+    def check(self, checks: Sequence[Check], *, lanes: int, until: float | None = None) -> None:
+        """Run the checks that have no result yet.
+
+        :param until: monotonic seconds; tests that have not ended by then are left out.
+        """
+        self._run([check for check in checks if check.name not in self.results], lanes, until, again=False)
+
+    def retry(self, checks: Sequence[Check], *, until: float | None = None) -> None:
+        """Run each failed check again, alone, to tell flaky tests from broken ones."""
+        self._run([check for check in checks if self.results[check.name].failed], 1, until, again=True)
+
+    def _run(self, checks: Sequence[Check], lanes: int, until: float | None, *, again: bool) -> None:
+        jobs: dict[Job, Check] = {}
+        for check in checks:
+            name = f"{check.name} again" if again else check.name
+            job = Job(name, check.command, seconds=check.seconds, environment=check.environment, timeout=_TIMEOUT)
+            self._rows(job).unlink(missing_ok=True)
+            if "pytest" in job.command:
+                job.command = [*job.command, f"--results={self._rows(job)}"]
+            jobs[job] = check
+
+        def ended(job: Job) -> None:
+            check, rows = jobs.pop(job), self._rows(job)
+            lines = rows.read_text(encoding="utf-8").splitlines() if rows.exists() else []
+            result = Result.of(check.name, 0 if job.cut_short else job.code or 0, map(json.loads, lines), job.length)
+            if job.cut_short or job.code is None:
+                result = replace(result, left_out=check.size - result.passed - len(result.failed + result.skipped))
+            self.record(check.name, self.results[check.name].retried(result) if again else result)
+
+        run_jobs(list(jobs), self._logs, lanes=lanes, until=until, ended=ended)
+        for never_started in list(jobs):
+            ended(never_started)
+
+    def _rows(self, job: Job) -> Path:
+        return job.log(self._logs).with_suffix(".jsonl")
+
+    def _save(self) -> None:
+        self._file.parent.mkdir(parents=True, exist_ok=True)
+        draft = self._file.with_suffix(".new")
+        draft.write_text(json.dumps({name: asdict(one) for name, one in self.results.items()}), encoding="utf-8")
+        draft.replace(self._file)
