@@ -9,7 +9,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -28,6 +28,11 @@ _SECRETS = {
 }
 _SALT = "v1:YjTZENAloOc=:v1:aKO6NWghrdZbg2J7:FcQRKAz6mw/BdhwHHcYOZNm2cWGreQ=="
 """What `pulumi stack init` makes of the passphrase."""
+_LOCAL_KEY = {
+    "secretsprovider": "base64key://" + "A" * 43 + "=",
+    "encryptedkey": "kXXh9Vwup5gQLp0OdW+yRxNosrm6bdxMt04LjT0t5Yxp3RkdHON9w3Zp8Q1Hom+27Msf2qT2rtgc7kX0ZaRWOVdJyEvybjJG",
+}
+"""Secrets provider that only the lab's CLI has. A passphrase costs each command up to two CPU seconds."""
 
 
 @dataclass(frozen=True)
@@ -220,7 +225,16 @@ class Project:
         before = yaml.safe_load(path.read_text()) if path.exists() else {}
         named = {key if ":" in key else f"{self.name}:{key}": value for key, value in settings.items()}
         config = {**before.get("config", {}), **named}
-        path.write_text(yaml.safe_dump({**before, "config": config, "encryptionsalt": _SALT}))
+        # Benchmarks pay what users pay.
+        local = "PYTEST_VERSION" in os.environ and self.pulumi.parent.name.startswith("lab-pulumi-")
+        secrets = _LOCAL_KEY if local and "encryptionsalt" not in before else {"encryptionsalt": _SALT}
+        path.write_text(yaml.safe_dump({**before, "config": config, **secrets}))
+
+    def copy(self, folder: Path) -> Project:
+        """Copy the project with its state and its imitated hosts, which is much cheaper than another first update."""
+        shutil.copytree(self.folder, folder, symlinks=True)
+        environment = {name: value.replace(str(self.folder), str(folder)) for name, value in self.environment.items()}
+        return replace(self, folder=folder, environment=environment)
 
     def _stock_server(self) -> Path:
         """A folder with the SDK's own provider server, which the official CLI has beside it."""

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.engine.project import Project
-from tests.engine.test_released import RELEASES, SEED
+from tests.engine.test_released import RELEASES, copy_settings, secrets_of
 from tests.package import build, copy_sources, install, make_environment
 
 pytestmark = pytest.mark.engine
@@ -60,9 +60,9 @@ def test_pulumi_install_makes_the_environment_of_a_clone(team: Project) -> None:
     requirements = team.folder / "requirements.txt"
     wanted = requirements.read_text()
     requirements.write_text("metalswarm @ file:///nowhere/metalswarm-1001.0-py3-none-any.whl\n")
-    assert "/nowhere/" in team.run("install").expect(ok=False).output
+    assert "/nowhere/" in team.run("install", "--no-plugins").expect(ok=False).output
     requirements.write_text(wanted)
-    team.run("install").expect()
+    team.run("install", "--no-plugins").expect()
     assert (team.folder / ".venv" / "bin" / "metalswarm").exists()
 
 
@@ -70,10 +70,9 @@ def test_pulumi_install_makes_the_environment_of_a_clone(team: Project) -> None:
 def test_the_move_from_a_checkout_and_an_upgrade_change_nothing(
     team: Project, wheels: list[Path], release: Path
 ) -> None:
-    team.environment |= {"PULUMI_CONFIG_PASSPHRASE": "for the lab only", "METALSWARM_SEED": SEED}
+    team.environment |= secrets_of(release)
     metalswarm(team, "init", "n1=127.0.9.1,bmc=none")
-    shutil.copy(release / "Pulumi.dev.yaml", team.folder)
-    shutil.copy(release / "lab.yaml", team.folder / "inventory")
+    copy_settings(release, team.folder)
     team.state.mkdir()
     team.run("stack", "init", "dev").expect()
     team.run("stack", "import", "--stack", "dev", "--file", str(release / "dev.json")).expect()

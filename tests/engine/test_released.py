@@ -13,7 +13,6 @@ import pytest
 from tests.engine.project import CHECKOUT
 
 RELEASES = sorted((CHECKOUT / "tests" / "released").iterdir())
-SEED = "7Hh1N9j+yAVn3q8wd5X3dcUi7IZXILJ2WNQhlb8S2tk="
 
 pytestmark = [
     pytest.mark.engine,
@@ -22,25 +21,37 @@ pytestmark = [
 ]
 
 
+def secrets_of(release: Path) -> dict[str, str]:
+    return {"PULUMI_CONFIG_PASSPHRASE": "for the lab only", "METALSWARM_SEED": (release / "seed").read_text().strip()}
+
+
+def copy_settings(release: Path, folder: Path) -> None:
+    shutil.copy(release / "Pulumi.dev.yaml", folder)
+    shutil.copy(release / "lab.yaml", folder / "inventory")
+    if (release / "stacks").exists():
+        shutil.copytree(release / "stacks", folder / "stacks")
+
+
 @pytest.fixture
 def stack(project, release: Path):
     """Give the demo's stack as the release left it."""
     project.name = "metalswarm"
-    project.environment |= {"PULUMI_CONFIG_PASSPHRASE": "for the lab only", "METALSWARM_SEED": SEED}
+    project.environment |= secrets_of(release)
     (project.folder / "inventory").mkdir(parents=True)
     project.create((release / "main.py.txt").read_text())
-    shutil.copy(release / "Pulumi.dev.yaml", project.folder)
-    shutil.copy(release / "lab.yaml", project.folder / "inventory")
+    copy_settings(release, project.folder)
+    if (release / "Pulumi.yaml").exists():
+        shutil.copy(release / "Pulumi.yaml", project.folder)
+        for name in (".venv", "providers"):
+            (project.folder / name).symlink_to(CHECKOUT / name)
     project.run("stack", "import", "--stack", "dev", "--file", str(release / "dev.json")).expect()
     return project
 
 
-def test_a_preview_of_a_released_state_shows_no_change(stack) -> None:
+def test_a_preview_of_a_released_state_shows_no_change_with_its_program_and_with_todays(stack) -> None:
     shown = stack.preview().expect()
     assert set(shown.changes) == {"same"}, shown.output
     assert shown.changes["same"] >= 58
 
-
-def test_the_program_of_today_opens_a_released_state(stack) -> None:
     stack.write((CHECKOUT / "__main__.py").read_text())
     assert set(stack.preview().expect().changes) == {"same"}

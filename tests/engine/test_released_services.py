@@ -13,7 +13,7 @@ import pytest
 import yaml
 
 from tests.engine.project import CHECKOUT, Project
-from tests.engine.test_released import SEED
+from tests.engine.test_released import secrets_of
 
 RELEASE = CHECKOUT / "tests" / "released" / "4067d1b"
 LAUNCHER = f"""#!/bin/sh
@@ -36,14 +36,18 @@ pytestmark = [pytest.mark.engine, pytest.mark.quick]
 
 
 @pytest.fixture
-def stack(tmp_path: Path, pulumi_bin: Path) -> Project:
+def stack(imported: Project, tmp_path: Path) -> Project:
+    return imported.copy(tmp_path / "project")
+
+
+@pytest.fixture(scope="module")
+def imported(tmp_path_factory: pytest.TempPathFactory, pulumi_bin: Path) -> Project:
     """Give the stack as the release left it, with a server whose hosts are all imitated."""
-    project = Project(tmp_path / "project", pulumi_bin, "metalswarm")
+    project = Project(tmp_path_factory.mktemp("imported") / "project", pulumi_bin, "metalswarm")
     project.environment |= {
         "FAKE_METAL": str(project.folder),
         "METALSWARM_SECRET_DB_PASSWORD": "hunter2",
-        "METALSWARM_SEED": SEED,
-        "PULUMI_CONFIG_PASSPHRASE": "for the lab only",
+        **secrets_of(RELEASE),
         "PULUMI_CONTINUE_ON_ERROR": "true",
         "PULUMI_RUN_PROGRAM": "true",
     }

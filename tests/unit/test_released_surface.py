@@ -8,7 +8,7 @@ import json
 import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
-from typing import Any
+from typing import Any, is_typeddict
 
 import pytest
 import typer.main
@@ -64,7 +64,8 @@ def test_each_released_command_has_its_flags(offered: Mapping[str, Any]) -> None
 def test_each_released_component_takes_its_arguments(offered: Mapping[str, Any]) -> None:
     for name, arguments in offered["components"].items():
         module, _, function = name.rpartition(".")
-        taken = inspect.signature(getattr(importlib.import_module(module), function)).parameters
+        found = getattr(importlib.import_module(module), function)
+        taken = found.__annotations__ if is_typeddict(found) else inspect.signature(found).parameters
         assert set(arguments) <= set(taken), name
 
 

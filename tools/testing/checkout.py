@@ -1,4 +1,4 @@
-"""What git knows about the code under test."""
+"""The code under test, as git knows it."""
 
 from __future__ import annotations
 
