@@ -16,9 +16,14 @@ from tests.waiting import wait_for
 pytestmark = pytest.mark.engine
 
 
+@pytest.fixture(scope="module")
+def built(pulumi_bin: Path, tmp_path_factory: pytest.TempPathFactory) -> Checkout:
+    return Checkout.create(tmp_path_factory.mktemp("built") / "checkout", pulumi_bin)
+
+
 @pytest.fixture
-def checkout(pulumi_bin: Path, tmp_path: Path) -> Checkout:
-    return Checkout.create(tmp_path / "checkout", pulumi_bin)
+def checkout(built: Checkout, tmp_path: Path) -> Checkout:
+    return Checkout(built.project.copy(tmp_path / "checkout"))
 
 
 @pytest.fixture

@@ -15,8 +15,13 @@ pytestmark = pytest.mark.engine
 
 
 @pytest.fixture
-def stack(tmp_path: Path, pulumi_bin: Path) -> Project:
-    project = create_stack(tmp_path / "project", pulumi_bin)
+def stack(built: Project, tmp_path: Path) -> Project:
+    return built.copy(tmp_path / "project")
+
+
+@pytest.fixture(scope="module")
+def built(tmp_path_factory: pytest.TempPathFactory, pulumi_bin: Path) -> Project:
+    project = create_stack(tmp_path_factory.mktemp("built") / "project", pulumi_bin)
     project.environment |= {"PULUMI_RUN_PROGRAM": "true"}
     write_inventory(project.folder, n1={"blank": True}, n2={"blank": True}, n4={"blank": True})
     wanted = document()
@@ -33,6 +38,7 @@ def said(outcome: Outcome) -> list[str]:
     return messages[0].strip().splitlines() if messages else []
 
 
+@pytest.mark.quick
 def test_a_destroy_names_clusters_hosts_and_what_is_erased(stack: Project) -> None:
     preview = stack.destroy_preview().expect()
     assert said(preview) == [
@@ -50,6 +56,7 @@ def test_a_destroy_names_clusters_hosts_and_what_is_erased(stack: Project) -> No
     assert stack.resources() == {}
 
 
+@pytest.mark.quick
 def test_an_update_without_the_hosts_of_the_program_touches_none(stack: Project) -> None:
     world = (stack.folder / "world.json").read_text()
     program = (stack.folder / "__main__.py").read_text()

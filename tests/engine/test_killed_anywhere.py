@@ -115,8 +115,7 @@ class Walker:
         return sorted({line for line in lines if " birth is " not in line})
 
     def copy(self, folder: Path) -> Walker:
-        shutil.copytree(self.project.folder, folder)
-        return Walker(Project(folder, self.project.pulumi, self.project.name, dict(self.project.environment)))
+        return Walker(self.project.copy(folder))
 
 
 @dataclass
@@ -267,6 +266,10 @@ def check_members(walker: Walker) -> None:
             )
         elif host["disk"]:
             assert (host["disk"]["node"], host["disk"]["engine"]) == (None, None), name
+
+
+def test_a_killed_run_that_finished_a_reinstall_loses_no_output(walks: Callable[[str], Walk], tmp_path: Path) -> None:
+    cut_short(walks("reinstall"), "n4 DockerEngine begins", "engine", tmp_path / "cut")
 
 
 def test_a_join_that_was_killed_and_taken_back(walks: Callable[[str], Walk], tmp_path: Path) -> None:

@@ -52,14 +52,15 @@ fleet.ConsulCluster = lambda *given: with_engines(*given[:5])
 
 
 @pytest.fixture(
+    scope="module",
     params=[
         pytest.param("", id="state of today"),
         pytest.param(AS_RELEASED, id="state of 4067d1b", marks=pytest.mark.full),
-    ]
+    ],
 )
-def move(request: pytest.FixtureRequest, tmp_path: Path, pulumi_bin: Path) -> Callable[..., Any]:
-    """Give a function that runs the update in which n2 moves from blue to green."""
-    stack = create_stack(tmp_path / "project", pulumi_bin)
+def built(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory, pulumi_bin: Path):
+    """Give the stack before the move, and the expected steps."""
+    stack = create_stack(tmp_path_factory.mktemp("built") / "project", pulumi_bin)
     write_inventory(stack.folder, **{f"n{number}": {"blank": True} for number in range(1, 6)})
     stack.config({"metalswarm:fleet": json.dumps(settings("blue"))})
     program = (stack.folder / "__main__.py").read_text()
@@ -67,6 +68,13 @@ def move(request: pytest.FixtureRequest, tmp_path: Path, pulumi_bin: Path) -> Ca
     stack.up().expect()
     stack.write(program)
     stack.config({"metalswarm:fleet": json.dumps(settings("green"))})
+    return stack, MOVE_AFTER_RELEASE if request.param else MOVE
+
+
+@pytest.fixture
+def move(built, tmp_path: Path) -> Callable[..., Any]:
+    """Give a function that runs the update in which n2 moves from blue to green."""
+    stack = built[0].copy(tmp_path / "project")
 
     def up(**variables: str) -> Any:
         (stack.folder / "steps").unlink()
@@ -76,7 +84,7 @@ def move(request: pytest.FixtureRequest, tmp_path: Path, pulumi_bin: Path) -> Ca
             del stack.environment[name]
         return outcome
 
-    up.stack, up.steps = stack, MOVE_AFTER_RELEASE if request.param else MOVE
+    up.stack, up.steps = stack, built[1]
     return up
 
 

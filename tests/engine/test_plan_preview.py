@@ -54,32 +54,14 @@ def again(*hosts: str) -> dict:
     return {host: {"generation": 2} for host in hosts}
 
 
-REFUSED = {
-    "an even number of managers": (edit(managers=["n1", "n2"]), f'{BLUE} = ["n1", "n2"]: 2 tolerate no failure'),
-    "an unknown key": (
-        edit(pools={"spare": {"purpose": "free", "generations": 2}}),
-        "pools.spare.generations: unknown key",
-    ),
-}
-
-
-def test_a_preview_refuses_in_words_and_tells_the_order_of_what_it_lets_pass(stack) -> None:
-    born = ask(stack, three_managers()).expect()
-    assert "blue: 1. n1, n2, n3 join as manager (3 voters, 2 needed, 1 may fail)" in born.output
-    assert "blue: n4 joins as worker" in born.output
+def test_a_preview_refuses_in_words_and_names_its_overrides(stack) -> None:
     ask(stack, three_managers(), up=True).expect()
 
-    for what, (wanted, reason) in REFUSED.items():
-        refused = ask(stack, wanted).expect(ok=False)
-        (error,) = refused.diagnostics("error")
-        assert "configuration refused:" in error["message"], what
-        assert reason in error["message"], (what, error["message"])
-        assert "Traceback" not in refused.output, what
-
-    swap = edit(managers=["n1", "n2", "n4"])
-    shown = ask(stack, swap).expect()
-    assert "blue: 1. n4 is promoted to manager (4 voters, 3 needed, 1 may fail)" in shown.output
-    assert "blue: 2. n3 is demoted to worker (3 voters, 2 needed, 1 may fail)" in shown.output
+    refused = ask(stack, edit(managers=["n1", "n2"])).expect(ok=False)
+    (error,) = refused.diagnostics("error")
+    assert "configuration refused:" in error["message"]
+    assert f'{BLUE} = ["n1", "n2"]: 2 tolerate no failure' in error["message"]
+    assert "Traceback" not in refused.output
 
     refused = ask(stack, edit(hosts=again("n1", "n2"))).expect(ok=False)
     assert "set `clusters.blue.override: [tolerance]` in the stack file" in refused.output

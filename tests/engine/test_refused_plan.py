@@ -175,6 +175,7 @@ def chains(stack) -> dict[str, tuple]:
     return {each["urn"]: (each.get("id"), each.get("inputs"), each.get("outputs")) for each in resources}
 
 
+@pytest.mark.quick
 def test_a_refused_plan_stops_every_host_also_without_a_preview(stack) -> None:
     made, notes = stack.up_with(document())
     made.expect()

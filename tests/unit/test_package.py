@@ -12,6 +12,8 @@ import pytest
 from tests.package import CHECKOUT, build, copy_sources
 from tests.unit.docs.markdown import Document
 
+pytestmark = pytest.mark.integration
+
 # Pulumi.yaml of the checkout names it. Projects get the one of `metalswarm/cli/launcher`.
 _OF_THE_CHECKOUT = "metalswarm/providers/server/pulumi-resource-pulumi-python"
 
