@@ -336,6 +336,7 @@ def test_driver_none_removes_the_container_manager_from_every_host(ring: Members
 
 
 def test_a_cluster_that_is_dissolved_leaves_nothing(formed: Members) -> None:
+    formed.ssh("n3").run(["rm", "/etc/consul.d/wal.json"])  # a file of the operator would stay
     names = [*SERVERS, "n4"]
     formed.together(lambda ctx, name: remove_member(ctx, formed.consul(name), destroying_cluster=True), names)
     for name in names:

@@ -96,7 +96,7 @@ def logins(lab: Lab) -> list[int]:
     ],
 )
 def test_an_empty_folder_becomes_a_swarm(source: Callable[[Path], list[str]], hosts: int, pulumi_bin: Path) -> None:
-    make, install = documented("README.md", "## First real server", "pip install")
+    enter, make, install = documented("README.md", "## First real server", "pip install")
     with TemporaryDirectory(prefix="metalswarm-team-") as home, small_lab(hosts=hosts, bmc_port=623) as lab:
         first, later = source(Path(home, "package"))
         machines = lab.spec.machines
@@ -107,8 +107,9 @@ def test_an_empty_folder_becomes_a_swarm(source: Callable[[Path], list[str]], ho
         key.parent.mkdir(mode=0o700)
         shutil.copy(lab.ssh_key, key)
         with Terminal(folder, environment(Path(home), pulumi_bin)) as terminal:
+            terminal.type(enter)
             terminal.type(make)
-            terminal.type(install.replace("~/metalswarm", f'"{first}"'))
+            terminal.type(install.replace("$clone", first))
             for command in documented("README.md", "## First real server", "pulumi login"):
                 terminal.type(command)
             named = " ".join(f"{machine.name}={machine.address},bmc={machine.bmc}" for machine in machines)

@@ -27,6 +27,7 @@ COVERS = (
 )
 
 HOSTS = ("n1", "n2")
+ROOT = Path("/var/lib/metalswarm-boot")
 
 
 def fleet(lab: Lab) -> dict[str, Any]:
@@ -63,7 +64,7 @@ def booting_stack(pulumi: Path, lab: Lab) -> Iterator[LabStack]:
 
 def folder_of(stack: LabStack) -> Path:
     """Return the folder of the boot service on the lab's interface."""
-    root = Path(stack.project.environment["METALSWARM_TEST_VAR_LIB"], "metalswarm-boot")
+    root = Path(stack.project.environment.get("METALSWARM_TEST_VAR_LIB", ROOT.parent), ROOT.name)
     return root / f"metalswarm.dev.{stack.lab.spec.interface}"
 
 

@@ -19,8 +19,7 @@ COVERS = ("README.md", "Pulumi.dev.yaml", "components")
 
 def test_the_edit_does_what_is_shown(pulumi_bin: Path, tmp_path: Path) -> None:
     readme = Document(CHECKOUT / "README.md", (CHECKOUT / "README.md").read_text(encoding="utf-8"))
-    section = Document(readme.path, readme.section("## Change the swarm"))
-    edit, shown = [block.text for block in section.blocks if block.language]
+    edit, shown, *_ = [block.text for block in readme.blocks if block.language in ("diff", "text")]
     edited = yaml.safe_load(apply((CHECKOUT / "Pulumi.dev.yaml").read_text(encoding="utf-8"), edit))
     with small_lab(hosts=6) as lab:
         stack = LabStack(tmp_path / "project", pulumi_bin, lab)
@@ -33,5 +32,6 @@ def test_the_edit_does_what_is_shown(pulumi_bin: Path, tmp_path: Path) -> None:
         assert len(expected) > 3
         printed = [line.rstrip() for line in preview.output.splitlines()]
         assert [line for line in expected if line not in printed] == [], preview.output
+        assert preview.changes == {"create": 6, "update": 1, "replace": 2, "same": 57}
         stack.up().expect()
         assert set(stack.up().expect().changes) == {"same"}

@@ -117,7 +117,7 @@ def _is_read(name: str, known: str) -> bool:
 
 def _sources() -> str:
     """What the program and its tests are written of, without these documents' own tests."""
-    folders = ("components", "metalswarm", "providers", "tools", "tests/engine", "tests/lab")
+    folders = ("components", "lab", "metalswarm", "providers", "tools", "tests/engine", "tests/lab")
     files = [path for folder in folders for path in (CHECKOUT / folder).rglob("*.py")]
     files += [CHECKOUT / ".envrc", CHECKOUT / "Makefile", *CHECKOUT.glob("metalswarm/cli/workflows/*")]
     return "\n".join(path.read_text(encoding="utf-8") for path in files)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import tomllib
 from pathlib import Path
 
 import pytest
@@ -42,10 +41,8 @@ def test_the_first_settings_are_written_as_shown(tmp_path: Path, monkeypatch: py
     assert all(line.startswith("wrote ") for line in written.removesuffix(ends).splitlines())
 
 
-def test_the_documents_install_the_version_of_today() -> None:
-    version = tomllib.loads((CHECKOUT / "pyproject.toml").read_text())["tool"]["setuptools_scm"]["fallback_version"]
-    texts = "".join(page.text for page in documents())
-    assert set(re.findall(r"(?:metalswarm\.git@|git tag )v([\d.]+\d)", texts)) == {version}
+def test_no_document_depends_on_a_git_tag() -> None:
+    assert re.findall(r"@v\d.*|git tag.*", "".join(page.text for page in documents())) == []
 
 
 def test_status_has_these_columns() -> None:
