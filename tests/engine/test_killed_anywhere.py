@@ -72,6 +72,11 @@ CHANGES = {
 }
 
 
+def parts(change: str) -> range:
+    """Number the jobs that share the boundaries of a change. Each boundary takes two updates."""
+    return range(8 if change == "birth" else 4)
+
+
 def victims(change: str) -> tuple[str, ...]:
     """Who may be killed. A `runner` is an engine whose machine is gone with it, and the host records on its disk.
 
@@ -279,12 +284,15 @@ def test_a_join_that_was_killed_and_taken_back(walks: Callable[[str], Walk], tmp
 
 @pytest.mark.full
 @pytest.mark.job
-@pytest.mark.parametrize("change", ["join", "removal", "demotion", "reinstall"])
+@pytest.mark.parametrize(
+    ("change", "part"),
+    [(change, part) for change in ("join", "removal", "demotion", "reinstall") for part in parts(change)],
+)
 def test_every_boundary_of_a_change_that_is_taken_back(
-    walks: Callable[[str], Walk], tmp_path: Path, change: str
+    walks: Callable[[str], Walk], tmp_path: Path, change: str, part: int
 ) -> None:
     failed = {}
-    for boundary in walks(change).boundaries:
+    for boundary in walks(change).boundaries[part :: len(parts(change))]:
         try:
             take_back(walks(change), boundary, tmp_path / "cut")
         except AssertionError as error:
@@ -318,10 +326,13 @@ def test_new_seeds_of_each_commit(walks: Callable[[str], Walk], tmp_path: Path, 
 
 @pytest.mark.full
 @pytest.mark.job
-@pytest.mark.parametrize(("change", "victim"), [(change, victim) for change in CHANGES for victim in victims(change)])
-def test_every_boundary(walks: Callable[[str], Walk], tmp_path: Path, change: str, victim: str) -> None:
+@pytest.mark.parametrize(
+    ("change", "victim", "part"),
+    [(change, victim, part) for change in CHANGES for victim in victims(change) for part in parts(change)],
+)
+def test_every_boundary(walks: Callable[[str], Walk], tmp_path: Path, change: str, victim: str, part: int) -> None:
     failed = {}
-    for boundary in walks(change).boundaries:
+    for boundary in walks(change).boundaries[part :: len(parts(change))]:
         try:
             cut_short(walks(change), boundary, victim, tmp_path / "cut")
         except AssertionError as error:

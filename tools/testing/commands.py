@@ -26,7 +26,7 @@ _DURATIONS = ROOT / "tests" / "durations.json"
 _PYTEST = (PYTHON, "-m", "pytest", "-q")
 _UNIT = ("tests/unit", "tests/bmc")
 _UNKNOWN = 300.0
-_RETRY = 420
+_RETRY = 360
 """Seconds after the time budget in which failed long tests may run again."""
 
 
@@ -34,7 +34,7 @@ def run_tests(suites: Sequence[str], *, folder: str | None = None, minutes: floa
     """Prepare this machine and run tests; return an exit code. A run of every test can be resumed.
 
     :param folder: run only the long tests that cover this directory.
-    :param minutes: time budget of the long tests, with their preparation.
+    :param minutes: time budget of the long tests, after their preparation.
     :raises ToolError: this machine cannot run the tests.
     """
     _require(suites)
@@ -53,7 +53,7 @@ def run_tests(suites: Sequence[str], *, folder: str | None = None, minutes: floa
     if "integration" in suites:
         _integration(run)
     if "long" in suites:
-        _long(run, folder, time.monotonic() + minutes * 60 if minutes else None)
+        _long(run, folder, minutes)
     if full and is_success(run.results):
         durations = {name: round(result.seconds) for name, result in run.results.items()}
         _DURATIONS.write_text(json.dumps(durations, indent=1, sort_keys=True) + "\n", encoding="utf-8")
@@ -111,7 +111,7 @@ def _integration(run: Run) -> None:
         run.check(sorted(checks, key=lambda check: -check.seconds), lanes=2)
 
 
-def _long(run: Run, folder: str | None, until: float | None) -> None:
+def _long(run: Run, folder: str | None, minutes: float | None) -> None:
     if not _prepared(run, preparation(lab=False)):
         return
     groups = in_order(_groups(run, "long", "tests"), changed_files(ROOT), commit_day(ROOT))
@@ -119,11 +119,12 @@ def _long(run: Run, folder: str | None, until: float | None) -> None:
         groups = _about(folder, groups)
     say("Missing Debian packages are installed and stay: those of `make test-integration`, QEMU and its firmware.")
     jobs = preparation(for_tests=True, emulated=True)
-    if not (until or folder):
+    if not (minutes or folder):
         # A test would otherwise spend the minutes of its job on these builds.
         jobs += [tool(name, name, seconds=300) for name in ("gitea", "gitea-runner", "docker-plugin")]
     if _prepared(run, jobs):
         checks = [_of_group(group) for group in groups]
+        until = time.monotonic() + minutes * 60 if minutes else None
         run.check(checks, lanes=2, until=until)
         run.retry(checks, until=until and until + _RETRY)
 
