@@ -54,9 +54,13 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         config.option.listing.write_text(json.dumps(rows))
 
 
+def _reason(report) -> str:
+    return "expected to fail" if hasattr(report, "wasxfail") else report.longrepr[2].removeprefix("Skipped: ")
+
+
 def _fail_if_skipped_in_ci(report):
     if report.skipped and os.environ.get("CI") == "true":
-        report.outcome, report.longrepr = "failed", f"{report.longrepr[2]}. CI must run every test."
+        report.outcome, report.longrepr = "failed", f"{_reason(report)}. CI must run every test."
     return report
 
 
@@ -76,7 +80,7 @@ class _Results:
 
     def pytest_runtest_logreport(self, report) -> None:
         if report.when == "call" or not report.passed:
-            reason = report.longrepr[2].removeprefix("Skipped: ") if report.skipped else ""
+            reason = _reason(report) if report.skipped else ""
             with self._path.open("a") as file:
                 print(json.dumps([report.nodeid, report.outcome, reason]), file=file)
 

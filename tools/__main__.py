@@ -98,7 +98,7 @@ def main() -> int:
     parser.add_argument("--suite", choices=SUITES, help="test: only this suite")
     parser.add_argument("--full", action="store_true", help="test: with every long test")
     parser.add_argument("--folder", help="test: only what is about this folder, on virtual servers")
-    parser.add_argument("--minutes", type=float, help="test: with long tests, for this many minutes")
+    parser.add_argument("--minutes", type=float, help="test: with the long tests that end within this time")
     options = parser.parse_args()
     if options.minutes is not None and not options.minutes > 0:
         parser.error("argument --minutes: must be above 0")
@@ -114,7 +114,7 @@ def main() -> int:
         say(str(error))
         return 1
     except KeyboardInterrupt:
-        say("interrupted; run it again, it resumes")
+        say("interrupted" if options.name == "test" and not options.full else "interrupted; run it again, it resumes")
         return 130
     if path:
         print(path)

@@ -36,6 +36,7 @@ class Job:
     :ivar seconds: usual length on 2 cores, for the estimate of the time left.
     :ivar builds: it fills all processors; such jobs wait for each other.
     :ivar timeout: seconds after which the job is stopped, and fails.
+    :ivar inherits: file descriptors that stay open in the command.
     :ivar cut_short: it was stopped because the time of the whole run was over.
     :ivar code: exit code; None before the end, and for a job that was not started.
     :ivar last: last line of the output.
@@ -50,6 +51,7 @@ class Job:
     builds: bool = False
     environment: Mapping[str, str] = field(default_factory=dict)
     timeout: float = math.inf
+    inherits: Sequence[int] = ()
     cut_short: bool = False
     code: int | None = None
     last: str = ""
@@ -83,6 +85,7 @@ class Job:
                 stderr=subprocess.STDOUT,
                 text=True,
                 errors="replace",
+                pass_fds=self.inherits,
                 # Ctrl-C reaches every command once, through `signal`: a second one would cut its cleaning up short.
                 start_new_session=True,
             )

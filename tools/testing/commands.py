@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fcntl
 import importlib.util
 import json
 import os
@@ -25,7 +26,7 @@ _RESULTS = ROOT / ".metalswarm" / "results"
 _DURATIONS = ROOT / "tests" / "durations.json"
 _PYTEST = (PYTHON, "-m", "pytest", "-q")
 _UNIT = ("tests/unit", "tests/bmc")
-_UNKNOWN = 300.0
+_UNKNOWN = 240.0
 _RETRY = 360
 """Seconds after the time budget in which failed long tests may run again."""
 
@@ -34,14 +35,17 @@ def run_tests(suites: Sequence[str], *, folder: str | None = None, minutes: floa
     """Prepare this machine and run tests; return an exit code. A run of every test can be resumed.
 
     :param folder: run only the long tests that cover this directory.
-    :param minutes: time budget of the long tests, after their preparation.
+    :param minutes: time budget of the long tests, after their preparation; with all suites, of the whole run.
     :raises ToolError: this machine cannot run the tests.
     """
+    started = time.monotonic()
     _require(suites)
+    if folder and not (ROOT / folder).exists():
+        raise ToolError(f"FOLDER={folder}", seen="no such path", next_step="name a directory like metalswarm/swarm")
     full = suites == SUITES and not minutes
     code = fingerprint(ROOT) if full else ""
     file = usable(_RESULTS) / (f"full-{code}.json" if full else f"{'-'.join(suites)}.json")
-    run = Run(file, usable(LOGS), resume=bool(code))
+    run = Run(file, usable(LOGS), resume=bool(code), locks=[_lock()])
     if run.results:
         say(f"resuming: {len(run.results)} jobs have passed on this code; to start over, delete {file}")
     elif full and not code:
@@ -53,11 +57,13 @@ def run_tests(suites: Sequence[str], *, folder: str | None = None, minutes: floa
     if "integration" in suites:
         _integration(run)
     if "long" in suites:
-        _long(run, folder, minutes)
+        _long(run, folder, minutes, started if suites == SUITES else None)
     if full and is_success(run.results):
         durations = {name: round(result.seconds) for name, result in run.results.items()}
         _DURATIONS.write_text(json.dumps(durations, indent=1, sort_keys=True) + "\n", encoding="utf-8")
         file.unlink()
+    if any(result.left_out for result in run.results.values()):
+        say(f"{file} names the jobs that were left out")
     return _conclude(run.results)
 
 
@@ -72,6 +78,19 @@ def summarize() -> int:
 def _conclude(results: Mapping[str, Result]) -> int:
     print("", *summary(results), sep="\n")
     return 0 if is_success(results) else 1
+
+
+def _lock() -> int:
+    """Keep other runs out of this checkout until this process and its jobs have ended."""
+    path = _RESULTS / "lock"
+    descriptor = os.open(path, os.O_CREAT | os.O_WRONLY, 0o644)
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        os.close(descriptor)
+        next_step = f"wait for them to end; `fuser -v '{path}'` lists their processes"
+        raise ToolError("starting tests", seen="tests still run in this checkout", next_step=next_step) from None
+    return descriptor
 
 
 def _require(suites: Sequence[str]) -> None:
@@ -111,7 +130,7 @@ def _integration(run: Run) -> None:
         run.check(sorted(checks, key=lambda check: -check.seconds), lanes=2)
 
 
-def _long(run: Run, folder: str | None, minutes: float | None) -> None:
+def _long(run: Run, folder: str | None, minutes: float | None, since: float | None) -> None:
     if not _prepared(run, preparation(lab=False)):
         return
     groups = in_order(_groups(run, "long", "tests"), changed_files(ROOT), commit_day(ROOT))
@@ -124,7 +143,7 @@ def _long(run: Run, folder: str | None, minutes: float | None) -> None:
         jobs += [tool(name, name, seconds=300) for name in ("gitea", "gitea-runner", "docker-plugin")]
     if _prepared(run, jobs):
         checks = [_of_group(group) for group in groups]
-        until = time.monotonic() + minutes * 60 if minutes else None
+        until = (since or time.monotonic()) + minutes * 60 if minutes else None
         run.check(checks, lanes=2, until=until)
         run.retry(checks, until=until and until + _RETRY)
 
@@ -132,7 +151,8 @@ def _long(run: Run, folder: str | None, minutes: float | None) -> None:
 def _groups(run: Run, suite: str, *paths: str) -> list[Group]:
     listing = _RESULTS / f"listing-{suite}.json"
     collect = [*_PYTEST, "-q", "--collect-only", f"--suite={suite}", f"--listing={listing}", *paths]
-    found = _prepared(run, [Job(f"list of {suite} tests", collect, seconds=15)])
+    # With CI, a module that skips itself on import is an error. It would otherwise be missing from the list.
+    found = _prepared(run, [Job(f"list of {suite} tests", collect, seconds=15, environment={"CI": "true"})])
     return groups_of(json.loads(listing.read_text(encoding="utf-8"))) if found else []
 
 

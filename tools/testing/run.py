@@ -40,11 +40,12 @@ class Run:
     """Results by job.
 
     :param resume: do not repeat the jobs that have passed according to `file`.
+    :param locks: file descriptors that jobs keep open, also after this process was killed.
     """
 
-    def __init__(self, file: Path, logs: Path, *, resume: bool = False) -> None:
+    def __init__(self, file: Path, logs: Path, *, resume: bool = False, locks: Sequence[int] = ()) -> None:
         self.results = {name: one for name, one in read_results(file).items() if one.complete} if resume else {}
-        self._file, self._logs = file, logs
+        self._file, self._logs, self._locks = file, logs, locks
         self._save()
 
     def record(self, name: str, result: Result) -> None:
@@ -56,7 +57,10 @@ class Run:
 
         :param until: monotonic seconds; tests that have not ended by then are left out.
         """
-        self._run([check for check in checks if check.name not in self.results], lanes, until, again=False)
+        pending = [check for check in checks if check.name not in self.results]
+        self.results |= {check.name: Result(failed=[f"{check.name} did not finish"]) for check in pending}
+        self._save()
+        self._run(pending, lanes, until, again=False)
 
     def retry(self, checks: Sequence[Check], *, until: float | None = None) -> None:
         """Run each failed check again, alone, to tell flaky tests from broken ones."""
@@ -66,7 +70,9 @@ class Run:
         jobs: dict[Job, Check] = {}
         for check in checks:
             name = f"{check.name} again" if again else check.name
-            job = Job(name, check.command, seconds=check.seconds, environment=check.environment, timeout=_TIMEOUT)
+            job = Job(name, check.command, seconds=check.seconds, environment=check.environment, inherits=self._locks)
+            # The end of a time budget must not hide a job that hangs.
+            job.timeout = 120 + 4 * check.seconds if until else _TIMEOUT
             self._rows(job).unlink(missing_ok=True)
             if "pytest" in job.command:
                 job.command = [*job.command, f"--results={self._rows(job)}"]
@@ -76,8 +82,12 @@ class Run:
             check, rows = jobs.pop(job), self._rows(job)
             lines = rows.read_text(encoding="utf-8").splitlines() if rows.exists() else []
             result = Result.of(check.name, 0 if job.cut_short else job.code or 0, map(json.loads, lines), job.length)
+            missing = check.size - result.passed - len(result.failed + result.skipped)
             if job.cut_short or job.code is None:
-                result = replace(result, left_out=check.size - result.passed - len(result.failed + result.skipped))
+                # Tests have not passed before their fixtures have ended.
+                result = replace(result, passed=0, left_out=missing + result.passed)
+            elif missing > 0 and not result.failed and "pytest" in job.command:
+                result = replace(result, failed=[f"{check.name} ended before its last test"])
             self.record(check.name, self.results[check.name].retried(result) if again else result)
 
         run_jobs(list(jobs), self._logs, lanes=lanes, until=until, ended=ended)

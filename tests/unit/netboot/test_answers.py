@@ -97,6 +97,7 @@ def test_another_machine_than_the_inventory_says_is_refused() -> None:
     assert machine_script(replace(TASK, system=None), MACHINE, "http://b", {}).startswith("# Reports the hardware")
 
 
+@pytest.mark.integration
 def test_openssl_makes_the_same_proof() -> None:
     secret = "4d53573100112233445566778899aabb"
     command = ["openssl", "dgst", "-sha256", "-mac", "HMAC", "-macopt", f"hexkey:{secret}", "-r"]

@@ -163,6 +163,7 @@ def test_the_secrets_of_services_and_registries_are_known() -> None:
 
 
 @pytest.mark.parametrize("before", ["no key", "a key", "a key with a passphrase"])
+@pytest.mark.integration
 def test_the_printed_commands_store_a_key_that_can_be_used(tmp_path: Path, monkeypatch, before: str) -> None:
     monkeypatch.setenv("HOME", str(tmp_path))
     (tmp_path / ".ssh").mkdir()

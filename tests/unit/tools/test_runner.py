@@ -15,7 +15,7 @@ from tools.testing import commands
 from tools.testing.checkout import fingerprint
 from tools.testing.plan import groups_of
 from tools.testing.results import is_success, summary
-from tools.testing.run import Check, Run
+from tools.testing.run import Check, Run, read_results
 
 PYTEST = [sys.executable, "-m", "pytest", "-p", "tests.suites"]
 
@@ -97,11 +97,30 @@ def test_an_interrupted_run_repeats_only_what_has_not_passed(run, tmp_path):
     ]
     with pytest.raises(KeyboardInterrupt):
         run.check(checks, lanes=1)
+    assert summary(read_results(tmp_path / "results.json"))[-1] == "0 passed, 3 failed, 0 skipped"
     Path("second").touch()
     resumed = Run(tmp_path / "results.json", tmp_path, resume=True)
     resumed.check(checks, lanes=1)
     assert Path("ran").read_text().split() == [*"abcbcd"]
     assert [result.complete for result in resumed.results.values()] == [True] * 4
+
+
+@pytest.mark.parametrize("body", ["pytest.exit('early', 0)", "pytest.xfail()"])
+def test_exit_code_0_is_not_enough(run, body):
+    run.check([module(f"def test_a(): {body}")], lanes=1)
+    assert not run.results["test_a.py"].complete
+
+
+def test_a_job_that_hangs_fails(run, monkeypatch):
+    monkeypatch.setattr("tools.testing.run._TIMEOUT", 0)
+    run.check([shell("hangs", "exec sleep 100")], lanes=1)
+    assert run.results["hangs"].failed
+
+
+def test_a_second_run_in_one_checkout_is_refused(tmp_path, monkeypatch):
+    monkeypatch.setattr(commands, "_RESULTS", tmp_path)
+    with os.fdopen(commands._lock(), "w"), pytest.raises(ToolError, match="tests still run"):
+        commands._lock()
 
 
 def test_a_run_is_not_resumed_on_other_code(tmp_path):
