@@ -63,6 +63,7 @@ class Deadlines(Setting):
     drain: Duration = 300
     manager: Duration = 180
     evict: Duration = 60
+    job: Duration = 3600
 
     def __post_init__(self) -> None:
         # An error says which setting to increase.

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import math
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import Enum
 from typing import Any
 
@@ -19,6 +20,8 @@ __all__ = [
     "ServiceState",
     "changed_at",
     "examine_service",
+    "is_job",
+    "latest_run",
     "most_attempts",
     "state_of",
 ]
@@ -67,7 +70,6 @@ def state_of(
     nodes: Sequence[NodeCandidate],
     *,
     since: str = "",
-    is_job: bool = False,
     missing: Sequence[str] = (),
 ) -> ServiceState:
     """Return the state of a service.
@@ -83,7 +85,7 @@ def state_of(
     unable = [task for task in failed if not has_exited(task)]
     unplaced = [task for task in recent if task.state in UNPLACED and task.message]
     wanted = [task for task in history if task.wanted in _WANTED]
-    running, count = _count(service, history, wanted, nodes, is_job=is_job)
+    running, count = _count(service, history, wanted, nodes)
     count += len(missing)
     state = str(update.get("State") or "")
     cause = cause_of(recent, overcome=state in STOPPED)
@@ -100,7 +102,7 @@ def state_of(
 
 
 def _count(
-    service: Service, history: Sequence[Task], wanted: Sequence[Task], nodes: Sequence[NodeCandidate], *, is_job: bool
+    service: Service, history: Sequence[Task], wanted: Sequence[Task], nodes: Sequence[NodeCandidate]
 ) -> tuple[int, int]:
     """Return how many tasks run and how many should. A task that has done its work counts as running.
 
@@ -111,8 +113,6 @@ def _count(
     for task in history:
         newest.setdefault(place_of(task), task)
     done = sum(task.state == "complete" for task in newest.values())
-    if is_job:
-        return done + sum(task.state == "running" for task in wanted), max(1, len(newest))
     if service.replicas is not None:
         return done + sum(task.state == "running" for task in wanted), service.replicas
     fitting = {node.id for node in nodes if node.open and fits(service, node)}
@@ -126,7 +126,8 @@ def most_attempts(tasks: Iterable[Task]) -> int:
 
 def changed_at(entry: Mapping[str, Any]) -> str:
     """Return when the tasks of a service began to change. Later writes, like the end of an update, do not count."""
-    started = (entry.get("UpdateStatus") or {}).get("StartedAt")
+    job, update = entry.get("JobStatus") or {}, entry.get("UpdateStatus") or {}
+    started = job.get("LastExecution") or update.get("StartedAt")
     return sortable(str(started or entry["UpdatedAt" if "PreviousSpec" in entry else "CreatedAt"]))
 
 
@@ -137,6 +138,44 @@ def examine_service(
 
     :param missing: see :func:`state_of`. An update leaves them out, because it does not wait for dead hosts.
     """
-    is_job = any(mode.endswith("Job") for mode in entry["Spec"].get("Mode") or {})
+    if is_job(entry):
+        return _job_state(entry, latest_run(entry, tasks), nodes)
     update = entry.get("UpdateStatus") or {}
-    return state_of(service_of(entry), update, tasks, nodes, since=changed_at(entry), is_job=is_job, missing=missing)
+    return state_of(service_of(entry), update, tasks, nodes, since=changed_at(entry), missing=missing)
+
+
+def is_job(entry: Mapping[str, Any]) -> bool:
+    return any(mode.endswith("Job") for mode in entry["Spec"].get("Mode") or {})
+
+
+def latest_run(entry: Mapping[str, Any], tasks: Iterable[Task]) -> list[Task]:
+    """Return the tasks of a job's latest run. Each update of a job starts another run."""
+    since = changed_at(entry)
+    # A replicated job counts its slots from 0, which in other services means that a task has none.
+    shift = int("ReplicatedJob" in entry["Spec"]["Mode"])
+    return [replace(task, slot=task.slot + shift) for task in tasks if task.created >= since]
+
+
+def _job_state(entry: Mapping[str, Any], run: Sequence[Task], nodes: Sequence[NodeCandidate]) -> ServiceState:
+    """Return the state of a job. It is done when its tasks have completed, not when they run."""
+    complete = {place_of(task) for task in run if task.state == "complete"}
+    left = [task for task in run if place_of(task) not in complete]
+    replicated = entry["Spec"]["Mode"].get("ReplicatedJob")
+    if replicated is not None:
+        wanted = int(replicated.get("TotalCompletions", replicated.get("MaxConcurrent", 1)))
+    else:
+        fitting = {node.id for node in nodes if node.open and fits(service_of(entry), node)}
+        # Swarm creates the tasks of all nodes together. A node that went away will not complete its task.
+        left = [task for task in left if task.node in fitting or task.state == "failed"]
+        wanted = len(complete | set(map(place_of, left))) if run else len(fitting)
+    done = len(complete)
+    if done >= wanted:
+        return ServiceState(Phase.RUNS, running=wanted, wanted=wanted)
+    problem, cause = f"{done} of {wanted} tasks completed", cause_of(left, overcome=True)
+    failed = [task for task in left if task.state in ("rejected", "failed")]
+    policy = entry["Spec"]["TaskTemplate"].get("RestartPolicy") or {}
+    restarts = 0 if policy.get("Condition") == "none" else policy.get("MaxAttempts") or math.inf
+    if most_attempts(failed) > restarts or most_attempts(task for task in failed if not has_exited(task)) >= ATTEMPTS:
+        return ServiceState(Phase.FAILS, f"the job has failed ({problem})", cause, done, wanted)
+    waits = cause and all(task.state in UNPLACED for task in left)
+    return ServiceState(Phase.WAITS if waits else Phase.STARTS, problem, cause, done, wanted)

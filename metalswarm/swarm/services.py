@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from metalswarm.advice import restart_docker
@@ -23,6 +23,8 @@ from metalswarm.swarm.service_state import (
     ServiceState,
     changed_at,
     examine_service,
+    is_job,
+    latest_run,
     most_attempts,
 )
 from metalswarm.swarm.spec import DRAINED_LABEL
@@ -52,6 +54,9 @@ _REPLACE_SECONDS, _HOMELESS_SECONDS = 8.0, 25.0
 _NOTICE_SECONDS = 2.0
 # Source: swarmkit, design/task_model.md: states in which a task still has its container.
 _ALIVE = ("starting", "running")
+_ENDED = {"complete", "failed", "rejected", "shutdown", "orphaned"}
+# Time in which Swarm creates the next task of a job, also if it elects a leader first.
+_IDLE_SECONDS = 25.0
 
 
 def group_tasks(api: DockerApi, services: Sequence[str]) -> dict[str, list[Task]]:
@@ -93,19 +98,23 @@ class _Watch:
     """One service during the wait.
 
     :ivar monitor: seconds for which all new tasks must run.
+    :ivar attempts: exits of one task after which the service is given up.
     :ivar since: time of the last change.
     :ivar shown: last problem that the user has seen.
     :ivar phase_since: when the phase began, in seconds of this run.
     :ivar excused: tasks that ended while other services were still starting.
+    :ivar busy_at: when a job last had an unfinished task, in seconds of this run; None for other services.
     """
 
     name: str
     monitor: float
+    attempts: int
     since: str = ""
     state: ServiceState = field(default_factory=lambda: ServiceState(Phase.STARTS))
     shown: str = ""
     phase_since: float = -1.0
     excused: frozenset[Task] | None = None
+    busy_at: float | None = None
     is_placed_again: bool = False
     is_done: bool = False
     tasks: Sequence[Task] = field(default=(), repr=False)
@@ -125,7 +134,9 @@ class _Watches:
         self._ctx = ctx
         self._cluster = cluster
         self._errors = TaskErrors(ctx)
-        self._services = {str(entry["ID"]): _Watch(str(entry["Spec"]["Name"]), _monitor(entry)) for entry in entries}
+        self._services = {
+            str(entry["ID"]): _Watch(str(entry["Spec"]["Name"]), _monitor(entry), _attempts(entry)) for entry in entries
+        }
 
     def look(self, api: DockerApi, *, joining: bool = False) -> list[_Watch]:
         """Read all services. Return those that may still run.
@@ -149,7 +160,8 @@ class _Watches:
                 watch.state, watch.is_done = ServiceState(Phase.RUNS), True
                 continue
             watch.tasks, watch.since = tasks.get(id_, []), changed_at(entries[id_])
-            self._note(watch, examine_service(entries[id_], watch.tasks, nodes), now)
+            state = examine_service(entries[id_], watch.tasks, nodes)
+            self._note(watch, _unless_idle(watch, entries[id_], state, now) if is_job(entries[id_]) else state, now)
             if watch.state.phase is Phase.WAITS:
                 if joining or is_stopping:
                     watch.phase_since = now
@@ -181,8 +193,9 @@ class _Watches:
         waited = now - watch.phase_since
         if waited >= _REPLACE_SECONDS and not watch.is_placed_again:
             watch.is_placed_again = True
-            # A forced update would also restart tasks that run.
-            if not any(task.state in _ALIVE for task in watch.tasks):
+            # A forced update would also restart tasks that run, and repeat those of a job.
+            has_worked = is_job(entry) and watch.state.running
+            if not (has_worked or any(task.state in _ALIVE for task in watch.tasks)):
                 replace_tasks(api, entry)
         # A node that this run has drained takes the tasks after its restart.
         service = service_of(entry)
@@ -190,6 +203,19 @@ class _Watches:
             fits(service, node) for node in nodes if DRAINED_LABEL in node.labels
         ):
             watch.give_up()
+
+
+def _unless_idle(watch: _Watch, entry: Mapping[str, Any], state: ServiceState, now: float) -> ServiceState:
+    """Return the state of a job, which is final if Swarm starts no further task."""
+    states = {task.state for task in latest_run(entry, watch.tasks)}
+    if watch.busy_at is None or states - _ENDED:
+        watch.busy_at = now
+    if state.phase is not Phase.STARTS or now - watch.busy_at < _IDLE_SECONDS:
+        return state
+    # Swarm deletes the completed tasks of a node together with the node.
+    if states <= {"complete"}:
+        return ServiceState(Phase.RUNS)
+    return ServiceState(Phase.FAILS, f"the job has stopped ({state.problem})", state.cause)
 
 
 def _give_up_exits(left: Collection[_Watch]) -> None:
@@ -200,7 +226,7 @@ def _give_up_exits(left: Collection[_Watch]) -> None:
         return
     for watch in left:
         watch.excused = watch.exits if watch.excused is None else watch.excused
-        if most_attempts(watch.exits - watch.excused) >= ATTEMPTS:
+        if watch.state.problem and most_attempts(watch.exits - watch.excused) >= watch.attempts:
             watch.give_up()
 
 
@@ -209,7 +235,8 @@ def await_services(
 ) -> dict[str, ServiceState]:
     """Wait until all tasks of the services run, and go on running for the time that updates are monitored.
 
-    Tasks may need a worker that still joins in this run. So the deadline begins when no worker is missing.
+    Tasks may need a worker that still joins in this run. So the deadline begins when no worker is missing, and when
+    all jobs have ended, because services may wait for a migration.
 
     :param services: IDs.
     :returns: the problem of each service that does not run, by name. The wait ends when no other attempt can help.
@@ -228,15 +255,27 @@ def await_services(
             left = watched.look(api, joining=True) if joining else []
         return Pending(f"{_counted(left)}; {', '.join(joining)} will join") if left else True
 
+    jobs = {str(entry["Spec"]["Name"]) for entry in entries if is_job(entry)}
+
+    def has_run_jobs() -> bool | Pending:
+        with managers() as api:
+            left = [watch for watch in watched.look(api) if watch.name in jobs and watch.state.phase is not Phase.RUNS]
+        return Pending(_counted(left)) if left else True
+
     def is_stable() -> bool | Pending:
         with managers() as api:
             left = watched.look(api)
         return Pending(_counted(left)) if left else True
 
+    stable, limits = f"every service of {cluster} runs or has failed", ctx.fleet.deadlines
     try:
-        for probe, seconds in ((has_workers, timeout(ctx, cluster)), (is_stable, ctx.fleet.deadlines.swarm + whole)):
+        for what, probe, seconds in (
+            (stable, has_workers, timeout(ctx, cluster)),
+            *([(f"the jobs of {cluster} have ended", has_run_jobs, limits.job)] if jobs else []),
+            (stable, is_stable, limits.swarm + whole),
+        ):
             wait_until(
-                f"every service of {cluster} runs or has failed",
+                what,
                 probe,
                 deadline=ctx.run.deadline(seconds),
                 fail=lambda late, seen: _Late(late, seen=seen),
@@ -246,6 +285,10 @@ def await_services(
         if not watched.failures():  # no manager answered
             raise
         ctx.run.progress(f"{cluster}: {late.what}")
+        return {
+            name: replace(state, problem=f"{state.problem}; {late.what}") if name in jobs else state
+            for name, state in watched.failures().items()
+        }
     return watched.failures()
 
 
@@ -256,6 +299,12 @@ class _Late(ClusterError):
 def _counted(left: Sequence[_Watch]) -> str:
     starting = sorted(watch.name for watch in left if watch.state.phase is not Phase.RUNS)
     return f"not yet: {', '.join(starting)}" if starting else "all tasks run; monitoring them"
+
+
+def _attempts(entry: Mapping[str, Any]) -> int:
+    """Return how often a task may exit. A job gets all the restarts that it asks for."""
+    policy = entry["Spec"]["TaskTemplate"].get("RestartPolicy") or {}
+    return max(ATTEMPTS, int(policy.get("MaxAttempts") or 0) + 1) if is_job(entry) else ATTEMPTS
 
 
 def _monitor(entry: Mapping[str, Any]) -> float:

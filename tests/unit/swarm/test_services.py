@@ -60,12 +60,6 @@ def test_a_global_service_without_a_fitting_node_waits_for_none() -> None:
     assert state_of(service, {}, [], NODES).phase is Phase.RUNS
 
 
-def test_a_job_may_have_ended() -> None:
-    service = Service("web", "web", None)
-    assert state_of(service, {}, [], NODES, is_job=True).phase is Phase.STARTS
-    assert state_of(service, {}, [task("complete", "complete")], NODES, is_job=True).phase is Phase.RUNS
-
-
 @pytest.mark.parametrize("state", ["paused", "rollback_started", "rollback_paused", "rollback_completed"])
 def test_a_failed_update_is_an_error_with_its_cause(state: str) -> None:
     service, update = Service("web", "web", 1), {"State": state, "Message": "update paused due to failure"}
