@@ -4,33 +4,53 @@ from __future__ import annotations
 
 import threading
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 from metalswarm.providers import preview, process
+from metalswarm.rollout.destroying import describe_deletion
 from metalswarm.settings.codec import encode
 
 __all__ = ["look_at_clusters", "name_services"]
 
 _lock = threading.Lock()
-_named: set[str] = set()
+# By stack: the error of its preparation, or None.
+_prepared: dict[str, Exception | None] = {}
 
 
 def name_services(owner: str) -> None:
-    """Name what the living clusters contain, before the first resource is deleted. Do nothing in any other run.
+    """Back up the living clusters and name their contents, before a destroy deletes the first resource.
 
-    The engine deletes many resources at once, so all of them wait for this look.
+    The engine deletes many resources at once, so all of them wait for this, and fail with it.
     """
     if not preview.is_destroy():
         return
     with _lock:
-        if owner in _named:
-            return
-        _named.add(owner)
-        from metalswarm.swarm.contents import observe_contents
+        if owner not in _prepared:
+            try:
+                _prepare(owner)
+                _prepared[owner] = None
+            except Exception as error:
+                _prepared[owner] = error
+                raise
+        if failure := _prepared[owner]:
+            raise failure
 
-        ctx = process.ctx(owner)
-        for cluster, found in observe_contents(ctx).items():
-            process.warn(f"{ctx.fleet.clusters[cluster].name}: deletes {found.describe()}")
+
+def _prepare(owner: str) -> None:
+    from metalswarm.backup.backup import back_up_destroyed
+    from metalswarm.swarm.contents import observe_contents
+
+    ctx = process.ctx(owner)
+    living = observe_contents(ctx)
+    for cluster, spec in ctx.fleet.clusters.items():
+        if cluster in living:
+            for line in back_up_destroyed(ctx, cluster, root=Path.cwd()):
+                process.warn(line)
+        elif spec.backup.automatic:
+            process.warn(f"{spec.name}: no backup: none of its managers answers")
+    for cluster, found in living.items():
+        process.warn(f"{ctx.fleet.clusters[cluster].name}: {describe_deletion(found)}")
 
 
 def look_at_clusters(owner: str) -> dict[str, Any]:

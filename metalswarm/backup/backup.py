@@ -10,6 +10,8 @@ import os
 import tarfile
 import tempfile
 import zlib
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import asdict, dataclass, replace
 from datetime import UTC, datetime
 from enum import StrEnum
@@ -42,6 +44,7 @@ __all__ = [
     "Label",
     "back_up",
     "back_up_at_risk",
+    "back_up_destroyed",
     "backup_folder",
     "check_snapshot",
     "copy_raft",
@@ -343,19 +346,49 @@ def back_up_at_risk(ctx: Context, old: FleetPlan, new: FleetPlan, *, root: Path)
         ctx.run.progress(f"{spec.name}: makes a backup first, because {', '.join(at_risk)}")
         # Those who have the data may be no members in the new settings.
         found = replace(ctx, fleet=with_cluster(ctx.fleet, old.fleet, cluster))
-        try:
-            files, missing = _back_up_parts_with_leader(found, cluster, backup_folder(found.fleet, cluster, root))
-        except MetalError as error:
-            if not isinstance(error, Cancelled):
-                option = f"set `clusters.{spec.name}.backup.automatic: false` in the stack file"
-                error.next_step = (
-                    f"{error.next_step}. To go on without a backup, {option}" if error.next_step else option
-                )
-            raise
+        folder = backup_folder(found.fleet, cluster, root)
+        with _optional(spec.name):
+            files, missing = _back_up_parts_with_leader(found, cluster, folder)
+        _prune(folder, cluster, keep=found.fleet.clusters[cluster].backup.keep)
         if not will and files:
-            lines.append(f"{spec.name}: backup before its deletion: {', '.join(map(str, files))}")
+            lines.append(_last_backup(spec.name, files))
         lines += missing
     return tuple(lines)
+
+
+def back_up_destroyed(ctx: Context, cluster: str, *, root: Path) -> list[str]:
+    """Back up a cluster before `pulumi destroy`, unless its settings forbid it.
+
+    Old backups stay, because a repeated destroy finds a swarm that has lost its services already.
+
+    :param root: the project's folder.
+    :returns: a line with the files, and one for each part without a backup.
+    """
+    spec = ctx.fleet.clusters[cluster]
+    if not spec.backup.automatic:
+        return []
+    with ReachableManagers(ctx, cluster).open(None) as found:
+        if found is None:
+            return [f"{spec.name}: no backup: none of its managers knows a leader"]
+    with _optional(spec.name):
+        files, missing = _back_up_parts_with_leader(ctx, cluster, backup_folder(ctx.fleet, cluster, root))
+    return [*([_last_backup(spec.name, files)] if files else []), *missing]
+
+
+def _last_backup(name: str, files: list[Path]) -> str:
+    return f"{name}: backup before its deletion: {', '.join(map(str, files))}"
+
+
+@contextmanager
+def _optional(name: str) -> Iterator[None]:
+    """Add the setting that skips an automatic backup to its errors."""
+    try:
+        yield
+    except MetalError as error:
+        if not isinstance(error, Cancelled):
+            option = f"set `clusters.{name}.backup.automatic: false` in the stack file"
+            error.next_step = f"{error.next_step}. To go on without a backup, {option}" if error.next_step else option
+        raise
 
 
 def write_backup(ctx: Context, folder: Path, label: Label, content: bytes) -> Path:
@@ -377,7 +410,7 @@ def write_backup(ctx: Context, folder: Path, label: Label, content: bytes) -> Pa
 
 
 def _back_up_parts_with_leader(ctx: Context, cluster: str, folder: Path) -> tuple[list[Path], list[str]]:
-    """Return the files that were written, and a line for each missing part. Delete old backups."""
+    """Return the files that were written, and a line for each missing part."""
     files: list[Path] = []
     missing: list[str] = []
     spec = MemberSpec.asking(ctx.fleet, cluster)
@@ -393,10 +426,13 @@ def _back_up_parts_with_leader(ctx: Context, cluster: str, folder: Path) -> tupl
             files.append(_back_up_swarm(ctx, cluster, folder, *found))
         except _LeaderUnreachable as error:
             missing.append(f"{cluster}: no backup of the swarm: {error.what}")
-    for kind in BackupKind:
-        for path in sorted(folder.glob(f"{cluster}-{kind}-*{_SUFFIX}"))[: -ctx.fleet.clusters[cluster].backup.keep]:
-            path.unlink(missing_ok=True)
     return files, missing
+
+
+def _prune(folder: Path, cluster: str, *, keep: int) -> None:
+    for kind in BackupKind:
+        for path in sorted(folder.glob(f"{cluster}-{kind}-*{_SUFFIX}"))[:-keep]:
+            path.unlink(missing_ok=True)
 
 
 def _back_up_swarm(ctx: Context, cluster: str, folder: Path, api: DockerApi, view: View) -> Path:

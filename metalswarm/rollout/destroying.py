@@ -11,7 +11,15 @@ from metalswarm.cluster.preview import names_in_short, sentence
 from metalswarm.rollout.summary import summarise_fleet
 from metalswarm.settings.spec import Fleet, OnLeave
 
-__all__ = ["summarise_destroy"]
+__all__ = ["describe_deletion", "summarise_destroy"]
+
+
+def describe_deletion(contents: SwarmContents) -> str:
+    """Describe which contents of a living swarm a destroy deletes, and which stay."""
+    names = dict(contents.names)
+    volumes = names.pop("volume", ())
+    kept = f"; the hosts keep {SwarmContents(names={'volume': volumes}).describe()}" if volumes else ""
+    return f"deletes {SwarmContents(names=names).describe()}{kept}"
 
 
 def summarise_destroy(
