@@ -108,6 +108,10 @@ class _Turns:
 
     async def _leave_place(self, host: str) -> None:
         await self._ended[last_resource(self._fleet, self._fleet.hosts[host]), host].wait()
+        # Other hosts may wait for its health check, which follows its hooks.
+        spec = self._fleet.hosts[host]
+        if spec.purpose.has_docker:
+            await self._await("Hook", (f"{host}.{name}" for name in spec.hooks))
         self._places.release()
 
     async def _take_turn(self, cluster: str) -> None:

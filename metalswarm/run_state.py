@@ -11,6 +11,7 @@ from dataclasses import dataclass, field, replace
 from metalswarm.cluster.verdict import Wait
 from metalswarm.errors import ClusterError
 from metalswarm.settings.spec import Fleet
+from metalswarm.trials import Edit, Layer, Trials
 from metalswarm.wait import Pending
 
 __all__ = [
@@ -47,12 +48,16 @@ class Slot:
     :ivar rank: position in the order; voters come before the other hosts of their pool.
     :ivar pool: the host's pool. Every unavailable host of a pool counts against its limit.
     :ivar voters: managers and Consul servers of the cluster; None for a host that is neither.
+    :ivar edits: what the host gets with this slot.
+    :ivar dependents: hosts that may need this one before they can pass their check, so it does not wait for them.
     """
 
     host: str
     rank: int
     pool: Group
     voters: Group | None = None
+    edits: tuple[Edit, ...] = ()
+    dependents: frozenset[str] = frozenset()
 
     @property
     def groups(self) -> tuple[Group, ...]:
@@ -107,13 +112,13 @@ def slot_of(fleet: Fleet, host: str) -> Slot | None:
 
 
 def plan_waves(slots: Iterable[Slot], *, first: Collection[str] = ()) -> tuple[tuple[str, ...], ...]:
-    """Sort slots into waves. Each host comes as early as the limits of its groups allow.
+    """Sort slots into waves. The first host is alone, and each other one comes as early as its groups allow.
 
     :param first: hosts that an earlier run left out of service; they come before all others.
     """
     waves: list[list[Slot]] = []
     for slot in sorted(slots, key=lambda slot: (slot.host not in first, slot.rank)):
-        wave = next((wave for wave in waves if _has_room(wave, slot)), None)
+        wave = next((wave for wave in waves[1:] if _has_room(wave, slot)), None)
         if wave is None:
             waves.append(wave := [])
         wave.append(slot)
@@ -202,8 +207,12 @@ class RolloutSlots:
 
     All resources of a stack run as threads of one process, so no other process holds slots. A host has one slot,
     however many operations disrupt it. The slot is released after the last of them.
+
+    :ivar global_services: IDs of the global services that each host ran before its reinstallation.
     """
 
+    trials: Trials = field(default_factory=Trials)
+    global_services: dict[str, tuple[str, ...]] = field(default_factory=dict)
     _lock: threading.RLock = field(default_factory=threading.RLock)
     _held: dict[str, _Held] = field(default_factory=dict)
     _waiting: dict[str, Slot] = field(default_factory=dict)
@@ -243,10 +252,12 @@ class RolloutSlots:
                 # A new leader is elected in about 10 s. If the leader restarts last, this happens once.
                 slot = replace(slot, rank=slot.rank + _LAST)
                 self._waiting[slot.host] = slot
-            verdict = decide_slot(
+            verdict = self._trial(slot) or decide_slot(
                 slot,
                 held={name: one.slot for name, one in self._held.items()},
-                waiting={name: one for name, one in self._waiting.items() if name not in self._blocked},
+                waiting={
+                    name: one for name, one in self._waiting.items() if not (name in self._blocked or self.ahead(one))
+                },
                 neighbours=neighbours,
                 stopped=self._stopped,
                 failed=self._failed,
@@ -263,8 +274,27 @@ class RolloutSlots:
                     next_step=self.cure(verdict.host),
                 )
             if really:
+                for edit in slot.edits:
+                    self.trials.begin(slot.host, edit)
                 self._held[slot.host] = _Held(slot)
             return True
+
+    def ahead(self, slot: Slot) -> dict[str, Layer]:
+        """Return the hosts of any pool that must pass their health check before this one, with the changed layer."""
+        with self._lock:
+            changing = self._held.keys() - self._stopped.keys()
+            return {
+                name: edit.layer
+                for edit in slot.edits
+                for name in self.trials.ahead(slot.host, edit, changing=changing)
+                if name not in slot.dependents - self.failures()
+            }
+
+    def _trial(self, slot: Slot) -> Wait | Stop | None:
+        ahead, errors = self.ahead(slot), self._failed | self._stopped
+        if failed := sorted(ahead.keys() & errors.keys()):
+            return Stop(failed[0], errors[failed[0]])
+        return Wait(f"{', '.join(ahead)} must pass the health check first") if ahead else None
 
     def holds(self, host: str) -> bool:
         """Return True if the host has a slot. A failed host keeps its slot until the run ends."""
@@ -296,7 +326,7 @@ class RolloutSlots:
                 del self._held[host]
 
     def stop(self, host: str, why: str, cure: str = "") -> None:
-        """Record a failed change. No other host of the same groups is changed in this run.
+        """Record a failed change. No other host of the same groups is changed in this run, and none gets this edit.
 
         :param cure: next step of the error.
         """

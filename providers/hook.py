@@ -7,6 +7,7 @@ from typing import Any
 import pulumi
 from pulumi.dynamic import Resource
 
+from metalswarm.cluster.diff import BEGUN
 from metalswarm.cluster.hooks import HookChange
 from metalswarm.errors import HostError, HostFault
 from metalswarm.machine.plan import DeleteReason
@@ -33,6 +34,10 @@ class HookProvider(HostResource):
         ensure_hook(ctx, pinned_access(props), str(props["hook"]), decode(HookSpec, props))
         return {}
 
+    def outlasts_failure(self, props: dict[str, Any]) -> bool:
+        # Its deletion reactivates the host.
+        return bool(props["drain"])
+
     def foresee(self, olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
         old = decode(HookSpec, olds) if olds else None
         return {"hook": HookChange(str(news["hook"]), old, decode(HookSpec, news))}
@@ -54,7 +59,7 @@ class HookProvider(HostResource):
             process.warn(f"{seen['host']}: hook {seen['hook']} has run its last command in the killed run")
 
     def delete_remote(self, props: dict[str, Any]) -> None:
-        from metalswarm.rollout.hooks import end_hook
+        from metalswarm.rollout.hooks import end_hook, revert_hook
         from metalswarm.settings.hooks import find_hook
 
         ctx, host, name = process.ctx(str(props["owner"])), str(props["host"]), str(props["hook"])
@@ -65,6 +70,8 @@ class HookProvider(HostResource):
         try:
             spec = decode(HookSpec, props)
             end_hook(ctx, pinned_access(props), name, spec, leaves=not self.keeps_host(props))
+            if spec.drain and props.get(BEGUN) and self.keeps_host(props):
+                revert_hook(ctx, pinned_access(props))
         except HostError as error:
             setting = find_hook(process.document(), name, host=host, pool=wanted.pool) if wanted else ""
             if setting and error.fault in (HostFault.COMMAND, HostFault.TIMEOUT):

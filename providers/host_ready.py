@@ -13,7 +13,7 @@ from metalswarm.machine.plan import OFF, SEEN_WRONG, wipes
 from metalswarm.machine.spec import MachineSpec, generation_of
 from metalswarm.providers import process
 from metalswarm.providers.resource import HostResource, incarnation_of, pinned_access, spec_of
-from metalswarm.settings.spec import OnLeave
+from metalswarm.settings.spec import Moment, OnLeave
 
 __all__ = ["HostReady"]
 
@@ -56,6 +56,7 @@ class HostReadyProvider(HostResource):
                 begins="machine_id" not in before,
                 reached=str(before.get("reboot", "")),
                 disrupt=disrupt,
+                moments=_moments(before, props),
             )
         outputs = _outputs(report)
         # A refresh does not see it, so it stays as it was.
@@ -139,6 +140,13 @@ def _spec(props: dict[str, Any], *, known: dict[str, Any]) -> ReadySpec:
     incarnation = incarnation_of(props)
     generation = generation_of(incarnation)
     return replace(spec_of(ReadySpec, props), generation=generation, incarnation=incarnation, known=known)
+
+
+def _moments(before: dict[str, Any], props: dict[str, Any]) -> tuple[Moment, ...]:
+    """Return the moments of hooks that the host has passed."""
+    if "machine_id" not in before:
+        return ()
+    return (Moment.READY, Moment.JOIN) if before.get("assignment") == props["assignment"] else (Moment.READY,)
 
 
 def _known(outputs: dict[str, Any]) -> dict[str, Any]:

@@ -12,7 +12,7 @@ from metalswarm.providers import process
 from metalswarm.review.quiet_settings import describe_quiet_settings
 from metalswarm.review.report import Report, changed_settings
 from metalswarm.rollout.change import Change, Installed, Operation
-from metalswarm.rollout.disks import erased_hosts
+from metalswarm.rollout.disks import erased_hosts, reinstalled_hosts
 from metalswarm.rollout.services import describe_clusters
 from metalswarm.rollout.summary import summarise_fleet
 from metalswarm.settings.codec import plain_values
@@ -29,6 +29,7 @@ __all__ = [
     "note_read",
     "note_released_settings",
     "note_stacks",
+    "reinstalled",
     "report",
 ]
 
@@ -48,6 +49,12 @@ def note_plan(old: FleetPlan, new: FleetPlan) -> None:
     global _plan
     with _lock:
         _plan = (old, new)
+
+
+def reinstalled() -> list[str]:
+    """Return the hosts that this update reinstalls, as far as the settings tell."""
+    with _lock:
+        return reinstalled_hosts(*_plan)
 
 
 def note_released_settings(last: str) -> None:

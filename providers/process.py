@@ -152,6 +152,8 @@ def ctx(owner: str) -> Context:
                 fleet, credentials, run, pins=_pins, replaced=_replaced, settled=_settled, folder=Path.cwd()
             )
             runtime.at_exit(_ctx.close)
+            serving = [one.name for one in fleet.hosts.values() if one.power == "on" and not (one.hold or one.lost)]
+            _ctx.slots.trials.resume(fleet.data(Path.cwd()).records / "unchecked", serving)
         return _ctx
 
 

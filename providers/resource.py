@@ -114,6 +114,10 @@ class HostResource(ResourceProvider):
         """
         return []
 
+    def outlasts_failure(self, props: dict[str, Any]) -> bool:
+        """Return True if the state must keep the resource after a failed create."""
+        return self.evicts or self.may_be_begun
+
     def keeps_host(self, seen: dict[str, Any]) -> bool:
         """Return True if only this resource is deleted, while its host stays in service."""
         return False
@@ -204,7 +208,7 @@ class HostResource(ResourceProvider):
         spec = self._full(props)
         with self._operation("create", spec):
             id_ = self.identity(spec)
-            with _keep_unfinished(id_, self.evicts or self.may_be_begun), self._changing("create", id_, spec) as made:
+            with _keep_unfinished(id_, self.outlasts_failure(spec)), self._changing("create", id_, spec) as made:
                 made.update(self._make(spec, {}))
             return CreateResult(id_, self._brief(made))
 
@@ -301,10 +305,10 @@ class HostResource(ResourceProvider):
         try:
             with waves.under_way(spec):
                 made = self._carry_out(spec, before)
+                waves.note_made(self._kind(), spec)
         except BaseException as error:
             waves.note_failure(spec, error)
             raise
-        waves.note_made(self._kind(), spec)
         return made
 
     def _kind(self) -> str:
@@ -405,8 +409,7 @@ class HostResource(ResourceProvider):
 def _keep_unfinished(id_: str, may_be_begun: bool) -> Iterator[None]:
     """Mark a resource whose operation fails as unfinished, so that the state keeps it.
 
-    The next run then updates or deletes it. Only memberships need this after a failed create, because they affect other
-    hosts.
+    The next run then updates or deletes it. After a failed create, only resources that affect other hosts need this.
     """
     try:
         yield

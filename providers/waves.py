@@ -11,8 +11,9 @@ from typing import TYPE_CHECKING, Any
 
 from metalswarm.cluster.fleet_plan import is_dropped, last_resource, was_in_service
 from metalswarm.errors import Cancelled, MetalError
-from metalswarm.providers import process
+from metalswarm.providers import preview, process
 from metalswarm.settings.spec import Moment, Purpose
+from metalswarm.trials import Layer
 
 if TYPE_CHECKING:
     from metalswarm.context import Context
@@ -49,7 +50,7 @@ def await_replacement(link: str, props: dict[str, Any]) -> None:
 
     with ctx.slots.guard(host):
         if host not in _begun:
-            await_host(ctx, host)
+            await_host(ctx, host, preview.reinstalled())
             _begun.add(host)
 
 
@@ -61,13 +62,23 @@ def under_way(props: dict[str, Any]) -> AbstractContextManager[None]:
 
 
 def note_made(link: str, props: dict[str, Any]) -> None:
-    """Release the host's rollout slot when its last resource exists."""
-    host = str(props.get("host", ""))
-    if host not in _begun:
+    """Check a reinstalled host when it is complete, and release its rollout slot when its last resource exists.
+
+    :raises ClusterError: the host is not healthy.
+    """
+    if "host" not in props or not process.is_open():
         return
-    ctx = process.ctx(str(props["owner"]))
+    host, ctx = str(props["host"]), process.ctx(str(props["owner"]))
     spec = ctx.fleet.hosts.get(host)
-    if spec is None or link == last_resource(ctx.fleet, spec):
+    is_last = spec is None or link == last_resource(ctx.fleet, spec)
+    if spec and ctx.slots.trials.is_unchecked(host, Layer.INSTALL):
+        # Its services may need what the hooks set up.
+        hooks = [name for name, hook in spec.hooks.items() if hook.moment is Moment.JOIN and spec.purpose.has_docker]
+        if props.get("hook") == hooks[-1] if hooks else is_last:
+            from metalswarm.rollout.rolling import check_reinstalled
+
+            check_reinstalled(ctx, host)
+    if is_last and host in _begun:
         _begun.discard(host)
         ctx.slots.done(host)
 

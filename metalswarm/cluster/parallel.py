@@ -29,7 +29,10 @@ def needed_operations(fleet: Fleet) -> int:
     )
     pools = Counter(host.pool for host in fleet.hosts.values() if host.generation)
     limits = {host.pool: host.max_unavailable for host in fleet.hosts.values()}
-    waiting = sum(max(0, hosts - limits[pool]) for pool, hosts in pools.items())
+    in_batches = sum(max(0, hosts - limits[pool]) for pool, hosts in pools.items())
+    # The hosts of all pools wait for the first one. Voters are counted above.
+    voters = {name for cluster in fleet.clusters.values() for name in _voters(cluster)}
+    waiting = max(in_batches, sum(bool(one.generation) and one.name not in voters for one in fleet.hosts.values()) - 1)
     stacks = sum(cluster.has_stacks for cluster in fleet.clusters.values())
     return rings + 1 + waiting + stacks
 

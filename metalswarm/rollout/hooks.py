@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from dataclasses import replace
+
 from metalswarm.context import Context
 from metalswarm.host.job import Job, run_job, run_local_job
-from metalswarm.locks import Disrupt, at_once
 from metalswarm.machine.fencing import reach_leaver
 from metalswarm.rollout.health import NodeHealth
-from metalswarm.rollout.plan import choose_command, fingerprint
+from metalswarm.rollout.note import read_drain, write_drain
+from metalswarm.rollout.plan import choose_command, drained_hooks, fingerprint
 from metalswarm.rollout.rolling import Layer, rolling
 from metalswarm.settings.access import Access
 from metalswarm.settings.spec import HookSpec, Moment
 from metalswarm.ssh.session import Ssh
 
-__all__ = ["end_hook", "ensure_hook"]
+__all__ = ["due_hooks", "end_hook", "ensure_hook", "resume_hooks", "revert_hook", "run_drained"]
 
 
 _RECORDS = "/var/lib/metalswarm/hooks"
@@ -22,6 +25,8 @@ _RECORDS = "/var/lib/metalswarm/hooks"
 def ensure_hook(ctx: Context, access: Access, name: str, spec: HookSpec) -> None:
     """Run the hook, unless a record on the host shows that this system has run it.
 
+    A hook with `drain` takes the following ones along, so that the host is drained and checked once.
+
     :param access: with the host key.
     :raises HostError: the command failed or did not end in time.
     :raises WaveStopped: `drain` is set, and an earlier host is not healthy.
@@ -29,23 +34,70 @@ def ensure_hook(ctx: Context, access: Access, name: str, spec: HookSpec) -> None
     if spec.moment is Moment.LEAVE:
         return
     if not spec.drain:
-        _ensure(ctx, access, name, spec, at_once)
+        _ensure(ctx, access, name, spec)
         return
-    with rolling(ctx, access.host, access, Layer.SYSTEM) as disrupt:
+    with rolling(ctx, access.host, access, Layer.HOOK) as disrupt:
+        resume_hooks(ctx, access)
         health = NodeHealth(ctx, access.host, access)
         health.learn()
-        # Hosts outside a swarm need no rollout slot: a rack of new hosts is tested at once.
-        _ensure(ctx, access, name, spec, disrupt if health.in_swarm else at_once)
+        if not health.in_swarm:
+            # Hosts outside a swarm need no rollout slot: a rack of new hosts is tested at once.
+            _ensure(ctx, access, name, spec)
+        elif due := due_hooks(ctx, access, [spec.moment]):
+            with disrupt(f"hook {', '.join(due)}"):
+                run_drained(ctx, access, due)
 
 
-def _ensure(ctx: Context, access: Access, name: str, spec: HookSpec, disrupt: Disrupt) -> None:
-    ssh = _connect(ctx, access)
+def due_hooks(ctx: Context, access: Access, moments: Sequence[Moment]) -> list[str]:
+    """Return the hooks of these moments that the host has to run in one drain."""
+    hooks = ctx.fleet.hosts[access.host].hooks
+    if not any(spec.drain for spec in hooks.values()):
+        return []
+    health = NodeHealth(ctx, access.host, access)
+    if health.cluster and Moment.JOIN in moments and not (health.learn() and health.in_swarm):
+        moments = [moment for moment in moments if moment is not Moment.JOIN]
+    records = _connect(ctx, access).read_all(*(f"{_RECORDS}/{name}" for name in hooks))
+    ran = {name: (record or b"").decode().strip() for name, record in zip(hooks, records, strict=True)}
+    return drained_hooks(hooks, ran, moments)
+
+
+def run_drained(ctx: Context, access: Access, names: Sequence[str]) -> None:
+    """Run hooks on a host that is out of service. Their own resources then find the records, and run nothing."""
+    for name in names:
+        spec, ssh = ctx.fleet.hosts[access.host].hooks[name], _connect(ctx, access)
+        if note := read_drain(ssh):
+            write_drain(ssh, replace(note, hooks={**note.hooks, name: spec}))
+        _ensure(ctx, access, name, spec)
+
+
+def resume_hooks(ctx: Context, access: Access) -> list[str]:
+    """Undo the hooks of a failed change that the settings no longer have. Return the other hooks of that change."""
+    note = read_drain(_connect(ctx, access))
+    if note is None:
+        return []
+    wanted = ctx.fleet.hosts[access.host].hooks
+    for name, spec in reversed(list(note.hooks.items())):
+        if name not in wanted:
+            end_hook(ctx, access, name, spec, leaves=False)
+    return [name for name in note.hooks if name in wanted]
+
+
+def revert_hook(ctx: Context, access: Access) -> None:
+    """Check and reactivate a host that a removed hook has left out of service.
+
+    :raises ClusterError: the host is still not healthy.
+    """
+    with rolling(ctx, access.host, access, Layer.HOOK) as disrupt:
+        if resume_hooks(ctx, access) and (due := due_hooks(ctx, access, [Moment.READY, Moment.JOIN])):
+            with disrupt(f"hook {', '.join(due)}"):
+                run_drained(ctx, access, due)
+
+
+def _ensure(ctx: Context, access: Access, name: str, spec: HookSpec) -> None:
     record = f"{_RECORDS}/{name}"
-    command = choose_command(spec, (ssh.read(record) or b"").decode().strip())
-    if command:
-        with disrupt(f"hook {name}"):
-            _run(ctx, access, name, spec, command)
-            _connect(ctx, access).write(record, fingerprint(spec) + "\n", mode=0o644)
+    if command := choose_command(spec, (_connect(ctx, access).read(record) or b"").decode().strip()):
+        _run(ctx, access, name, spec, command)
+        _connect(ctx, access).write(record, fingerprint(spec) + "\n", mode=0o644)
 
 
 def end_hook(ctx: Context, access: Access, name: str, spec: HookSpec, *, leaves: bool) -> None:

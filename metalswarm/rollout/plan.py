@@ -1,13 +1,15 @@
-"""Decisions about the commands of a hook."""
+"""Decisions about the commands of hooks, and about which hosts get the same change."""
 
 from __future__ import annotations
 
 import hashlib
 import json
+from collections.abc import Collection, Mapping
 
-from metalswarm.settings.spec import HookSpec
+from metalswarm.settings.spec import Fleet, HookSpec, Moment
+from metalswarm.trials import Edit, Layer
 
-__all__ = ["choose_command", "fingerprint"]
+__all__ = ["choose_command", "drained_hooks", "edits_of", "fingerprint"]
 
 
 def fingerprint(spec: HookSpec) -> str:
@@ -23,3 +25,36 @@ def choose_command(spec: HookSpec, ran: str) -> str:
     if ran == fingerprint(spec):
         return ""
     return (ran and spec.update) or spec.run
+
+
+def drained_hooks(hooks: Mapping[str, HookSpec], ran: Mapping[str, str], moments: Collection[Moment]) -> list[str]:
+    """Return the hooks that run in one drain, in their order: those with `drain` that are due, and all due before them.
+
+    :param ran: fingerprint of the version that the system has run, by name.
+    """
+    due = [
+        name
+        for moment in moments
+        for name, spec in hooks.items()
+        if spec.moment is moment and choose_command(spec, ran.get(name, ""))
+    ]
+    while due and not hooks[due[-1]].drain:
+        due.pop()
+    return due
+
+
+def edits_of(fleet: Fleet, host: str, layer: Layer, why: str = "") -> tuple[Edit, ...]:
+    """Return what an operation changes on a host. Settings of the whole stack are left out: all hosts get the same.
+
+    :param why: reason of the disruption.
+    """
+    spec = fleet.hosts[host]
+    hooks = [fingerprint(hook) for hook in spec.hooks.values() if hook.drain]
+    own = {
+        Layer.INSTALL: [spec.purpose, spec.install and spec.install.system, spec.daemon],
+        Layer.HOOK: hooks,
+        Layer.ENGINE: spec.daemon,
+    }
+    # The operation that reboots a host also runs its hooks.
+    layers = (layer, Layer.HOOK) if layer is Layer.SYSTEM and hooks else (layer,)
+    return tuple(Edit(one, repr((why, own.get(one)))) for one in layers)

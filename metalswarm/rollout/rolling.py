@@ -2,75 +2,55 @@
 
 from __future__ import annotations
 
-import json
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
-from enum import StrEnum
+from dataclasses import replace
 
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
 from metalswarm.errors import Cancelled, ClusterError, MetalError
 from metalswarm.locks import DRAINED_NOTE, Disrupt
+from metalswarm.rollout.check import Unhealthy, await_container, await_tasks, may_collect_logs
 from metalswarm.rollout.health import NodeHealth
-from metalswarm.run_state import Neighbours, Slot, WaveStopped, slot_of
+from metalswarm.rollout.note import DrainNote, read_drain, write_drain
+from metalswarm.rollout.plan import edits_of
+from metalswarm.rollout.slots import await_slot, read_neighbours
+from metalswarm.run_state import Neighbours, slot_of
 from metalswarm.settings.access import Access
 from metalswarm.settings.spec import OnStuck
-from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.drain import (
     WorkLeft,
     await_empty,
     await_whole,
     drain_replaced,
-    read_replicas,
+    read_steady,
     services_whole_on,
 )
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.nodes import set_availability
 from metalswarm.swarm.placement import stuck_policy
-from metalswarm.swarm.plan import LocalState, Role
-from metalswarm.swarm.state import Node, View
+from metalswarm.swarm.plan import LocalState
+from metalswarm.swarm.returning import is_global
+from metalswarm.swarm.state import View
+from metalswarm.trials import Layer
 from metalswarm.wait import Pending, wait_until
 
-__all__ = ["Layer", "await_host", "await_slot", "away_hosts", "rolling"]
+__all__ = ["Layer", "await_host", "check_reinstalled", "rolling"]
+
+# Time in which the operations on other managers of an update begin.
+_BEGIN_SECONDS = 5.0
+# Time in which a manager begins its reinstallation, unless it waits for another host.
+_VOTER_SECONDS = 30.0
+# A swarm elects a new leader within seconds. After this time it counts as leaderless.
+_ELECTION_SECONDS = 30.0
+# Layers whose changes one health check covers. A reinstalled host is checked when it is complete.
+_IN_PLACE = tuple(layer for layer in Layer if layer is not Layer.INSTALL)
 
 
-def await_slot(ctx: Context, slot: Slot, look: Callable[[], Neighbours | Pending]) -> None:
-    """Wait for the host's rollout slot and take it. The caller must release it.
-
-    :param look: called only when this process has a free slot.
-    :raises WaveStopped: an earlier host is not healthy.
-    """
-    deadline = ctx.run.deadline(_timeout(ctx))
-    idle = _Idle(ctx, slot)
-
-    def probe() -> bool | Pending:
-        asked = ctx.slots.take(slot, really=False)
-        if isinstance(asked, Pending):
-            idle.reset()
-            return asked
-        found = Neighbours() if ctx.slots.holds(slot.host) else look()
-        if isinstance(found, Pending):
-            idle.wait(found.seen)
-            return found
-        taken = ctx.slots.take(slot, found)
-        if isinstance(taken, Pending):
-            idle.check(found.away - {slot.host})
-        return taken
-
-    with ctx.slots.waiting(slot):
-        wait_until(
-            f"{slot.pool.name} can spare this host",
-            probe,
-            deadline=deadline,
-            next_step="run `metalswarm status`, which has the cure for the named hosts",
-            interval=0.5,
-            host=slot.host,
-        )
-
-
-def await_host(ctx: Context, host: str) -> None:
+def await_host(ctx: Context, host: str, reinstalled: Collection[str] = ()) -> None:
     """Take the rollout slot of a host that will be reinstalled. It is released when the new system is complete.
 
+    :param reinstalled: all hosts that this update reinstalls.
     :raises WaveStopped: an earlier host is not healthy.
     :raises ClusterError: no free slot in time.
     """
@@ -79,122 +59,55 @@ def await_host(ctx: Context, host: str) -> None:
         return
     cluster = ctx.fleet.hosts[host].cluster
     managers = ReachableManagers(ctx, cluster) if cluster else None
+    # A worker may need the voters to join again. They cannot wait for its trial, so the trial is left to them.
+    mates = ctx.fleet.members(cluster) if cluster and slot.voters else ()
+    workers = frozenset(one.name for one in mates if not (one.is_manager or one.is_consul_server))
+    voters = [name for name in reinstalled if not slot.voters and (one := slot_of(ctx.fleet, name)) and one.voters]
+    patience = ctx.run.deadline(_VOTER_SECONDS)
 
     def look() -> Neighbours | Pending:
+        if voters and not (patience.passed or ctx.slots.trials.has_begun(Layer.INSTALL)):
+            return Pending(f"{', '.join(voters)} may be reinstalled first")
         if managers is None:
             return Neighbours()
         with managers.open(None) as found:
-            # Without a leader, the removal from the swarm waits for one itself.
-            return _neighbours(ctx, host, *found) if found else Neighbours()
+            if found is None:  # the removal from the swarm waits for a leader itself
+                return Neighbours()
+            manager, view = found
+            steady = {id_ for node in view.incarnations_of(host) for id_ in read_steady(manager, node.id)}
+            entries = [entry for entry in manager.services() if entry["ID"] in steady and is_global(entry)]
+            ctx.slots.global_services[host] = tuple(str(entry["ID"]) for entry in entries)
+            return read_neighbours(ctx, host, manager, view)
 
-    await_slot(ctx, slot, look)
-
-
-# Time in which the operations on other managers of an update begin.
-_BEGIN_SECONDS = 5.0
-
-
-def _neighbours(ctx: Context, host: str, manager: DockerApi, view: View) -> Neighbours:
-    """Read what must stay in service while the host is changed."""
-    own = view.incarnations_of(host)
-    services = {
-        each.service.name: each.substitutes([name for name in each.closed if ctx.slots.holds(name)])
-        for node in own
-        for each in read_replicas(manager, node.id)
-    }
-    return Neighbours(away_hosts(ctx, host, view), services, leads=any(node.leader for node in own))
+    await_slot(ctx, replace(slot, edits=edits_of(ctx.fleet, host, Layer.INSTALL), dependents=workers), look)
 
 
-def away_hosts(ctx: Context, host: str, view: View) -> frozenset[str]:
-    """Return the hosts of the pool that should serve in the swarm, but are drained, missing or not ready.
+def check_reinstalled(ctx: Context, host: str) -> None:
+    """Run the health check of a host whose new system is complete.
 
-    Hosts on hold and lost hosts do not count, because the settings already exclude them.
+    :raises ClusterError: it is not healthy.
     """
-    pool = ctx.fleet.hosts[host].pool
-    mates = [one for one in ctx.fleet.hosts.values() if one.pool == pool and not one.hold and not one.lost]
-    return frozenset(one.name for one in mates if not any(map(_serves, view.incarnations_of(one.name))))
-
-
-class _Idle:
-    """Timer for a free slot that cannot be used, while no operation of this run can change that. Not thread-safe."""
-
-    def __init__(self, ctx: Context, slot: Slot) -> None:
-        self._ctx, self._slot = ctx, slot
-        self._since: float | None = None
-
-    def check(self, away: frozenset[str]) -> None:
-        """Wait for unavailable hosts of the pool, unless this run is working on them.
-
-        :raises WaveStopped: the hosts blocked the slot for the whole deadline `swarm`.
-        """
-        if not away or any(self._ctx.slots.is_under_way(host) for host in away):
-            self.reset()
-            return
-        names = ", ".join(sorted(away))
-        self.wait(f"{names} of {self._slot.pool.name}: not ready, drained, or not in the swarm")
-
-    def reset(self) -> None:
-        self._since = None
-
-    def wait(self, seen: str) -> None:
-        """Start or check the timer.
-
-        :raises WaveStopped: `seen` blocked the slot for the whole deadline `swarm`.
-        """
-        if self._ctx.slots.is_anybody_held(but=self._slot.host):
-            # The other host may be a rebooting manager: it returns soon, or its own operation fails.
-            self.reset()
-            return
-        now, limit = self._ctx.run.clock(), self._ctx.fleet.deadlines.swarm
-        self._since = now if self._since is None else self._since
-        if now - self._since < limit:
-            return
-        raise WaveStopped(
-            f"not started: the cluster could not spare this host for {limit:.0f} s",
-            host=self._slot.host,
-            seen=seen,
-            next_step="run `metalswarm status`, which has the cure for these hosts",
-        )
-
-
-def _serves(node: Node) -> bool:
-    return node.ready and node.availability == "active" and (node.role is Role.WORKER or node.reachable)
-
-
-def _timeout(ctx: Context) -> float:
-    """Return the seconds in which all hosts can be changed one after another, including installations."""
-    limits = ctx.fleet.deadlines
-    install = limits.boot + limits.ssh + limits.ready + limits.packages
-    hooks = max((host.hook_seconds for host in ctx.fleet.hosts.values()), default=0.0)
-    each = install + limits.engine + limits.consul + limits.swarm + limits.drain + hooks
-    return each * max(1, len(ctx.fleet.hosts))
-
-
-# A swarm elects a new leader within seconds. After this time it counts as leaderless.
-_ELECTION_SECONDS = 30.0
-
-
-class Layer(StrEnum):
-    """Layer that an operation changes. The layer that drained a host also reactivates it."""
-
-    SYSTEM = "system"
-    ENGINE = "engine"
-    CONSUL = "consul"
-    SWARM = "swarm"
+    if ctx.fleet.hosts[host].purpose.has_docker:
+        with rolling(ctx, host, ctx.access(host), Layer.INSTALL):
+            ctx.run.progress(f"{host}: checking the new system")
+    ctx.slots.trials.end(host, list(Layer), proven=True)
 
 
 @contextmanager
 def rolling(ctx: Context, host: str, access: Access, layer: Layer) -> Iterator[Disrupt]:
     """Yield the function that an operation on a host calls before it disrupts the host.
 
-    At the end, a host that an earlier run left drained is reactivated.
+    At the end, a host that an earlier run left drained is checked and reactivated.
 
     :raises WaveStopped: an earlier host is not healthy; nothing was changed.
     :raises ClusterError: the host was not drained, or not healthy afterwards, within the deadlines.
     """
     disruption = _Disruption(ctx, host, access, layer)
     yield disruption.disrupt
-    disruption.finish()
+    if layer is Layer.INSTALL:
+        disruption.admit()
+    else:
+        disruption.finish()
 
 
 class _Disruption:
@@ -205,6 +118,8 @@ class _Disruption:
         self.slot = slot_of(ctx.fleet, host)
         self.health = NodeHealth(ctx, host, access)
         self.whole: tuple[str, ...] = ()
+        self._is_repair = any(ctx.slots.trials.is_unchecked(host, one) for one in _IN_PLACE)
+        self._restored = False
         self._leaderless = False
         self._silent_since: float | None = None
         self._leads_since: float | None = None
@@ -215,16 +130,25 @@ class _Disruption:
             yield
             return
         slots = self.ctx.slots
-        self.health.learn()
-        await_slot(self.ctx, self.slot, self._look)
+        had_engine = self.health.learn() is not None
+        edits = edits_of(self.ctx.fleet, self.host, self.layer, why)
+        new = [edit.layer for edit in edits if not slots.trials.is_unchecked(self.host, edit.layer)]
+        await_slot(self.ctx, replace(self.slot, edits=edits), self._look)
         served = self.health.in_swarm
         try:
-            with slots.guard(self.host):
-                self._drain(why)
+            try:
+                with slots.guard(self.host):
+                    self._drain(why)
+            except BaseException:
+                slots.trials.end(self.host, new, proven=False)  # the host has not got the change
+                raise
             yield
             with slots.guard(self.host):
-                if served and slots.acts(self.host) == 1 and not slots.has_stopped(self.host):
-                    self._restore()
+                if slots.acts(self.host) == 1 and not slots.has_stopped(self.host):
+                    if served:
+                        self._restore()
+                    elif not self.health.cluster or read_drain(self.health.ssh()) is None:  # else `finish` does it
+                        self._check_alone(has_engine=had_engine or self.layer is Layer.ENGINE)
         except Cancelled:
             raise
         except MetalError as error:
@@ -233,18 +157,33 @@ class _Disruption:
         finally:
             slots.done(self.host)
 
-    def finish(self) -> None:
-        """Reactivate the host if an earlier run left it drained."""
-        if self.slot is None or self.ctx.slots.holds(self.host):
+    def admit(self) -> None:
+        """Check a reinstalled host."""
+        if not self.health.cluster:
+            self._check_alone(has_engine=True)
             return
-        if not self.health.cluster and self.layer is not Layer.ENGINE:
+        with self.ctx.slots.guard(self.host):
+            if read_drain(self.health.ssh()) is None:
+                availability = self.ctx.fleet.hosts[self.host].availability.value
+                services = self.ctx.slots.global_services.get(self.host, ())
+                write_drain(self.health.ssh(), DrainNote(availability, self.layer.value, services))
+            self._restore()
+
+    def finish(self) -> None:
+        """Check and reactivate the host if an earlier run left it unchecked or drained."""
+        if self.slot is None or self._restored or self.ctx.slots.holds(self.host):
+            return
+        unchecked = self.ctx.slots.trials.is_unchecked(self.host, self.layer)
+        if not (self.health.cluster or unchecked or self.layer is Layer.ENGINE):
             return
         ssh = self.health.ssh()
-        note = _read(ssh)
-        if note is None:
-            return
-        if self._has_left():
-            ssh.remove(DRAINED_NOTE)
+        note = read_drain(ssh)
+        if note is None or self._has_left():
+            if note:
+                ssh.remove(DRAINED_NOTE)
+            if unchecked:
+                with self.ctx.slots.guard(self.host):
+                    self._check_alone(has_engine=self.layer is Layer.ENGINE or self.health.learn() is not None)
             return
         if not self._may_await(note):
             return
@@ -260,9 +199,9 @@ class _Disruption:
         with self.health.manager() as found:
             return found is not None and self.health.node is not None and found[1].node(self.health.node) is None
 
-    def _may_await(self, note: dict[str, str]) -> bool:
+    def _may_await(self, note: DrainNote) -> bool:
         """Return True if the host can become healthy without another layer's operation. Its engine may be down."""
-        if self.layer is Layer.ENGINE or note.get("by") == self.layer:
+        if self.layer is Layer.ENGINE or note.by == self.layer:
             return True
         self.health.learn()
         return self.health.in_swarm
@@ -275,7 +214,7 @@ class _Disruption:
             if found is None:
                 return self._without_manager()
             self._silent_since, self._leaderless = None, False
-            neighbours = _neighbours(self.ctx, self.host, *found)
+            neighbours = read_neighbours(self.ctx, self.host, *found)
         return self._before_leader(neighbours) or self.health.blocks_quorum(found[1]) or neighbours
 
     def _before_leader(self, neighbours: Neighbours) -> Pending | None:
@@ -313,21 +252,28 @@ class _Disruption:
         own = view.node(node)
         if own is None:
             return
-        whole = services_whole_on(manager, node)
-        if _read(ssh) is None:  # otherwise another operation or an earlier run drained it
-            note = {"availability": own.availability, "by": self.layer.value}
-            ssh.write(DRAINED_NOTE, json.dumps(note) + "\n", mode=0o644)
+        steady = read_steady(manager, node)
+        whole = tuple(service for service in services_whole_on(manager, node) if service in steady)
+        earlier = read_drain(ssh)  # of another operation or an earlier run
+        note = earlier or DrainNote(own.availability, self.layer.value, tuple(sorted(steady)))
+        if earlier is None:
+            write_drain(ssh, note)
         self.whole = whole or self.whole
         try:
-            self._empty(manager, node, whole)
+            # Services that an earlier change broke must not hold up its repair.
+            self._empty(manager, node, whole, steady if self._is_repair else {*steady, *note.services})
         except WorkLeft as stuck:
-            if stuck_policy(self.ctx.fleet.facts(self.host), self.health.cluster, OnStuck.WAIT) is OnStuck.FORCE:
+            if self._is_forced():
                 self.ctx.run.progress(f"{self.host}: changed although not empty (on_stuck: force): {stuck.seen}")
-                self._set_drain(manager, node)
+                self._set_availability(manager, "drain")
                 return
-            # The change has not started yet, so the host can be reactivated.
-            self._give_back(manager, ssh)
+            if not self._is_repair:  # the change has not started yet, so the host can be reactivated
+                self._set_availability(manager, note.availability)
+                ssh.remove(DRAINED_NOTE)
             raise
+
+    def _is_forced(self) -> bool:
+        return stuck_policy(self.ctx.fleet.facts(self.host), self.health.cluster, OnStuck.WAIT) is OnStuck.FORCE
 
     def _ask_manager(self, what: str, act: Callable[[DockerApi, View], None]) -> None:
         """Run a call on a manager. If the manager stops answering, try the next one."""
@@ -352,57 +298,81 @@ class _Disruption:
             passing=(EngineSilent, EngineUnready),
         )
 
-    def _empty(self, manager: DockerApi, node: str, whole: tuple[str, ...]) -> None:
+    def _empty(self, manager: DockerApi, node: str, whole: tuple[str, ...], steady: Collection[str]) -> None:
         deadline = self.ctx.run.deadline(self.ctx.fleet.deadlines.drain)
         drain_replaced(
             self.ctx,
             self.health.cluster,
             manager,
             node,
-            lambda: self._set_drain(manager, node),
+            lambda: self._set_availability(manager, "drain"),
             deadline=deadline,
             host=self.host,
         )
         # A drain does not move containers outside services. They stop and start with the engine.
-        await_empty(manager, None, node, returns=True, deadline=deadline, host=self.host)
+        await_empty(manager, None, node, returns=True, steady=steady, deadline=deadline, host=self.host)
         what = "its services run on other nodes"
         await_whole(manager, whole, homeless=True, deadline=deadline, host=self.host, what=what)
 
-    def _set_drain(self, manager: DockerApi, node: str) -> None:
+    def _set_availability(self, manager: DockerApi, availability: str) -> None:
         deadline = self.ctx.run.deadline(self.ctx.fleet.deadlines.swarm)
-        set_availability(manager, node, "drain", deadline=deadline, host=self.host)
+        set_availability(manager, self.health.node or "", availability, deadline=deadline, host=self.host)
+
+    def _check_alone(self, *, has_engine: bool) -> None:
+        """Check a host that was not drained."""
+        if has_engine and self.ctx.fleet.hosts[self.host].purpose.has_docker:
+            await_container(self.ctx, self.health.ssh())
+        self.ctx.slots.trials.end(self.host, _IN_PLACE, proven=True)
 
     def _restore(self) -> None:
-        """Wait until the host is healthy, then reactivate it."""
-        ssh = self.health.ssh()
-        drained = _read(ssh) is not None
-        if not self.health.cluster or not (self.health.in_swarm or drained):
-            return
+        """Wait until the host is back in its swarm, then check and reactivate it."""
+        self._restored = True
+        note = read_drain(self.health.ssh())
         self.health.await_back()
-        if not drained:
+        if note is None:
+            self._check_alone(has_engine=True)
             return
-        self._ask_manager("is active again", lambda manager, view: self._give_back(manager, ssh))
+        try:
+            self._ask_manager("is active again", lambda manager, view: self._reactivate(manager, note))
+        except Unhealthy as error:
+            later = note.by in (Layer.ENGINE, Layer.HOOK, Layer.INSTALL)
+            if not later or self.layer in (note.by, Layer.INSTALL):
+                raise
+            # Pulumi repeats the operation that failed, which may repair the host. An error here would skip it.
+            self.ctx.run.progress(f"{self.host}: stays out of service until its {note.by} step has run: {error.brief}")
+            return
+        self.health.ssh().remove(DRAINED_NOTE)
         self._ask_manager("runs its services again", lambda manager, view: self._await_whole(manager))
+        self.ctx.slots.trials.end(self.host, _IN_PLACE, proven=True)
+
+    def _reactivate(self, manager: DockerApi, note: DrainNote) -> None:
+        node, active = self.health.node or "", note.availability == "active"
+        ended = {task["ID"] for task in manager.tasks(node) if task["Status"]["State"] in ("failed", "rejected")}
+        # If the host's log server is a service, no other container starts while the host is drained.
+        tasks_first = active and may_collect_logs(manager, note.services)
+        try:
+            if not tasks_first:
+                await_container(self.ctx, self.health.ssh())
+            self._set_availability(manager, note.availability)
+            if active and note.services:
+                self._await_tasks(manager, note, ended)
+            if tasks_first:
+                await_container(self.ctx, self.health.ssh())
+        except Unhealthy:
+            # Unlike another drain, this keeps the tasks that do run.
+            if (own := manager.node(node)) and own["Spec"]["Availability"] == "active":
+                self._set_availability(manager, "pause")
+            raise
+
+    def _await_tasks(self, manager: DockerApi, note: DrainNote, ended: Collection[str]) -> None:
+        try:
+            await_tasks(self.ctx, manager, self.health.node or "", note.services, ended=ended, host=self.host)
+        except Unhealthy as error:
+            if not self._is_forced():
+                raise
+            self.ctx.run.progress(f"{self.host}: accepted without its services (on_stuck: force): {error.seen}")
 
     def _await_whole(self, manager: DockerApi) -> None:
         deadline = self.ctx.run.deadline(self.ctx.fleet.deadlines.drain)
         what = "its services have all replicas"
         await_whole(manager, self.whole, homeless=False, deadline=deadline, host=self.host, what=what)
-
-    def _give_back(self, manager: DockerApi, ssh: Ssh) -> None:
-        availability = (_read(ssh) or {}).get("availability") or "active"
-        limit = self.ctx.run.deadline(self.ctx.fleet.deadlines.swarm)
-        set_availability(manager, self.health.node or "", availability, deadline=limit, host=self.host)
-        ssh.remove(DRAINED_NOTE)
-
-
-def _read(ssh: Ssh) -> dict[str, str] | None:
-    """Read the note of a drain on the host. Return None if there is none, and {} if it is unreadable."""
-    content = ssh.read(DRAINED_NOTE)
-    if content is None:
-        return None
-    try:
-        found = json.loads(content)
-    except ValueError:
-        return {}
-    return {str(key): str(value) for key, value in found.items()} if isinstance(found, dict) else {}

@@ -5,6 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from datetime import datetime
 from typing import Any
 
 from metalswarm.advice import on_host, restart_docker
@@ -15,11 +16,12 @@ from metalswarm.errors import ClusterError, PlanRefused
 from metalswarm.locks import cluster_lock
 from metalswarm.settings.spec import OnStuck
 from metalswarm.swarm.advice import advise, read_swarm
-from metalswarm.swarm.listing import read_candidates, read_services, read_tasks, task_of
+from metalswarm.swarm.listing import read_candidates, read_services, read_tasks, service_of, task_of
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.nodes import change
 from metalswarm.swarm.placement import (
     Stuck,
+    Task,
     cause_of,
     left_on,
     not_elsewhere,
@@ -27,6 +29,7 @@ from metalswarm.swarm.placement import (
     stuck_policy,
 )
 from metalswarm.swarm.replicas import Replicas, count_replicas
+from metalswarm.swarm.returning import is_global, restarted, steady_on
 from metalswarm.swarm.services import replace_tasks
 from metalswarm.swarm.spec import DRAINED_LABEL, HOST_LABEL, NodeSpec, SwarmRecord
 from metalswarm.swarm.state import observe_view
@@ -42,6 +45,7 @@ __all__ = [
     "drain",
     "drain_replaced",
     "read_replicas",
+    "read_steady",
     "refuse_needed",
     "refuse_needed_host",
     "returns",
@@ -84,13 +88,21 @@ def undrain(manager: DockerApi, node: str, *, deadline: Deadline, host: str) -> 
 
 
 def await_empty(
-    manager: DockerApi, own: DockerApi | None, node: str, *, returns: bool, deadline: Deadline, host: str
+    manager: DockerApi,
+    own: DockerApi | None,
+    node: str,
+    *,
+    returns: bool,
+    deadline: Deadline,
+    host: str,
+    steady: Collection[str] | None = None,
 ) -> None:
     """Wait until a drained node is empty and its services run on other nodes.
 
     :param manager: API of a manager of the swarm.
     :param own: API of the node's own engine, which also lists containers outside services.
     :param returns: the node will rejoin after a reinstallation, so services without another node wait for it.
+    :param steady: IDs of the services that worked before the drain; the others only have to stop. None for all.
     :raises WorkLeft: not in time; names the services with the scheduler's reason, and the containers.
     :raises EngineSilent: the manager stopped answering, or is no manager any more. Call this again with another one.
     """
@@ -100,7 +112,7 @@ def await_empty(
 
     def probe() -> bool | Pending:
         nonlocal stuck
-        stuck = [*_tasks(manager, node), *_containers(own)]
+        stuck = [*_tasks(manager, node, steady), *_containers(own)]
         for one in [one for one in stuck if one.homeless and returns]:
             stuck.remove(one)
             if one.what not in reported:
@@ -134,13 +146,13 @@ def _release(manager: DockerApi, stuck: Sequence[Stuck], host: str) -> str:
     return "run the same command again, which waits until the replicas have started"
 
 
-def _tasks(manager: DockerApi, node: str) -> list[Stuck]:
+def _tasks(manager: DockerApi, node: str, steady: Collection[str] | None) -> list[Stuck]:
     own = [task_of(entry) for entry in manager.tasks(node)]
     if not own:
         return []
     services = read_services(manager)
     left = left_on(own, node, {service.id: service.name for service in services})
-    ids = {task.service for task in own} & {service.id for service in services}
+    ids = {task.service for task in own} & {one.id for one in services if steady is None or one.id in steady}
     moved = not_elsewhere(read_tasks(manager, ids), services, read_candidates(manager), node)
     return [*left, *moved]
 
@@ -268,17 +280,36 @@ def _following_policy(ctx: Context, spec: NodeSpec, manager: DockerApi, node: st
 
 
 def read_replicas(manager: DockerApi, node: str) -> tuple[Replicas, ...]:
-    """Read the running replicas of all services that run on a node."""
-    tasks = [task for task in manager.tasks(node) if task["Status"]["State"] == "running"]
-    ids = {str(task["ServiceID"]) for task in tasks if task.get("ServiceID")}
-    services = [service for service in read_services(manager) if service.id in ids] if ids else []
+    """Read the running replicas of all services that run on a node, except those that keep crashing there."""
+    entries, tasks = _running_on(manager, node)
+    crashing = {task.service for task in restarted(tasks) if task.node == node}
+    if crashing:
+        crashing -= steady_on(tasks, node, _clock(manager))
+    services = [service_of(entry) for entry in entries if entry["ID"] not in crashing]
+    everywhere = {str(entry["ID"]) for entry in entries if is_global(entry)}
+    return count_replicas(services, tasks, read_candidates(manager), node, everywhere) if services else ()
+
+
+def read_steady(manager: DockerApi, node: str) -> frozenset[str]:
+    """Read the IDs of the services that work on a node."""
+    _, tasks = _running_on(manager, node)
+    return steady_on(tasks, node, _clock(manager)) if tasks else frozenset()
+
+
+def _running_on(manager: DockerApi, node: str) -> tuple[list[Mapping[str, Any]], tuple[Task, ...]]:
+    """Read the services that run on a node, and their tasks on all nodes."""
+    ids = {task.get("ServiceID") for task in manager.tasks(node) if task["Status"]["State"] == "running"}
+    entries = [entry for entry in manager.services() if entry["ID"] in ids] if ids else []
     try:
-        replicas = read_tasks(manager, [service.id for service in services])
+        return entries, read_tasks(manager, [entry["ID"] for entry in entries])
     except EngineRefused as error:
         if error.status != 404:
             raise
-        return read_replicas(manager, node)  # one of them was removed meanwhile
-    return count_replicas(services, replicas, read_candidates(manager), node) if services else ()
+        return _running_on(manager, node)  # one of them was removed meanwhile
+
+
+def _clock(manager: DockerApi) -> datetime:
+    return datetime.fromisoformat(manager.info()["SystemTime"])
 
 
 def drain_replaced(
@@ -291,7 +322,7 @@ def drain_replaced(
     deadline: Deadline,
     host: str,
 ) -> None:
-    """Drain a node as soon as every service with two or more replicas also runs on another node.
+    """Drain a node as soon as every global service, and each with several replicas, also runs on another node.
 
     If all replicas of a service are on this node, Swarm first places them again.
 

@@ -65,7 +65,7 @@ workers and a manager are reinstalled:
   - "blue: 1. n2 is reinstalled and joins again (meanwhile 2 voters, 2 needed, none may fail)"
   - "blue: 2. n3 is reinstalled and joins again (meanwhile 2 voters, 2 needed, none may fail)"
   - "blue: n4 is reinstalled and joins again"
-  - "reinstalls, drained, in batches: n2, n4; n3"
+  - "reinstalls, drained, in batches: n2; n3, n4"
   - "2 other hosts are not touched"
   - "setting clusters.blue.override: none to tolerance"
   - "setting max_unavailable of n2, n3, n4: 1 to 2"
@@ -155,7 +155,7 @@ the boot service goes:
 a new engine:
   edit: {docker: {version: 26.*, daemon: {mtu: 1400}}}
   lines:
-  - "Docker Engine restarts (version: 20.10.24* to 26.*; daemon.json: mtu), drained, in batches: n1, n4; n2; n3"
+  - "Docker Engine restarts (version: 20.10.24* to 26.*; daemon.json: mtu), drained, in batches: n1; n2, n4; n3"
   - "1 other host is not touched"
 
 a version that the installed engines have:
@@ -174,7 +174,7 @@ a reboot and other labels:
 a reboot and another Consul:
   edit: {consul: {version: 1.16.0}, pools: {web: {reboot: k2}}}
   lines:
-  - "the Consul agent restarts (1.15.4 to 1.16.0), drained, in batches: n1, n4; n2; n3"
+  - "the Consul agent restarts (1.15.4 to 1.16.0), drained, in batches: n1; n2, n4; n3"
   - "the host reboots (k2), drained: n4"
   - "1 other host is not touched"
 
@@ -214,7 +214,7 @@ new hooks:
           agent: {after: join, run: install, update: restart, delete: remove}
           balancer: {before: leave, run: deregister, here: true}
   lines:
-  - "hook test runs after ready, drained, in batches: n1, n4; n2; n3"
+  - "hook test runs after ready, drained, in batches: n1; n2, n4; n3"
   - "hook agent runs after join: n4"
   - "hook balancer is added: n4"
   - "1 other host is not touched"

@@ -94,7 +94,7 @@ def test_a_changed_hook_runs_its_update_and_a_drained_one_takes_turns(stack: Lab
     stack.fleet["hooks"]["burn-in"]["run"] = f"echo tested again >>{LOG}"
     stack.fleet["pools"]["web"]["hooks"]["agent"]["run"] = "another version"
     shown = stack.preview().expect().output
-    assert "hook burn-in runs after ready, drained, in batches: n1, n2; n3" in shown
+    assert "hook burn-in runs after ready, drained, in batches: n1; n2; n3" in shown
     assert "hook agent runs after join: n2, n3" in shown
     outcome = stack.up().expect()
     assert hooks(stack, outcome) == [

@@ -10,7 +10,7 @@ from metalswarm.context import Context
 from metalswarm.host.job import Job
 from metalswarm.rollout import hooks
 from metalswarm.rollout.hooks import end_hook
-from metalswarm.rollout.plan import choose_command, fingerprint
+from metalswarm.rollout.plan import choose_command, drained_hooks, fingerprint
 from metalswarm.settings.access import Access
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.spec import HookSpec, Moment
@@ -68,3 +68,11 @@ def test_a_run_after_a_killed_one_does_not_repeat_the_last_command(tmp_path, mon
         end_hook(ctx, Access("n1", "10.0.0.1"), "agent", agent, leaves=False)
     end_hook(ctx, Access("n1", "10.0.0.1"), "agent", agent, leaves=False)
     assert log.read_text() == "removed\n"
+
+
+def test_one_drain_has_all_due_hooks_up_to_the_last_that_needs_it() -> None:
+    drains = replace(NTP, drain=True)
+    wanted = {"agent": replace(drains, moment=Moment.JOIN), "apt": NTP, "kernel": drains, "motd": NTP}
+    assert drained_hooks(wanted, {}, [Moment.READY]) == ["apt", "kernel"]
+    assert drained_hooks(wanted, {"apt": RAN}, [Moment.READY, Moment.JOIN]) == ["kernel", "motd", "agent"]
+    assert drained_hooks(wanted, {"kernel": RAN}, [Moment.READY]) == []

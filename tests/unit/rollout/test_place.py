@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 
 from metalswarm.context import Context
-from metalswarm.rollout.rolling import await_host, await_slot, away_hosts
+from metalswarm.rollout.rolling import await_host
+from metalswarm.rollout.slots import await_slot, away_hosts
 from metalswarm.run_state import Neighbours, WaveStopped, slot_of
 from metalswarm.settings.credentials import Credentials
 from metalswarm.swarm.plan import Role

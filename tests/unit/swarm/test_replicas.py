@@ -31,6 +31,9 @@ class Swarm:
     labels: dict[str, str] = field(default_factory=dict)
     drained: list[str] = field(default_factory=list)
     forced: int = 0
+    host: str = "n1"
+    is_global: bool = False
+    rejected: list[str] = field(default_factory=list)
 
     def drain(self) -> None:
         self.drained.append("a")
@@ -38,6 +41,7 @@ class Swarm:
     def service(self, _: str) -> dict[str, Any]:
         template = {"Placement": {"Constraints": ["node.labels.tier==web"]}}
         spec = {"Name": "shop", "Mode": {"Replicated": {"Replicas": self.replicas}}, "TaskTemplate": template}
+        spec |= {"Mode": {"Global": {}}} if self.is_global else {}
         status = {"UpdateStatus": {"State": "completed"}} if self.forced else {}
         return {"ID": "s", "Version": {"Index": 1}, "Spec": {**spec, "Labels": self.labels}, **status}
 
@@ -70,6 +74,9 @@ class Swarm:
         return [
             {"ID": f"t{slot}", "ServiceID": "s", "NodeID": node, "Slot": slot, **state}
             for slot, node in enumerate(self.running, 1)
+        ] + [
+            {"ID": node, "ServiceID": "s", "NodeID": node, **state, "Status": {"State": "rejected", "Err": "no image"}}
+            for node in self.rejected
         ]
 
     def tasks(self, node: str) -> list[dict[str, Any]]:
@@ -131,3 +138,17 @@ def test_replicas_that_all_run_on_one_node_are_placed_again_first() -> None:
     assert (swarm.forced, swarm.drained) == (1, ["a"]), "Swarm found no other node"
     swarm = empty(Swarm(["a", "a"], labels={"metalswarm.rebalance": "false"}))
     assert (swarm.forced, swarm.drained) == (0, ["a"])
+
+
+def test_the_last_task_of_a_global_service_stays_until_another_one_runs() -> None:
+    with pytest.raises(WorkLeft, match="shop runs on no other node"):
+        empty(Swarm(["a"], is_global=True))
+    assert empty(Swarm(["a", "b"], is_global=True)).drained == ["a"]
+
+
+def test_a_global_service_that_was_broken_on_the_other_nodes_blocks_no_drain() -> None:
+    assert empty(Swarm(["a"], is_global=True, rejected=["b", "c"])).drained == ["a"]
+    slots = RolloutSlots()
+    slots.take(Slot("n5", 5, Group("pool web", 1)))
+    with pytest.raises(WorkLeft):  # the change of n5 may have broken it
+        empty(Swarm(["a"], is_global=True, rejected=["b", "c"]), slots)

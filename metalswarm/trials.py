@@ -1,0 +1,102 @@
+"""Trials of changes: one host gets a change alone, and the others follow after it has passed its health check."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Collection
+from dataclasses import dataclass
+from enum import StrEnum
+from pathlib import Path
+
+__all__ = ["Edit", "Layer", "Trials"]
+
+
+class Layer(StrEnum):
+    """Layer of a host that an operation changes. The layer that drained a host also reactivates it."""
+
+    INSTALL = "install"
+    SYSTEM = "system"
+    HOOK = "hook"
+    ENGINE = "engine"
+    CONSUL = "consul"
+    SWARM = "swarm"
+
+
+@dataclass(frozen=True)
+class Edit:
+    """A change that several hosts may get.
+
+    :ivar content: differs between hosts that get different settings, so that each variant has a trial of its own.
+    """
+
+    layer: Layer
+    content: str = ""
+
+
+class Trials:
+    """Edits that have worked in this run, and hosts that were changed and have not passed their check since."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._proven: set[Edit] = set()
+        # By host and layer. None for the edit of an earlier run.
+        self._unchecked: dict[tuple[str, str], Edit | None] = {}
+        self._folder: Path | None = None
+
+    def resume(self, folder: Path, hosts: Collection[str]) -> None:
+        """Keep the unchecked hosts in a folder. Without it, each repetition of a failed run would break another host.
+
+        :param hosts: those that may hold up a rollout.
+        """
+        with self._lock:
+            self._folder = folder
+            self._unchecked = {(path.stem, path.suffix[1:]): None for path in folder.glob("*") if path.stem in hosts}
+
+    def ahead(self, host: str, edit: Edit, *, changing: Collection[str]) -> list[str]:
+        """Return the hosts that must pass their check before this one gets the edit.
+
+        :param changing: hosts that are being changed and have not failed.
+        """
+        with self._lock:
+            found = {name: one for (name, layer), one in self._unchecked.items() if layer == edit.layer}
+            if host in found:  # the edit may repair it
+                return []
+            return sorted(
+                name for name, one in found.items() if name not in changing or not {one, edit} <= self._proven
+            )
+
+    def begin(self, host: str, edit: Edit) -> None:
+        """Record that a host gets an edit."""
+        with self._lock:
+            if self._folder:
+                self._folder.mkdir(parents=True, exist_ok=True)
+                (self._folder / f"{host}.{edit.layer}").touch()
+            self._unchecked[host, edit.layer] = edit
+
+    def end(self, host: str, layers: Collection[Layer], *, proven: bool) -> None:
+        """Let a host no longer hold up the others.
+
+        :param proven: it has got its edits and passed its check.
+        """
+        with self._lock:
+            for layer in layers:
+                if (host, layer) not in self._unchecked:
+                    continue
+                if (edit := self._unchecked.pop((host, layer))) and proven:
+                    self._proven.add(edit)
+                if self._folder:
+                    (self._folder / f"{host}.{layer}").unlink(missing_ok=True)
+
+    def is_unchecked(self, host: str, layer: Layer) -> bool:
+        with self._lock:
+            return (host, layer) in self._unchecked
+
+    def is_inherited(self, host: str, layer: Layer) -> bool:
+        """Return True if an earlier run left the host unchecked, and this run has not changed it."""
+        with self._lock:
+            return (host, layer) in self._unchecked and self._unchecked[host, layer] is None
+
+    def has_begun(self, layer: Layer) -> bool:
+        """Return True if this run has changed that layer of any host."""
+        with self._lock:
+            return any(edit and edit.layer is layer for edit in (*self._proven, *self._unchecked.values()))
