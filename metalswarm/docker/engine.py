@@ -216,14 +216,14 @@ def _configured(
     before, *files = map(as_text, ssh.read_all(paths.STARTED, paths.DAEMON_JSON, f"{UNIT_FOLDER}/{paths.DROP_IN}"))
     # The engine may have read a file that was changed by hand.
     drifted = files != [configuration, unit]
-    if drifted and before is not None:
-        ssh.remove(paths.STARTED)
     reasons = restart_reasons(before, now) or (("files were changed by hand",) if drifted else ())
     if not reasons and working.serves and find_lost_rules(ssh):
         reasons = ("its firewall rules were removed",)
     if reasons:
         # Before the files are written: a restart during this wait must still use the old ones.
         working.begin(f"engine restart: {', '.join(reasons)}")
+    if drifted and before is not None:
+        ssh.remove(paths.STARTED)
     written = [File(paths.WRITTEN, configuration, 0o600), File(paths.DAEMON_JSON, configuration, 0o644)]
     ensure_units(ssh, {paths.DROP_IN: unit}, written)
     if reasons:
