@@ -40,7 +40,9 @@ MODULES = (
     "metalswarm.swarm.managers",
     "metalswarm.swarm.record",
     "metalswarm.swarm.stacks",
+    "metalswarm.swarm.stacks_changed",
     "metalswarm.swarm.stacks_drift",
+    "metalswarm.volumes.update",
 )
 
 # Not as statements, because a linter removes imports that nothing uses.

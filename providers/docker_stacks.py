@@ -40,31 +40,41 @@ class DockerStacksProvider(HostResource):
         from metalswarm.portainer.update import prepare_update
         from metalswarm.swarm.gates import wait_formed
         from metalswarm.swarm.stacks import deploy_stacks
+        from metalswarm.swarm.stacks_changed import LastDeployment
+        from metalswarm.volumes.update import ClusterVolumes
 
         if before.get("condition") == OFF:
             wait_formed(process.ctx(str(props["owner"])), str(props["cluster"]))
+        volumes = ClusterVolumes(process.ctx(str(props["owner"])), str(props["cluster"]), Path.cwd(), process.warn)
         services = deploy_stacks(
             process.ctx(str(props["owner"])),
             str(props["cluster"]),
             props["stacks"],
             root=Path.cwd(),
+            last=LastDeployment.of(before, props),
+            binding=volumes.deploying,
             before={PORTAINER: prepare_update},
             after={PORTAINER: register},
         )
+        volumes.warn_of_unbound()
         return {"deployed": services, "services": services}
 
     def refresh(self, props: dict[str, Any]) -> dict[str, Any]:
         from metalswarm.swarm.stacks import observe_services
+        from metalswarm.volumes.update import ClusterVolumes
 
-        return {"services": observe_services(process.ctx(str(props["owner"])), str(props["cluster"]), props["stacks"])}
+        ctx, cluster = process.ctx(str(props["owner"])), str(props["cluster"])
+        services = observe_services(ctx, cluster, props["stacks"])
+        unsettled = list(ClusterVolumes(ctx, cluster, Path.cwd(), process.warn).unsettled())
+        return {"services": services, **({"unsettled": unsettled} if unsettled or "unsettled" in props else {})}
 
     def drift(self, olds: dict[str, Any], news: dict[str, Any]) -> tuple[str, ...]:
         deployed, found = olds.get("deployed") or {}, olds.get("services") or {}
-        if deployed == found:
-            return ()
-        from metalswarm.swarm.stacks_drift import describe_drift
+        lines = [f"volume {name} is bound to its current copy again" for name in olds.get("unsettled") or ()]
+        if deployed != found:
+            from metalswarm.swarm.stacks_drift import describe_drift
 
-        lines = tuple(describe_drift(deployed, found))
+            lines += describe_drift(deployed, found)
         for line in lines:
             preview.note_line(f"{news['cluster']}: {line}")
         return ("services",) if lines else ()
@@ -78,7 +88,8 @@ class DockerStacksProvider(HostResource):
 class DockerStacks(Resource, module="metalswarm", name="DockerStacks"):
     """Inputs: `stacks` (a digest of the files of each), `plan` and `notes` for the preview.
 
-    Outputs: `deployed` and `services`, digests of the services after the last update and at the last refresh.
+    Outputs: `deployed` and `services`, digests of the services after the last update and at the last refresh;
+    `unsettled`, volumes whose binding needs a repair.
     """
 
     def __init__(self, name: str, props: dict[str, Any], opts: pulumi.ResourceOptions | None = None) -> None:

@@ -98,6 +98,7 @@ class FleetPlanProvider(HostResource):
         from metalswarm.settings.credentials import secret_names
         from metalswarm.swarm.contents import observe_contents
         from metalswarm.swarm.stacks import check_stacks, remove_stacks
+        from metalswarm.volumes.update import ClusterVolumes
 
         ctx = process.ctx(str(props["owner"]))
         ctx.credentials.check(secret_names(ctx.fleet, contacted=True))
@@ -108,6 +109,10 @@ class FleetPlanProvider(HostResource):
             return {"contents": {}, "observed": {}}
         check_stacks(ctx, old.fleet.clusters, Path.cwd())
         _look_again(ctx, before, old.fleet, new.fleet)
+        for cluster in sorted(old.fleet.clusters.keys() & ctx.fleet.clusters.keys()):
+            ClusterVolumes(ctx, cluster, Path.cwd(), process.warn).check(
+                old.fleet.clusters[cluster].hosts, reinstalled_hosts(old, new)
+            )
         for line in back_up_at_risk(ctx, old, new, root=Path.cwd()):
             process.warn(line)
         for cluster in without_services(old, new):
@@ -116,12 +121,16 @@ class FleetPlanProvider(HostResource):
 
     def refresh(self, props: dict[str, Any]) -> dict[str, Any]:
         from metalswarm.swarm.contents import observe_contents
+        from metalswarm.volumes.update import ClusterVolumes
 
         ctx = process.ctx(str(props["owner"]))
         fleet, last = ctx.fleet, read_plan(props, ctx.fleet).fleet
         for cluster in dissolved(last, fleet):
             fleet = with_cluster(fleet, last, cluster.id)
-        return _contents(props, observe_contents(replace(ctx, fleet=fleet)), kept=last.clusters)
+        living = observe_contents(replace(ctx, fleet=fleet))
+        for name in sorted(living.keys() & last.clusters.keys() & ctx.fleet.clusters.keys()):
+            ClusterVolumes(ctx, name, Path.cwd(), process.warn).refresh(last.clusters[name].hosts)
+        return _contents(props, living, kept=last.clusters)
 
     def delete_remote(self, props: dict[str, Any]) -> None:
         """Do nothing: a plan exists only in the state."""

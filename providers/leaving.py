@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from metalswarm.cluster.quorum import abandons_data
@@ -52,6 +53,7 @@ def leave_swarm(
     from metalswarm.swarm.plan import Role
     from metalswarm.swarm.record import ReachedRecord
     from metalswarm.swarm.spec import NodeSpec
+    from metalswarm.volumes.update import ClusterVolumes
 
     host, cluster, access = str(props["host"]), str(props["cluster"]), pinned_access(props)
     facts = ctx.fleet.facts(host)
@@ -76,4 +78,5 @@ def leave_swarm(
         destroying_cluster=gone,
         dead=process.is_given_up(str(props["owner"]), host),
         abandon_data=last_is_given_up(ctx, props, lambda wanted: wanted.managers),
+        vacate=lambda swarm: ClusterVolumes(ctx, cluster, Path.cwd(), process.warn).vacate(host, swarm),
     )

@@ -5,6 +5,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Collection
 from dataclasses import replace
+from pathlib import Path
 
 from metalswarm.cluster.fleet_plan import FleetPlan
 from metalswarm.compose.changes import Plans, StacksUpdate
@@ -16,6 +17,7 @@ from metalswarm.rollout.disks import erased_hosts
 from metalswarm.rollout.services import describe_clusters
 from metalswarm.rollout.summary import summarise_fleet
 from metalswarm.settings.codec import plain_values
+from metalswarm.volumes.known import read_known
 
 __all__ = [
     "forget",
@@ -139,8 +141,9 @@ def report() -> Report:
         last, now = old.fleet, new.fleet
         edited = last != now
         drift = [(change.host, key) for change in _changes.values() for key in change.drift]
+        volumes = {name: read_known(now, name, Path.cwd()) for name in now.clusters}
         lines = [
-            *summarise_fleet(old, new, _changes.values(), _installed, _stacks, _contents),
+            *summarise_fleet(old, new, _changes.values(), _installed, _stacks, _contents, volumes),
             *describe_clusters(new, _clusters),
             *_lines,
         ]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 import pulumi
@@ -39,6 +40,7 @@ class SwarmNodeProvider(HostResource):
         from metalswarm.rollout.rolling import Layer, rolling
         from metalswarm.swarm.join import ensure_node
         from metalswarm.swarm.record import ReachedRecord
+        from metalswarm.volumes.update import ClusterVolumes
 
         ctx, spec = process.ctx(str(props["owner"])), spec_of(NodeSpec, props)
         # The host leaves the old swarm for a new one only after the data of the only manager was abandoned.
@@ -60,7 +62,15 @@ class SwarmNodeProvider(HostResource):
             with rolling(ctx, spec.host, spec.access, Layer.SWARM) as begin, begin(why):
                 yield
 
+        volumes = ClusterVolumes(ctx, spec.cluster, Path.cwd(), process.warn)
+        if (
+            known
+            and not former
+            and any(before.get(key) != props.get(key) for key in ("availability", "labels", "role"))
+        ):
+            volumes.refit(spec.host, before.get("swarm_id"))
         report = ensure_node(ctx, spec, record, disrupt=disrupt)
+        volumes.rejoin(spec.host, report.swarm)
         return {"swarm_id": report.swarm, "node_id": report.node, "endpoint": report.endpoint, "membership": MEMBER}
 
     def refresh(self, props: dict[str, Any]) -> dict[str, Any]:

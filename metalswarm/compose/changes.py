@@ -61,8 +61,9 @@ class StacksUpdate:
 
     def additions(self) -> Iterator[str]:
         """Describe rolling updates, new services, and stacks of which only the files are known."""
-        deploys = bool(self.changed) or self.last.keys() != self.now.keys()
+        deployed = {name for stack in self.changed for name in self.now[stack].get("services", ())}
         for service in self._kept_services:
+            deploys = service.name in deployed
             if not service.ends and not service.interrupted and (line := service.describe(deploys=deploys)):
                 yield line
         if added := sorted(self._new["services"].keys() - {*self._old["services"], *self._recreated.values()}):
@@ -180,11 +181,11 @@ class _Service:
     def describe(self, *, deploys: bool) -> str:
         """Describe a change that interrupts nothing. Return an empty string without one.
 
-        :param deploys: the update deploys any stack.
+        :param deploys: the update deploys its stack.
         """
         if self._is_job:
             # Swarm starts a job with each update of its service, also an equal one. Source: swarmkit, UpdateService.
-            why = f" ({self.reasons})" if self.keys else ", as with each update of Docker stacks"
+            why = f" ({self.reasons})" if self.keys else ", as with each update of its stack"
             return f"job {self.name} runs again{why}" if deploys else ""
         before, after = (side.get("deploy.replicas") for side in (self.was, self.will))
         if self._restarts and not self._idle:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
 from typing import Any
 
 from metalswarm.compose.deployment import IGNORED, deployment_of
@@ -10,6 +11,8 @@ from metalswarm.compose.digest import digest_with
 from metalswarm.compose.notes import SILENTLY
 from metalswarm.compose.objects import networks_in, object_name, used_networks
 from metalswarm.compose.source import Source
+from metalswarm.compose.volumes import consumers_in
+from metalswarm.settings.codec import encode
 
 __all__ = ["plan_stack"]
 
@@ -20,13 +23,16 @@ def plan_stack(source: Source, normal: Mapping[str, Any] | None, seed: bytes) ->
     """Return the plan of a Docker stack.
 
     `digest` is that of the files. `services`, `networks`, `volumes`, `secrets` and `configs` have the settings of each
-    object by its name in Docker, as text or lists of texts. External objects are left out.
+    object by its name in Docker, as text or lists of texts. External objects are left out. `data` lists the
+    services that keep data on their hosts, if there are any.
 
     :param normal: result of `docker stack config`. Without it, the plan has only `digest`.
     """
     if normal is None:
         return {"digest": source.digest(seed)}
-    return {"digest": source.digest(seed), **_Plan(source, normal, seed).objects()}
+    plan = _Plan(source, normal, seed)
+    data = list(plan.data())
+    return {"digest": source.digest(seed), **plan.objects(), **({"data": data} if data else {})}
 
 
 class _Plan:
@@ -52,6 +58,12 @@ class _Plan:
                 for kind in ("secrets", "configs")
             },
         }
+
+    def data(self) -> Iterator[dict[str, Any]]:
+        for one in consumers_in(self._stack, self._normal):
+            if one.volumes or one.disposable or one.other_data:
+                fields = encode(replace(one, cpus=0, memory=0, ports=()))
+                yield {key: self._text("data", value) for key, value in fields.items()} | {"name": one.name}
 
     def _own(self, kind: str, names: Iterable[str]) -> Iterator[tuple[str, Mapping[str, Any]]]:
         """Yield name in Docker and entry of each object that is not external."""

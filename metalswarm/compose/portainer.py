@@ -11,12 +11,10 @@ from metalswarm.settings.problems import Path as Place
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import ClusterSpec, DockerSpec
 
-__all__ = ["AGENTS", "DATA", "SERVER", "portainer_stack"]
+__all__ = ["AGENTS", "SERVER", "portainer_stack"]
 
 AGENTS, SERVER = "portainer_agent", "portainer_portainer"
 """Names of the services."""
-DATA = "portainer_portainer_data"
-"""Name of the volume with the server's data."""
 
 _FILE = Path(__file__).with_name("portainer.yml")
 # Source: Portainer's datastore/init.go: RequiredPasswordLength. The server would ask for another one at each login.

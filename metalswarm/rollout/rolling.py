@@ -29,6 +29,7 @@ from metalswarm.swarm.nodes import set_availability
 from metalswarm.swarm.placement import stuck_policy
 from metalswarm.swarm.plan import LocalState, Role
 from metalswarm.swarm.state import Node, View
+from metalswarm.volumes.binding import bind_before_drain
 from metalswarm.wait import Pending, wait_until
 
 __all__ = ["Layer", "await_host", "await_slot", "away_hosts", "rolling"]
@@ -305,6 +306,10 @@ class _Disruption:
 
     def _drain(self, why: str) -> None:
         if self.health.in_swarm and not self._leaderless:
+            self._ask_manager(
+                "has its services bound to their volumes",
+                lambda _, view: bind_before_drain(self.ctx, self.health.cluster, self.host, view.swarm),
+            )
             self.ctx.run.progress(f"{self.host}: draining: {why}")
             self._ask_manager("is drained", self._drain_by)
 

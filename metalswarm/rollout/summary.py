@@ -17,6 +17,8 @@ from metalswarm.rollout.disks import describe_disks, describe_kept_systems, eras
 from metalswarm.rollout.services import describe_additions, describe_losses, with_registered
 from metalswarm.run_state import plan_waves, slot_of
 from metalswarm.settings.spec import HostSpec, OnLeave
+from metalswarm.volumes.known import Known
+from metalswarm.volumes.preview import VolumesUpdate
 
 __all__ = ["IMPLIED", "summarise_fleet"]
 
@@ -42,6 +44,7 @@ def summarise_fleet(
     installed: Mapping[str, Installed],
     stacks: Mapping[str, StacksUpdate] | None = None,
     contents: Mapping[str, str] | None = None,
+    volumes: Mapping[str, Known] | None = None,
 ) -> tuple[str, ...]:
     """Describe an update in the order of its risks.
 
@@ -49,8 +52,9 @@ def summarise_fleet(
     :param installed: system of each host.
     :param stacks: Docker stacks of each cluster.
     :param contents: what the last update has seen in each cluster.
+    :param volumes: the data on the hosts of each cluster.
     """
-    return tuple(_Summary(old, new, changes, installed, stacks or {}, contents or {}).lines())
+    return tuple(_Summary(old, new, changes, installed, stacks or {}, contents or {}, volumes or {}).lines())
 
 
 class _Summary:
@@ -62,12 +66,13 @@ class _Summary:
         installed: Mapping[str, Installed],
         stacks: Mapping[str, StacksUpdate],
         contents: Mapping[str, str],
+        volumes: Mapping[str, Known],
     ) -> None:
         self._stacks = dict(with_registered(old, new, stacks))
         self._plans, self._installed = (old, new), installed
         self._old, self._new = old.fleet, new.fleet
         self._changes = sorted(changes, key=lambda change: change.host)
-        self._contents = contents
+        self._contents, self._known = contents, volumes
         self._named: set[str] = set()
 
     def lines(self) -> Iterator[str]:
@@ -80,6 +85,7 @@ class _Summary:
             yield f"{cluster.name}: WILL BE DELETED with its services, secrets and configs; {hosts}"
             if known := self._contents.get(cluster.id):
                 yield known
+        yield from self._volumes({host for hosts in erased for host in hosts})
         yield from describe_losses(*self._plans, self._stacks)
         for name, cluster in self._new.clusters.items():
             yield from (f"{cluster.name}: {line}" for line in self._members(name))
@@ -92,6 +98,17 @@ class _Summary:
         yield from (f"boot service: is removed from {place}" for place in was if place not in will)
         yield from self._rest()
         yield from describe_kept_systems(self._old, self._new, self._changes, self._installed)
+
+    def _volumes(self, erased: Collection[str]) -> Iterator[str]:
+        drained = {change.host for change in self._changes if change.disrupts or self._drains(change)}
+        # A node that is replaced leaves its swarm first, also if its disks stay.
+        nodes = (change for change in self._changes if change.resource == "SwarmNode")
+        leaving = {*erased, *(change.host for change in nodes if change.operation is Operation.REPLACE)}
+        for name, cluster in self._new.clusters.items():
+            if name in self._old.clusters:
+                known = self._known.get(name, Known())
+                update = VolumesUpdate(self._old, self._new, name, self._stacks[name], known, leaving, drained)
+                yield from (f"{cluster.name}: {line}" for line in update.lines())
 
     def _members(self, name: str) -> tuple[str, ...]:
         """Compare with the resources that exist, not with what the last update intended."""

@@ -26,6 +26,12 @@ def _dissolved(value: str) -> str:
     return value
 
 
+def _abandoned(value: str) -> str:
+    if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9_.-]*/[A-Za-z0-9][A-Za-z0-9_.-]*", value):
+        raise problem("is no volume of a host", "a host and a volume, like n4/shop_data")
+    return value
+
+
 @dataclass(frozen=True)
 class Limits(Setting):
     """Limits of one run.
@@ -36,6 +42,7 @@ class Limits(Setting):
     :ivar bmc_sessions: BMC sessions open at the same time.
     :ivar bmc_per_subnet: BMC sessions open at the same time in one /24 (IPv6: /64).
     :ivar max_unavailable: hosts of a pool that may be unavailable at the same time, unless the pool sets its own limit.
+    :ivar abandon: `HOST/VOLUME` for each volume whose data on that host is given up if it cannot move.
     """
 
     destroy: DestroyRule = DestroyRule.ALLOW
@@ -43,6 +50,7 @@ class Limits(Setting):
     bmc_sessions: Positive = 64
     bmc_per_subnet: Positive = 16
     max_unavailable: Positive = 1
+    abandon: tuple[Annotated[str, Rules(_abandoned)], ...] = ()
 
 
 @dataclass(frozen=True)
@@ -63,6 +71,7 @@ class Deadlines(Setting):
     drain: Duration = 300
     manager: Duration = 180
     evict: Duration = 60
+    move: Duration = 21600
 
     def __post_init__(self) -> None:
         # An error says which setting to increase.

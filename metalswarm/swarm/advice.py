@@ -9,6 +9,7 @@ from typing import Any
 
 from metalswarm.advice import on_host
 from metalswarm.cluster.preview import names_in_short
+from metalswarm.compose.volumes import VOLUME_LABEL, bound_volumes, with_volumes
 from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
 from metalswarm.settings.spec import Availability, ClusterSpec, Fleet, HostSpec
 from metalswarm.settings.validate import natural
@@ -142,12 +143,20 @@ class _Case:
     def _placement(self, found: re.Match[str]) -> str:
         if self.entry is None:
             return self._edit("correct `placement`")
-        if reopen := self._reopen():
+        service, reopen = service_of(self.entry), self._reopen()
+        for volume in sorted(bound_volumes(service.constraints)):
+            for node in self.seen.nodes:
+                if f"{VOLUME_LABEL}{volume}" in node.labels and not node.open:
+                    return (
+                        f"{reopen or f'bring {node.host} back'}. {service.name} waits for {node.host}, which has "
+                        f"volume {volume}. To give up that data, remove {node.host} from its pool and add "
+                        f"`{node.host}/{volume}` to `limits.abandon` in the stack file"
+                    )
+        if reopen:
             return reopen
-        service = service_of(self.entry)
         unmet = [
             one
-            for one in service.constraints
+            for one in with_volumes(service.constraints)
             if not any(node.open and fits(replace(service, constraints=(one,)), node) for node in self.seen.nodes)
         ]
         cause = f": no active host has {' and '.join(unmet)}" if unmet else ": no active host has all it asks for"

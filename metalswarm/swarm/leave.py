@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import itertools
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
 
 from metalswarm.advice import quorum_lost
@@ -42,6 +42,7 @@ def remove_node(
     destroying_cluster: bool = False,
     dead: bool = False,
     abandon_data: bool = False,
+    vacate: Callable[[str], None] | None = None,
 ) -> None:
     """Drain and demote the node, make it leave the swarm, and remove it from the managers' list.
 
@@ -55,6 +56,7 @@ def remove_node(
     :param destroying_cluster: skip draining and waiting. The last host also deletes the record.
     :param abandon_data: if it is the last manager, end the swarm and delete its record.
     :param dead: the host is already known to be dead.
+    :param vacate: moves the host's volumes. Called with the swarm's ID before the first step, if the swarm stays.
     :raises ClusterError: not in time; has the remaining tasks or the missing condition.
     :raises PlanRefused: a service can run on no other node, and the host leaves for good.
     """
@@ -64,7 +66,11 @@ def remove_node(
     if not dead:
         leaver.reach()
         leaver.end_services()
-    leaver.leave()
+    if vacate is None:
+        leaver.leave()
+    elif not leaver.leave(until_manager=True):
+        vacate(leaver.swarm)  # outside the deadline for leaving, because a copy may take hours
+        leaver.leave()
 
 
 class _Leaver:
@@ -82,6 +88,7 @@ class _Leaver:
         )
         self.host = spec.host
         self.ssh: Ssh | None = None
+        self.swarm = ""
         self.engine = False
         self.proven = True
         self.emptied = False
@@ -122,25 +129,33 @@ class _Leaver:
         except MetalError as error:
             self.ctx.run.progress(f"{cluster}: its services could not be ended first ({error.brief})")
 
-    def leave(self) -> None:
+    def leave(self, *, until_manager: bool = False) -> bool:
+        """Return True when the host has left.
+
+        :param until_manager: return False as soon as a manager answers, before any step that needs one.
+        """
         limits = self.ctx.fleet.deadlines
         whole = limits.swarm if self.destroying_cluster else timeout(self.ctx, self.spec.cluster) + limits.drain
         deadline = self.ctx.run.deadline(whole)
-        wait_until(
+        left: bool = wait_until(
             f"has left the swarm of {self.spec.cluster}",
-            lambda: self._step(deadline),
+            lambda: self._step(deadline, until_manager),
             deadline=deadline,
             next_step="run the same command again, which continues. If it fails again, run `metalswarm status`, which "
             "names the cause",
             host=self.host,
             passing=(EngineSilent, EngineUnready),
         )
-        if self.ssh is not None:
+        if left and self.ssh is not None:
             remove_swarm_port(self.ssh, deadline=self.ctx.run.deadline(limits.engine))
+        return left
 
-    def _step(self, deadline: Deadline) -> bool | Pending:
+    def _step(self, deadline: Deadline, until_manager: bool) -> bool | Pending:
         """Read the state and do the next steps. Return True if none is left."""
         with self._look() as (api, record, local, found):
+            if found and until_manager:
+                self.swarm = found[1].swarm
+                return False
             planned = self._plan(record, local, found)
             if isinstance(planned, Pending) or not planned:
                 return planned if isinstance(planned, Pending) else self._close(record, found)
@@ -324,7 +339,8 @@ class _Leaver:
         """
         if self.abandon_data and found is None and record is not None and self.record is not None:
             # Other hosts of the old swarm then find the record of the new one and join it.
-            return self.record.forget(replacing=record)
+            self.record.forget(replacing=record)
+            return True
         if not self.destroying_cluster or record is None or self.record is None:
             return True
         still = [name for name, local in self.managers.locals_of(self.managers.names) if _is_in(local, record.swarm)]
@@ -374,10 +390,19 @@ def ensure_removed(
     destroying_cluster: bool,
     dead: bool,
     abandon_data: bool,
+    vacate: Callable[[str], None] | None = None,
 ) -> None:
     """Call :func:`remove_node` for the host at most once in a run."""
     with ctx.departures.lock(spec.host):
         if ctx.departures.has_left(spec.host, spec.cluster):
             return
-        remove_node(ctx, spec, record, destroying_cluster=destroying_cluster, dead=dead, abandon_data=abandon_data)
+        remove_node(
+            ctx,
+            spec,
+            record,
+            destroying_cluster=destroying_cluster,
+            dead=dead,
+            abandon_data=abandon_data,
+            vacate=vacate,
+        )
         ctx.departures.note_left(spec.host, spec.cluster)

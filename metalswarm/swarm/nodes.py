@@ -7,6 +7,7 @@ from typing import Any
 
 from metalswarm.advice import on_host, restart_docker
 from metalswarm.cluster.quorum import may_remove
+from metalswarm.compose.volumes import VOLUME_LABEL
 from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent, EngineUnready
 from metalswarm.errors import ClusterError
 from metalswarm.swarm.plan import Role
@@ -21,7 +22,7 @@ _PASSING = (EngineSilent, EngineUnready)
 
 
 def set_labels(api: DockerApi, node: Node, labels: Mapping[str, str], *, deadline: Deadline, host: str) -> None:
-    """Replace all labels of the node."""
+    """Replace all labels of the node, except those of volumes."""
     change(api, node.id, {"Labels": dict(labels)}, deadline=deadline, host=host)
 
 
@@ -162,6 +163,15 @@ def rewrite(api: DockerApi, node: str, *, deadline: Deadline, host: str) -> None
     _write(api, node, {}, "the swarm accepts a write", needless=lambda found: False, deadline=deadline, host=host)
 
 
+def _changed(found: Node, wanted: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the new spec with the present labels of volumes, because one may have moved since the caller looked."""
+    labels = {
+        key: value for key, value in wanted.get("Labels", found.labels).items() if not key.startswith(VOLUME_LABEL)
+    }
+    labels |= {key: value for key, value in found.labels.items() if key.startswith(VOLUME_LABEL)}
+    return {**found.spec, **wanted, "Labels": labels}
+
+
 def _write(
     api: DockerApi,
     node: str,
@@ -179,7 +189,7 @@ def _write(
         if needless(found):
             return True
         try:
-            api.node_update(node, found.version, {**found.spec, **wanted})
+            api.node_update(node, found.version, _changed(found, wanted))
         except EngineRefused as error:
             if error.is_outdated:
                 return Pending("the node was changed at the same time")

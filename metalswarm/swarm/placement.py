@@ -5,9 +5,10 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from metalswarm.compose.constraints import ENGINE_LABELS, NODE_LABELS, Constraint, read_constraint
+from metalswarm.compose.volumes import with_volumes
 from metalswarm.settings.spec import HostFacts, HostSpec, OnStuck
 
 __all__ = [
@@ -111,9 +112,11 @@ def only_here(services: Iterable[Service], candidates: Iterable[NodeCandidate], 
     if here is None:
         return ()
     others = [candidate for candidate in known if candidate.open and candidate.id != node]
+    # A volume moves to another node before this one leaves.
+    unbound = (replace(service, constraints=with_volumes(service.constraints)) for service in services)
     bound = [
         service
-        for service in services
+        for service in unbound
         if service.replicas and fits(service, here) and not any(fits(service, candidate) for candidate in others)
     ]
     return tuple(sorted(bound, key=lambda service: service.name))

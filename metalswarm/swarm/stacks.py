@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -15,11 +16,14 @@ from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent, Engine
 from metalswarm.errors import ClusterError, HostError, PlanRefused
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.advice import SwarmServices, advise, read_swarm
+from metalswarm.swarm.listing import read_candidates
 from metalswarm.swarm.managers import ReachableManagers, open_manager
+from metalswarm.swarm.objects import Entry
 from metalswarm.swarm.record import open_record
-from metalswarm.swarm.service_state import ServiceState
-from metalswarm.swarm.services import Managers, any_manager, await_ended, await_services
+from metalswarm.swarm.service_state import Phase, ServiceState, examine_service
+from metalswarm.swarm.services import Managers, any_manager, await_ended, await_services, group_tasks
 from metalswarm.swarm.spec import NAMESPACE
+from metalswarm.swarm.stacks_changed import Bound, LastDeployment, stacks_to_deploy
 from metalswarm.swarm.stacks_command import deploy_on, normalise_on
 from metalswarm.swarm.stacks_drift import digest_services
 from metalswarm.swarm.stacks_images import needed_registries, resolve_rule
@@ -33,7 +37,7 @@ from metalswarm.swarm.stacks_plan import (
 from metalswarm.swarm.stacks_values import read_values
 from metalswarm.wait import Pending, wait_until
 
-__all__ = ["Step", "check_stacks", "deploy_stacks", "observe_services", "remove_stacks"]
+__all__ = ["Step", "check_stacks", "deploy_stacks", "observe_services", "read_stacks", "remove_stacks"]
 
 Step = Callable[[Context, str], None]
 """Called with the cluster's id."""
@@ -66,7 +70,7 @@ def check_stacks(ctx: Context, clusters: Collection[str], root: Path) -> None:
         with ReachableManagers(ctx, cluster).open(None) as found:
             is_there = found is not None
         if is_there:
-            _prepare(ctx, cluster, root, any_manager(ctx, cluster))
+            read_stacks(ctx, cluster, root)
 
 
 def deploy_stacks(
@@ -75,6 +79,8 @@ def deploy_stacks(
     digests: Mapping[str, str],
     *,
     root: Path,
+    last: LastDeployment,
+    binding: Callable[[], AbstractContextManager[Bound]],
     before: Mapping[str, Step] | None = None,
     after: Mapping[str, Step] | None = None,
 ) -> dict[str, str]:
@@ -82,13 +88,14 @@ def deploy_stacks(
 
     :param digests: of the stacks, as the preview has seen them.
     :param root: the project's folder.
+    :param binding: brings the volumes to their hosts, and keeps them there while the stacks are deployed.
     :param before, after: steps before the first change, and when all tasks of a stack run, by the stack's name.
     :returns: digests of the services for :func:`observe_services`.
     :raises PlanRefused: nothing was changed, with the reasons.
     :raises ClusterError: some services do not run, with the error of each.
     """
     managers, seed = any_manager(ctx, cluster), ctx.credentials.seed()
-    prepared = _prepare(ctx, cluster, root, managers)
+    prepared = read_stacks(ctx, cluster, root)
     if prepared.digests(seed) != dict(digests):
         raise PlanRefused(
             f"the files of the Docker stacks of {cluster} have changed during this run",
@@ -106,8 +113,11 @@ def deploy_stacks(
     for stack, prepare in (before or {}).items():
         if stack in names:
             prepare(ctx, cluster)
-    _make_way(ctx, cluster, managers, plan)
-    refused = _deploy(ctx, cluster, managers, plan.stacks)
+    with binding() as bound:
+        _make_way(ctx, cluster, managers, plan)
+        with managers() as api:
+            changed = list(stacks_to_deploy(plan.stacks, bound, last, _without_failed(api), seed))
+        refused = _deploy(ctx, cluster, managers, changed)
     failed = await_services(ctx, cluster, managers, _services_of(managers, names))
     for stack, follow in (after or {}).items():
         if stack in names and stack not in refused and not any(name.startswith(f"{stack}_") for name in failed):
@@ -145,12 +155,12 @@ def _name(ctx: Context, cluster: str) -> str:
     return spec.name if spec else cluster
 
 
-def _prepare(ctx: Context, cluster: str, root: Path, managers: Managers) -> Prepared:
+def read_stacks(ctx: Context, cluster: str, root: Path) -> Prepared:
     """Read and check the files, as the program has done before this run."""
     values = read_values(ctx.fleet.clusters[cluster], ctx.credentials)
     if has_docker():
         return prepare_stacks(ctx.fleet, cluster, root, values, normalise=normalise_here)
-    manager = _newest(ctx, cluster, managers)
+    manager = _newest(ctx, cluster, any_manager(ctx, cluster))
     if manager.major < _CONFIG_VERSION:
         raise ClusterError(
             f"neither this machine nor a manager of {cluster} has a `docker` command that checks Compose files",
@@ -194,6 +204,13 @@ def _newest(ctx: Context, cluster: str, managers: Managers) -> _Manager:
 
 def _contents(api: DockerApi) -> Contents:
     return Contents(api.services(), api.networks(), api.secrets(), api.configs())
+
+
+def _without_failed(api: DockerApi) -> list[Entry]:
+    """Return the services, except failed jobs and updates, which only another deployment repeats."""
+    entries, nodes = api.services(), read_candidates(api)
+    tasks = group_tasks(api, [entry["ID"] for entry in entries])
+    return [one for one in entries if examine_service(one, tasks.get(one["ID"], ()), nodes).phase is not Phase.FAILS]
 
 
 def _services_of(managers: Managers, stacks: Collection[str]) -> list[str]:

@@ -7,6 +7,7 @@ from typing import Any
 
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.digest import digest_with
+from metalswarm.compose.volumes import with_volumes
 from metalswarm.swarm.spec import NAMESPACE
 
 __all__ = ["describe_drift", "digest_services"]
@@ -27,8 +28,10 @@ def digest_services(services: Sequence[Mapping[str, Any]], stacks: Collection[st
 
 
 def _settings(spec: Mapping[str, Any]) -> Any:
-    """Leave out the counter with which a rebalance or a forced update restarts tasks."""
+    """Leave out the counter with which a rebalance or a forced update restarts tasks, and bindings to volumes."""
     template = {key: value for key, value in spec["TaskTemplate"].items() if key != "ForceUpdate"}
+    placement = template.get("Placement") or {}
+    template["Placement"] = {**placement, "Constraints": [*with_volumes(placement.get("Constraints") or ())]}
     return _bare({**spec, "TaskTemplate": template})
 
 

@@ -170,7 +170,14 @@ def rotate_swarm(ctx: Any, name: str, *, join: int, ca: int) -> str:
 
 
 def ensure_removed(
-    ctx: Any, spec: NodeSpec, record: object, *, destroying_cluster: bool, dead: bool, abandon_data: bool
+    ctx: Any,
+    spec: NodeSpec,
+    record: object,
+    *,
+    destroying_cluster: bool,
+    dead: bool,
+    abandon_data: bool,
+    vacate: object,
 ) -> None:
     if Path(os.environ["FAKE_METAL"], "stuck").exists():
         raise ClusterError("is not empty", host=spec.host)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import nullcontext
+from unittest.mock import create_autospec
 
 import metalswarm.consul.formed
 import metalswarm.consul.join
@@ -22,6 +23,7 @@ import metalswarm.swarm.join
 import metalswarm.swarm.leave
 import metalswarm.swarm.maintain
 import metalswarm.swarm.stacks
+import metalswarm.volumes.update
 from metalswarm.context import Context
 from metalswarm.locks import at_once
 from tests.engine.fakemetal import chassis, cluster
@@ -48,6 +50,7 @@ metalswarm.rollout.rolling.rolling = lambda ctx, host, access, layer: nullcontex
 metalswarm.rollout.reboot.ensure_rebooted = lambda *given, **named: None
 metalswarm.rollout.rolling.ReachableManagers.open = lambda self, swarm: nullcontext(None)
 metalswarm.swarm.drain.refuse_needed_host = lambda ctx, name, host: None
+metalswarm.volumes.update.ClusterVolumes = create_autospec(metalswarm.volumes.update.ClusterVolumes)
 metalswarm.swarm.contents.observe_contents = cluster.observe_contents
 metalswarm.consul.formed.wait_formed = cluster.await_consul
 metalswarm.swarm.gates.wait_formed = cluster.await_managers

@@ -63,7 +63,7 @@ def test_a_network_that_another_stack_creates_now_is_replaced(tmp_path) -> None:
 
 
 @with_docker
-def test_a_job_runs_again_with_each_update(tmp_path) -> None:
+def test_a_job_runs_again_with_each_update_of_its_stack(tmp_path) -> None:
     job = {"image": "shop:1.4", "deploy": {"mode": "replicated-job"}}
     with_job = patched(TABLE["stacks"], {"shop": {"services": {"migrate": job}}})
     before = prepared(tmp_path, with_job)
@@ -72,8 +72,9 @@ def test_a_job_runs_again_with_each_update(tmp_path) -> None:
     assert lines(before, new_image) == ["job shop_migrate runs again (image shop:1.4 to shop:1.5)"]
     assert lines(before, prepared(tmp_path, patched(with_job, {"monitoring": None}))) == [
         "service monitoring_agent is removed",
-        "job shop_migrate runs again, as with each update of Docker stacks",
     ]
+    beside = prepared(tmp_path, patched(with_job, {"shop": {"services": {"more": {"image": "shop:1.4"}}}}))
+    assert "job shop_migrate runs again, as with each update of its stack" in lines(before, beside)
 
 
 def test_without_the_docker_command_changed_files_are_named(tmp_path) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from metalswarm.compose.normal_form import has_docker, normalise_here
-from metalswarm.compose.portainer import AGENTS, DATA, SERVER
+from metalswarm.compose.portainer import AGENTS, SERVER
 from metalswarm.compose.prepare import prepare_stacks
 from metalswarm.errors import SettingsError
 from tests.unit.small_fleet import document, small_fleet
@@ -30,7 +30,7 @@ def test_the_server_runs_on_one_host_and_an_agent_on_each(tmp_path):
     found = prepared(tmp_path, nodes=["n2"])
     services, plan = found.normal["portainer"]["services"], found.plan(SEED)["portainer"]
     assert {*plan["services"]} == {AGENTS, SERVER}
-    assert {*plan["volumes"]} == {DATA}
+    assert {*plan["volumes"]} == {"portainer_portainer_data"}
     assert services["agent"]["deploy"]["mode"] == "global"
     assert services["portainer"]["deploy"]["placement"]["constraints"] == ["node.labels.metalswarm.host == n2"]
     assert services["agent"]["image"] == "portainer/agent:2.45.3"

@@ -26,6 +26,7 @@ from metalswarm.settings.stack_model import (
 )
 from metalswarm.settings.tuning import TuningModel
 from metalswarm.settings.validate import json_schema, validate_files
+from metalswarm.settings.workloads_model import WorkloadsModel
 from tests.unit.docs.markdown import CHECKOUT, Document, documents
 
 HOST_KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIBYWDaj73lhUnC/S10CIBX0xbcPUJ04nxiSPfw2JH+xg"
@@ -58,6 +59,8 @@ def test_a_snippet_is_accepted(snippet: dict[str, Any], tmp_path: Path) -> None:
         FleetModel.model_validate(whole["config"]["metalswarm:fleet"])
     elif set(whole) <= FRAGMENTS:
         FleetModel.model_validate(whole)
+    elif set(whole) <= {"services", "volumes"}:
+        WorkloadsModel.model_validate(whole)
     elif CLOUD_CONFIG & set(whole):
         assert list(check_cloud_config(whole)) == []
     else:

@@ -20,6 +20,7 @@ from metalswarm.providers.unsaved import Unsaved
 from metalswarm.rollout.reboot import ensure_rebooted
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.spec import Fleet
+from metalswarm.volumes.update import ClusterVolumes
 from tests.unit.small_fleet import document, small_fleet
 
 Act = Callable[..., MagicMock]
@@ -58,6 +59,7 @@ def begin(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, told: Told) -> Callab
     monkeypatch.setattr("metalswarm.rollout.reboot.ensure_rebooted", create_autospec(ensure_rebooted))
     monkeypatch.setattr("metalswarm.machine.lifecycle.find_end", create_autospec(find_end, return_value=""))
     monkeypatch.setattr("metalswarm.machine.observe.is_off", lambda ctx, bmc: False)
+    monkeypatch.setattr("metalswarm.volumes.update.ClusterVolumes", create_autospec(ClusterVolumes))
 
     def begin(wanted: dict[str, Any] | None = None, **facts: dict[str, Any]) -> Fleet:
         monkeypatch.chdir(tmp_path)

@@ -5,6 +5,7 @@ from contextlib import contextmanager, nullcontext
 from dataclasses import replace
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import ANY
 
 import pytest
 from pulumi.output import Unknown
@@ -196,6 +197,7 @@ def test_it_leaves_in_order_while_its_cluster_is_wanted(act, begin, inputs, born
         "destroying_cluster": True,
         "dead": False,
         "abandon_data": False,
+        "vacate": ANY,
     }
     begin(None, n1={"lost": True})
     PROVIDER.check({}, inputs)
@@ -204,6 +206,7 @@ def test_it_leaves_in_order_while_its_cluster_is_wanted(act, begin, inputs, born
         "destroying_cluster": False,
         "dead": True,
         "abandon_data": False,
+        "vacate": ANY,
     }
 
 

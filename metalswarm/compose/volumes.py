@@ -1,0 +1,153 @@
+"""Data that services keep on their hosts, and the constraint that binds a service to a volume."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from metalswarm.compose.constraints import NODE_LABELS
+from metalswarm.compose.names import PORTAINER
+from metalswarm.compose.objects import object_name
+
+__all__ = [
+    "DISPOSABLE",
+    "HERE",
+    "VOLUME_LABEL",
+    "Consumer",
+    "Mount",
+    "bound_volumes",
+    "consumers_in",
+    "with_volumes",
+]
+
+VOLUME_LABEL, HERE = "metalswarm.volume.", "here"
+"""Prefix and value of the label of the node that has a volume. The volume's name follows the prefix."""
+DISPOSABLE = "metalswarm.disposable"
+"""Label of a volume. With the value `true`, its services are not bound to it."""
+
+_PREFIX = f"{NODE_LABELS}{VOLUME_LABEL}"
+_NO_DATA = ("/dev/", "/proc/", "/run/", "/sys/", "/var/run/", "/etc/localtime/", "/etc/timezone/")
+
+
+def bound_volumes(constraints: Iterable[str]) -> set[str]:
+    """Return the volumes to which placement constraints bind a service."""
+    return {one.removeprefix(_PREFIX).partition("=")[0].strip() for one in constraints if one.startswith(_PREFIX)}
+
+
+def with_volumes(constraints: Iterable[str], volumes: Iterable[str] = ()) -> tuple[str, ...]:
+    """Return the user's own placement constraints, followed by one for each volume."""
+    own = (one for one in constraints if not one.startswith(_PREFIX))
+    return (*own, *(f"{_PREFIX}{name} == {HERE}" for name in sorted(volumes)))
+
+
+@dataclass(frozen=True)
+class Mount:
+    """A mount of a service, from a Compose file or from the API.
+
+    :ivar source: name of the volume in Docker, or path on the host; empty for an anonymous volume.
+    """
+
+    kind: str
+    source: str
+    target: str
+    read_only: bool = False
+    driver: str = "local"
+    options: Mapping[str, str] = field(default_factory=dict)
+    labels: Mapping[str, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True)
+class Consumer:
+    """A service with the data that it keeps on its hosts.
+
+    :ivar obstacle: why it cannot be bound to a host; empty if it can.
+    :ivar volumes: its named local volumes, except disposable ones.
+    :ivar written: those of `volumes` that it may write.
+    :ivar other_data: descriptions of writable data outside named volumes.
+    :ivar constraints: without those that bind it.
+    :ivar cpus, memory: reservations of a task, in billionths of a CPU and in bytes.
+    :ivar ports: published in host mode, as in `80/tcp`.
+    """
+
+    name: str
+    obstacle: str = ""
+    volumes: tuple[str, ...] = ()
+    written: tuple[str, ...] = ()
+    disposable: tuple[str, ...] = ()
+    other_data: tuple[str, ...] = ()
+    constraints: tuple[str, ...] = ()
+    cpus: int = 0
+    memory: int = 0
+    ports: tuple[str, ...] = ()
+
+    def mounting(self, mounts: Iterable[Mount]) -> Consumer:
+        """Return the service with these mounts."""
+        named, disposable, other = [], [], []
+        for mount in mounts:
+            if mount.kind not in ("bind", "volume") or mount.driver != "local":
+                continue
+            if mount.labels.get(DISPOSABLE) == "true":
+                disposable.append(mount.source)
+            elif mount.kind == "volume" and mount.source and not mount.options and "{{" not in mount.source:
+                named.append(mount)
+            # Portainer's agents mount the directory of all volumes in order to browse it.
+            elif not mount.read_only and self.name != f"{PORTAINER}_agent" and (what := _describe(mount)):
+                other.append(what)
+        return replace(
+            self,
+            volumes=tuple(sorted({mount.source for mount in named})),
+            written=tuple(sorted({mount.source for mount in named if not mount.read_only})),
+            disposable=tuple(disposable),
+            other_data=tuple(other),
+        )
+
+
+def _describe(mount: Mount) -> str:
+    """Describe a mount that cannot be bound. Return an empty string if it keeps no data on the host."""
+    if mount.kind == "bind":
+        return "" if f"{mount.source}/".startswith(_NO_DATA) else f"bind mount {mount.source}"
+    device = str(mount.options.get("device", ""))
+    if device.startswith("/") and not device.startswith("//"):
+        return f"volume {mount.source} on {device}"
+    if device:  # NFS, CIFS, tmpfs
+        return ""
+    return f"volume {mount.source}" if mount.source else f"anonymous volume {mount.target}"
+
+
+def consumers_in(stack: str, normal: Mapping[str, Any]) -> Iterator[Consumer]:
+    """Yield the services of a Docker stack.
+
+    :param normal: result of `docker stack config`.
+    """
+    for name, service in (normal.get("services") or {}).items():
+        deploy = service.get("deploy") or {}
+        reserved = (deploy.get("resources") or {}).get("reservations") or {}
+        several = "several replicas" if int(deploy.get("replicas", 1)) > 1 else ""
+        yield Consumer(
+            f"{stack}_{name}",
+            obstacle="global service" if str(deploy.get("mode")).startswith("global") else several,
+            constraints=with_volumes((deploy.get("placement") or {}).get("constraints") or ()),
+            cpus=int(float(reserved.get("cpus") or 0) * 1e9),
+            memory=int(reserved.get("memory") or 0),
+            ports=tuple(
+                f"{port['published']}/{port.get('protocol') or 'tcp'}"
+                for port in service.get("ports") or ()
+                if port.get("mode") == "host" and port.get("published")
+            ),
+        ).mounting(_mount(stack, normal, one) for one in service.get("volumes") or ())
+
+
+def _mount(stack: str, normal: Mapping[str, Any], given: Mapping[str, Any]) -> Mount:
+    source = str(given.get("source") or "")
+    mount = Mount(given.get("type") or "volume", source, given.get("target", ""), bool(given.get("read_only")))
+    if mount.kind != "volume" or not source:
+        return mount
+    entry = (normal.get("volumes") or {}).get(source) or {}
+    return replace(
+        mount,
+        source=object_name(stack, "volumes", source, normal),
+        driver=entry.get("driver") or "local",
+        options=entry.get("driver_opts") or {},
+        labels=entry.get("labels") or {},
+    )

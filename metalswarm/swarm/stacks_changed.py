@@ -1,0 +1,69 @@
+"""Choice of the Docker stacks that an update deploys, with the constraints that bind their services to volumes."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from metalswarm.compose.deployment import Deployment
+from metalswarm.compose.volumes import bound_volumes, with_volumes
+from metalswarm.swarm.listing import service_of
+from metalswarm.swarm.objects import Entry, name_of
+from metalswarm.swarm.stacks_drift import digest_services
+
+__all__ = ["Bound", "LastDeployment", "stacks_to_deploy"]
+
+Bound = Mapping[str, Collection[str]]
+"""The volumes to which each service is bound, by the service's name."""
+
+
+@dataclass(frozen=True)
+class LastDeployment:
+    """The last deployment that succeeded.
+
+    :ivar same: stacks whose files, values and registry logins have not changed since.
+    :ivar services: digest of each service after it.
+    """
+
+    same: Collection[str] = ()
+    services: Mapping[str, str] = field(default_factory=dict)
+
+    @classmethod
+    def of(cls, before: Mapping[str, Any], now: Mapping[str, Any]) -> LastDeployment:
+        """Compare the outputs of `DockerStacks` with its new inputs."""
+        last = (before.get("stacks") or {}) if before.get("logins") == now.get("logins") else {}
+        same = [name for name, digest in now["stacks"].items() if last.get(name) == digest]
+        return cls(same, before.get("deployed") or {})
+
+
+def stacks_to_deploy(
+    stacks: Iterable[Deployment], bound: Bound, last: LastDeployment, services: Sequence[Entry], seed: bytes
+) -> Iterator[Deployment]:
+    """Yield the stacks whose files or services have changed. Each deployment runs the jobs of a stack again.
+
+    :param services: as the API lists them, without those that have failed.
+    """
+    entries = {name_of(entry): entry for entry in services}
+    digests = digest_services(services, last.same, seed)
+
+    def is_same(name: str) -> bool:
+        if name not in digests or digests[name] != last.services.get(name):
+            return False
+        service = service_of(entries[name])
+        return service.replicas is None or bound_volumes(service.constraints) == {*bound.get(name, ())}
+
+    for stack in stacks:
+        own = stack.document.get("services") or {}
+        if stack.name not in last.same or not all(is_same(f"{stack.name}_{name}") for name in own):
+            placed = {name: _constrained(one, bound.get(f"{stack.name}_{name}", ())) for name, one in own.items()}
+            yield replace(stack, document={**stack.document, "services": placed})
+
+
+def _constrained(service: Entry, volumes: Collection[str]) -> Entry:
+    if not volumes:
+        return service
+    deploy = service.get("deploy") or {}
+    placement = deploy.get("placement") or {}
+    constraints = [*with_volumes(placement.get("constraints") or (), volumes)]
+    return {**service, "deploy": {**deploy, "placement": {**placement, "constraints": constraints}}}

@@ -1,0 +1,68 @@
+"""The hosts of a cluster as places for volumes, from the settings, the swarm, and the progress of this update."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+
+from metalswarm.compose.constraints import facts_of
+from metalswarm.compose.volumes import Consumer
+from metalswarm.context import Context
+from metalswarm.settings.spec import HOST_LABEL, Availability
+from metalswarm.swarm.spec import merged_labels
+from metalswarm.volumes.observe import Seen
+from metalswarm.volumes.spec import Host
+
+__all__ = ["RunNotes", "is_busy", "list_hosts"]
+
+
+@dataclass
+class RunNotes:
+    """Notes that the operations of one update share.
+
+    :ivar erased: hosts that it has yet to reinstall.
+    :ivar waiting: hosts that hold a rollout slot, but are unchanged until their volumes have moved.
+    :ivar vacated: IDs of nodes that are about to leave, and must get no volume.
+    :ivar remote: volumes with another driver or mount options, by cluster.
+    :ivar wanted: services of the Compose files, by cluster.
+    """
+
+    erased: set[str] = field(default_factory=set)
+    waiting: set[str] = field(default_factory=set)
+    vacated: set[str] = field(default_factory=set)
+    remote: dict[str, set[str]] = field(default_factory=dict)
+    wanted: dict[str, list[Consumer]] = field(default_factory=dict)
+
+    def close(self) -> None:
+        """Do nothing: the notes hold no connection."""
+
+
+def is_busy(ctx: Context, host: str) -> bool:
+    """Return True if this update is restarting or reinstalling a host."""
+    return ctx.slots.holds(host) and not ctx.slots.has_stopped(host) and host not in ctx.shared(RunNotes).waiting
+
+
+def list_hosts(ctx: Context, cluster: str, seen: Seen) -> list[Host]:
+    """Return the members of the settings, and the other nodes of the swarm."""
+    notes = ctx.shared(RunNotes)
+    tasks: dict[str, list[Consumer]] = {}
+    for consumer in seen.consumers:
+        for host in seen.running_on(consumer.name):
+            tasks.setdefault(host, []).append(consumer)
+    # Nodes that were joined by hand stay.
+    found = {node.host: Host(node.host, node, keeps=HOST_LABEL not in node.labels) for node in seen.nodes}
+    for spec in ctx.fleet.members(cluster):
+        name, node, facts = spec.name, seen.node_of(spec.name), facts_of(spec)
+        failed = ctx.slots.has_failed(name) or ctx.slots.has_stopped(name)
+        usable = spec.availability is Availability.ACTIVE and not (spec.hold or spec.lost or failed)
+        takes = bool(usable and node and node.open and node.id not in notes.vacated and not is_busy(ctx, name))
+        found[name] = Host(
+            name,
+            node and replace(node, role=facts["node.role"], labels=merged_labels(node.labels, spec.labels, name)),
+            facts,
+            keeps=not spec.given_up and spec.availability is not Availability.DRAIN,
+            takes=takes,
+            comes=usable and not takes and (is_busy(ctx, name) or not ctx.is_settled(name)),
+            erased=name in notes.erased,
+            tasks=tuple(tasks.get(name, ())),
+        )
+    return list(found.values())

@@ -1,0 +1,226 @@
+"""The move of volumes to another host: copy, stop, copy the rest, verify, switch.
+
+The switch is one write of the bindings. :func:`finish_moves` rolls an interrupted move back if it ended before that
+write, and forward otherwise. A successful move ends in the same way.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+from functools import partial
+
+from metalswarm.advice import restart_docker
+from metalswarm.context import Context
+from metalswarm.docker.api import DockerApi
+from metalswarm.errors import HostError, MetalError
+from metalswarm.settings.requirements import spell_size
+from metalswarm.swarm.listing import read_tasks, service_of
+from metalswarm.swarm.placement import NodeCandidate, cause_of, fits
+from metalswarm.swarm.services import replace_tasks
+from metalswarm.volumes.copies import Volume, connect, find_copies, off_limits
+from metalswarm.volumes.observe import Seen
+from metalswarm.volumes.record import Record
+from metalswarm.volumes.spec import Binding, Copy, Group
+from metalswarm.volumes.transfer import Paths, Transfer, end_transfer
+from metalswarm.wait import Pending, wait_until
+
+__all__ = ["await_running", "find_obstacle", "finish_moves", "move"]
+
+# The data may grow during the move, and rsync writes a changed file beside the old one.
+_MARGIN = 1.1
+_ENDED = ("complete", "failed", "shutdown", "rejected", "orphaned", "remove")
+# Source: API reference, ContainerSpec.StopGracePeriod, in nanoseconds.
+_GRACE = 10 * 10**9
+
+
+def find_obstacle(ctx: Context, seen: Seen, volumes: Sequence[str], source: str, target: str) -> str:
+    """Return why volumes cannot move to a host, or an empty string."""
+    copies = find_copies(ctx, [target], volumes)
+    needed = free = 0
+    for name in volumes:
+        if copies[name][target] is Copy.UNKNOWN:
+            return f"{target} does not answer"
+        if copies[name][target] is Copy.REMOTE:
+            return f"{target} has a volume {name} with another driver or options"
+        old, new = Volume(ctx, source, name), Volume(ctx, target, name)
+        others = {*old.writers().values()} - {*seen.bound_to([name])}
+        for host, writers in ((source, others), (target, {*new.writers().values()})):
+            if writers:
+                return f"{name} on {host} is also written by {', '.join(sorted(writers))}"
+        free, replaced = new.space()
+        needed += int(old.size() * _MARGIN) - replaced
+    return f"{target} has {spell_size(free)} free, and needs {spell_size(needed)}" if needed > free else ""
+
+
+def move(record: Record, seen: Seen, group: Group, volumes: Sequence[str], target: NodeCandidate) -> None:
+    """Move volumes of a group that are on one host, and wait until its services run again.
+
+    :raises MetalError: the services use the old host again, unless the switch was written.
+    """
+    ctx, source = record.ctx, seen.bindings[volumes[0]].host
+    running = tuple(name for name in seen.bound_to(volumes) if seen.running_on(name))
+    before = {name: replace(seen.bindings[name], stopped=running) for name in volumes}
+    ctx.run.progress(f"{source}: copying {group.describe(volumes)} to {target.host}")
+    try:
+        record.write(
+            {
+                name: replace(one, target=target.host, stale=tuple(sorted({*one.stale, target.host})))
+                for name, one in before.items()
+            }
+        )
+        originals = [Volume(ctx, source, name) for name in volumes]
+        transfer = _open(ctx, originals, target.host)
+        transfer.copy_live()
+        _stop(record, seen, originals)
+        ctx.run.progress(f"{source}: services stopped; copying the rest of {', '.join(volumes)}")
+        transfer.copy_rest()
+        record.write(
+            {
+                name: Binding(target.host, target.id, one.stale_beside(target.host), source=source, stopped=running)
+                for name, one in before.items()
+            }
+        )
+        ctx.run.progress(f"{target.host}: has the verified copy of {', '.join(volumes)}")
+        for consumer in group.consumers:  # the deployment of a new placement may come much later
+            if consumer.name in seen.bound_to(volumes):
+                record.constrain(consumer.name, own=consumer.constraints)
+        finish_moves(record)
+    except Exception:
+        _clean_up(record)
+        raise
+    await_running(record, running, target.host)
+    ctx.run.progress(f"{target.host}: {group.describe(volumes)} moved here from {source}")
+
+
+def _clean_up(record: Record) -> None:
+    """Start the services again after a failure, also in a cancelled run."""
+    ctx = record.ctx
+    if ctx.run.orphaned():  # the next update may have begun
+        return
+    try:
+        finish_moves(
+            Record(ctx.with_run(replace(ctx.run, cancel=threading.Event())), record.cluster, record.swarm, record.peers)
+        )
+    except MetalError as error:
+        ctx.run.progress(f"{record.cluster}: the next `pulumi up` finishes the move ({error.brief})")
+
+
+def _open(ctx: Context, originals: Sequence[Volume], target: str) -> Transfer:
+    ends = originals[0].ssh, connect(ctx, target)
+    for ssh in ends:
+        end_transfer(ssh)
+    paths = {}
+    for volume in originals:
+        found = volume.inspect()
+        incoming = Volume(ctx, target, volume.name).receive(found.get("Labels") or {})
+        paths[volume.name] = Paths(found["Mountpoint"], incoming)
+    transfer = Transfer(ctx, *ends, paths)
+    transfer.open()
+    return transfer
+
+
+def _stop(record: Record, seen: Seen, volumes: Sequence[Volume]) -> None:
+    """Remove the labels of the volumes, and wait until no container can write to them."""
+    ctx, names = record.ctx, [volume.name for volume in volumes]
+    binding = seen.bindings[names[0]]
+    entries = {name: seen.entries[name] for name in seen.bound_to(names)}
+    specs = (entry["Spec"]["TaskTemplate"]["ContainerSpec"] for entry in entries.values())
+    grace = max((int(spec.get("StopGracePeriod") or _GRACE) // 10**9 for spec in specs), default=0)
+    deadline = ctx.run.deadline(ctx.fleet.deadlines.drain + grace)
+    record.label(without=names)
+    node = record.ask(lambda api: api.node(binding.node))
+    if node and node["Spec"]["Availability"] == "pause":
+        # Swarm enforces constraints on active nodes only. Source: swarmkit, constraintenforcer.
+        with DockerApi(volumes[0].ssh, timeout=deadline.seconds) as own:
+            for container in own.containers():
+                if (container.get("Labels") or {}).get("com.docker.swarm.service.name") in entries:
+                    own.request("POST", f"/containers/{container['Id']}/stop", params={"t": grace})
+
+    def probe() -> bool | Pending:
+        tasks = record.ask(lambda api: read_tasks(api, [entry["ID"] for entry in entries.values()]))
+        if any(task.node == binding.node and task.wanted != "shutdown" and task.state not in _ENDED for task in tasks):
+            return Pending("Swarm is stopping the tasks")
+        # The managers list a task as rejected before its container has stopped.
+        writers = sorted({name for volume in volumes for name in volume.writers().values()})
+        return Pending(f"still running: {', '.join(writers)}") if writers else True
+
+    what = f"no container writes to {', '.join(names)}"
+    wait_until(what, probe, deadline=deadline, next_step=restart_docker(binding.host), interval=0.3, host=binding.host)
+
+
+def finish_moves(record: Record) -> None:
+    """End all moves of a cluster, and start their services on the host with the current copy.
+
+    A switched volume whose new host does not answer stays without a label, until that host returns.
+    """
+    ctx, seen = record.ctx, record.look()
+    moving = {name: one for name, one in seen.bindings.items() if one.is_moving}
+    if not moving:
+        return
+    hosts = {host for one in moving.values() for host in (one.host, one.source, one.target) if host}
+    reached = {host for host in sorted(hosts) if _end_transfer(ctx, host)}
+    moving = {name: one for name, one in moving.items() if not one.source or one.host in reached}
+    for name, one in moving.items():
+        if one.source in reached:
+            Volume(ctx, one.source, name).retire()
+        if one.source:
+            Volume(ctx, one.host, name).activate()
+        other = one.source or one.target
+        if other in reached and any(each.obstacle and name in each.volumes for each in seen.consumers):
+            Volume(ctx, other, name).reopen()
+    ended = {name: replace(one, source="", target="") for name, one in moving.items()}
+    record.write(ended)
+    record.label()
+    for service in sorted({service for one in ended.values() for service in one.stopped}):
+        record.ask(partial(_revive, service))
+    record.write({name: replace(one, stopped=()) for name, one in ended.items()})
+
+
+def _end_transfer(ctx: Context, host: str) -> bool:
+    """Return False if the host cannot be asked."""
+    if off_limits(ctx, host):
+        return False
+    try:
+        end_transfer(connect(ctx, host))
+    except HostError as error:
+        ctx.run.progress(f"{host}: cannot finish the move of a volume here ({error.brief})")
+        return False
+    return True
+
+
+def _revive(service: str, api: DockerApi) -> bool | Pending:
+    """Start a service whose restart policy does not replace the stopped task."""
+    entry = api.service(service)
+    if entry is None or not service_of(entry).replicas:
+        return True
+    if any(task.wanted in ("ready", "running") and task.state not in _ENDED for task in read_tasks(api, [entry["ID"]])):
+        return True
+    return replace_tasks(api, entry) or Pending(f"{service} is being updated")
+
+
+def await_running(record: Record, services: Collection[str], host: str) -> None:
+    """Wait for the services, except those that also need a label or a volume that the host gets later."""
+
+    def probe() -> bool | Pending:
+        seen = record.look()
+        node = seen.node_of(host)
+        waiting = [
+            f"{name}: {cause_of(task for task in seen.tasks_of(name) if task.node in ('', node.id)) or 'starting'}"
+            for name in services
+            if node and name in seen.entries and (service := service_of(seen.entries[name])).replicas
+            if node.open and fits(service, node)
+            if not any(
+                task.node == node.id and task.state in ("running", "complete") for task in seen.tasks_of(name)[-1:]
+            )
+        ]
+        return Pending("; ".join(waiting)) if waiting else True
+
+    wait_until(
+        "the services of its volumes run",
+        probe,
+        deadline=record.ctx.run.deadline(record.ctx.fleet.deadlines.drain),
+        next_step=f"run `metalswarm status`, which names the cause. The data is on {host}",
+        host=host,
+    )

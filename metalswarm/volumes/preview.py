@@ -1,0 +1,141 @@
+"""Lines of a preview about volumes that move, services that wait for their host, and data that stays behind."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass
+from functools import cached_property
+
+from metalswarm.cluster.preview import names_in_short
+from metalswarm.compose.changes import Plans, StacksUpdate
+from metalswarm.compose.constraints import facts_of
+from metalswarm.compose.volumes import Consumer
+from metalswarm.settings.codec import decode
+from metalswarm.settings.spec import Availability, Fleet
+from metalswarm.volumes.known import Known, digest_members
+from metalswarm.volumes.plan import choose_hosts, find_groups, give_up, is_abandoned, released, unbound_data
+from metalswarm.volumes.spec import Binding, Group, Host
+
+__all__ = ["VolumesUpdate"]
+
+
+@dataclass(frozen=True)
+class VolumesUpdate:
+    """The update of a cluster that exists before and after it.
+
+    :ivar erased: hosts that are reinstalled.
+    :ivar drained: hosts that are drained for a restart.
+    """
+
+    old: Fleet
+    new: Fleet
+    cluster: str
+    stacks: StacksUpdate
+    known: Known
+    erased: Collection[str] = ()
+    drained: Collection[str] = ()
+
+    def lines(self) -> Iterator[str]:
+        """Describe the update. Lines say "may" if the host of a volume is not known."""
+        bound = self.known.hosts if self._is_current else {}
+        groups = find_groups(self._consumers, bound, self._hosts.values(), self.known.remote)
+        for group in groups:
+            yield from self._certain(group) if self._is_current else self._possible(group)
+        for name in sorted(released(self._consumers) & {*bound}):
+            yield f"volume {name} is no longer bound to {bound[name]}; tasks on other hosts start without its data"
+        yield from self._unbound({name for group in groups for name in group.volumes})
+
+    @cached_property
+    def _is_current(self) -> bool:
+        """True unless another machine has moved or added volumes since this one looked."""
+        deployed = _consumers(self.stacks.last)
+        before = {host.name: Host(host.name, facts=facts_of(host)) for host in self.old.members(self.cluster)}
+        for group in find_groups(deployed, (), before.values(), self.known.remote):
+            for host in map(self.known.hosts.get, group.volumes):
+                if host is None or (host in before and not before[host].fits(group.consumers)):
+                    return False
+        return self.known.members in {digest_members(fleet, self.cluster) for fleet in (self.old, self.new)}
+
+    @cached_property
+    def _consumers(self) -> list[Consumer]:
+        # Without the docker command, only the digests of the files are known.
+        is_read = all("services" in plan for plan in self.stacks.now.values())
+        return _consumers(self.stacks.now) if is_read else list(self.known.consumers)
+
+    @cached_property
+    def _hosts(self) -> dict[str, Host]:
+        return {
+            host.name: Host(
+                host.name,
+                facts=facts_of(host),
+                keeps=not host.given_up and host.availability is not Availability.DRAIN,
+                takes=host.availability is Availability.ACTIVE and not host.hold,
+            )
+            for host in self.new.members(self.cluster)
+        }
+
+    def _loses(self, name: str, group: Group) -> bool:
+        if (host := self._hosts.get(name)) is None:
+            return self.old.facts(name) is not None  # otherwise a node that was joined by hand
+        return name in self.erased or not host.keeps or not host.fits(group.consumers)
+
+    def _certain(self, group: Group) -> Iterator[str]:
+        bindings = {name: Binding(self.known.hosts[name]) for name in group.volumes if name in self.known.hosts}
+        sources, abandon = sorted({one.host for one in bindings.values()}), self.new.limits.abandon
+        down = "; down for the last part of the copy" if group.consumers else ""
+        if len(sources) > 1:
+            yield f"{group.describe()} will move from {', '.join(sources)} to one host{down}"
+        for source in sources:
+            volumes = [name for name, one in bindings.items() if one.host == source]
+            what, facts = group.describe(volumes), self.new.facts(source)
+            if not self._loses(source, group):
+                if source in self.drained and group.consumers:
+                    yield f"{group.services} will be down while {source} is drained, waiting for {', '.join(volumes)}"
+                continue
+            targets = [host.name for host in choose_hosts(group, bindings, self._hosts.values(), leaving=source)]
+            dead = facts is None or facts.lost or facts.hold
+            why = "the host is out of service" if dead else "" if targets else "no other host fits"
+            if is_abandoned(abandon, source, volumes):
+                yield f"{what} on {source} WILL BE GIVEN UP{'' if why else ' if it cannot move'} (limits.abandon)"
+            elif why:
+                edit = give_up(abandon, [source], volumes)
+                yield f"{what} cannot move from {source}: {why}, so the update will refuse. {edit}"
+            if not why:
+                yield f"{what} will move from {source} to {targets[0] if len(targets) == 1 else 'another host'}{down}"
+                if group.consumers and {*targets} & {*self.drained, *self.erased}:
+                    yield f"{group.services} may be down again while the new host is changed"
+
+    def _possible(self, group: Group) -> Iterator[str]:
+        last = {name: one for plan in self.stacks.last.values() for name, one in plan.get("services", {}).items()}
+        was = [
+            Consumer(one.name, constraints=tuple(last[one.name].get("deploy.placement.constraints", ())))
+            for one in group.consumers
+            if one.name in last
+        ]
+        members = self.old.members(self.cluster) if was else ()
+        active = (host for host in members if not host.given_up and host.availability is not Availability.DRAIN)
+        hosts = [host.name for host in active if Host(host.name, facts=facts_of(host)).fits(was)]
+        if losing := [host for host in hosts if self._loses(host, group)]:
+            yield f"{group.describe()} may move from {names_in_short(losing)}; down for the last part of the copy"
+        for host in losing:
+            if volumes := [name for name in group.volumes if is_abandoned(self.new.limits.abandon, host, [name])]:
+                yield f"{group.describe(volumes)} on {host} WILL BE GIVEN UP if it cannot move (limits.abandon)"
+        if drained := [host for host in hosts if host in self.drained]:
+            yield f"{group.services} may be down while the host with the data is drained ({names_in_short(drained)})"
+
+    def _unbound(self, bindable: Collection[str]) -> Iterator[str]:
+        leaving = [
+            host for host in self.old.clusters[self.cluster].hosts if host in self.erased or host not in self._hosts
+        ]
+        declared = (what for one in self._consumers for what in unbound_data(one, bindable, self.known.remote))
+        for what in sorted({*self.known.unbound, *declared}) if leaving else ():
+            # Swarm may have moved tasks since the last look, and earlier tasks have left their data behind.
+            hosts = [host for host in self.known.unbound.get(what, ()) if host in leaving and self._is_current]
+            if hosts:
+                yield f"{what} has data on {names_in_short(hosts)}, which DOES NOT MOVE"
+            if others := [host for host in leaving if host not in hosts]:
+                yield f"{what} may have data on {names_in_short(others)}, which does not move"
+
+
+def _consumers(plans: Plans) -> list[Consumer]:
+    return [decode(Consumer, one) for plan in plans.values() for one in plan.get("data", ())]

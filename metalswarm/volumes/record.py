@@ -1,0 +1,110 @@
+"""Writes to a swarm: the bindings of its volumes, and the node labels and constraints that follow from them."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Collection, Mapping, Sequence
+from typing import TypeVar
+
+from metalswarm.compose.volumes import HERE, VOLUME_LABEL, bound_volumes, with_volumes
+from metalswarm.context import Context
+from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent, EngineUnready
+from metalswarm.settings.codec import encode
+from metalswarm.swarm.listing import service_of
+from metalswarm.swarm.managers import ReachableManagers
+from metalswarm.volumes.observe import Seen, observe, read_bindings
+from metalswarm.volumes.spec import Binding
+from metalswarm.wait import Pending, wait_until
+
+__all__ = ["Record"]
+
+T = TypeVar("T")
+
+
+class Record:
+    """The volumes of one cluster. Each call waits for a manager, and can be repeated. Use it in one thread.
+
+    :param swarm: its ID. A host that joins the cluster may still be a manager of another swarm.
+    :param peers: more hosts that know its managers.
+    """
+
+    def __init__(self, ctx: Context, cluster: str, swarm: str | None, peers: tuple[str, ...] = ()) -> None:
+        self.ctx, self.cluster, self.swarm, self.peers = ctx, cluster, swarm, peers
+        self._managers = ReachableManagers(ctx, cluster, peers=peers)
+
+    def ask(self, call: Callable[[DockerApi], T | Pending]) -> T:
+        """Call a manager. Repeat the call after an election, or after a simultaneous change."""
+
+        def probe() -> T | Pending:
+            with self._managers.open(self.swarm) as found:
+                try:
+                    return call(found[0]) if found else Pending(self._managers.seen)
+                except EngineRefused as error:
+                    if error.is_outdated:
+                        return Pending("another change is in progress")
+                    raise
+
+        return wait_until(
+            f"a manager of {self.cluster} answers",
+            probe,
+            deadline=self.ctx.run.deadline(self.ctx.fleet.deadlines.swarm),
+            next_step=self._managers.next_step,
+            passing=(EngineSilent, EngineUnready),
+        )
+
+    def look(self) -> Seen:
+        return self.ask(lambda api: observe(api, self.ctx.fleet.owner))
+
+    def write(self, bindings: Mapping[str, Binding | None]) -> None:
+        """Change bindings in one transaction. None deletes one."""
+        texts = {f"{VOLUME_LABEL}{name}": one and json.dumps(encode(one)) for name, one in bindings.items()}
+
+        def call(api: DockerApi) -> None:
+            swarm = api.swarm()
+            labels = {**(swarm["Spec"].get("Labels") or {}), **texts}
+            kept = {key: value for key, value in labels.items() if value is not None}
+            api.swarm_update(int(swarm["Version"]["Index"]), {**swarm["Spec"], "Labels": kept})
+
+        if texts:
+            self.ask(call)
+
+    def label(self, *, without: Collection[str] = ()) -> None:
+        """Give each node the labels of its volumes, and no others.
+
+        :param without: volumes whose label no node gets, which stops their services.
+        """
+
+        def call(api: DockerApi) -> None:
+            bindings = {name: one for name, one in read_bindings(api).items() if name not in without and not one.source}
+            for node in api.nodes():
+                found = node["Spec"].get("Labels") or {}
+                labels = {key: value for key, value in found.items() if not key.startswith(VOLUME_LABEL)}
+                labels |= {f"{VOLUME_LABEL}{name}": HERE for name, one in bindings.items() if one.node == node["ID"]}
+                if labels != found:
+                    api.node_update(node["ID"], int(node["Version"]["Index"]), {**node["Spec"], "Labels": labels})
+
+        self.ask(call)
+
+    def constrain(self, service: str, *, volumes: Collection[str] = (), own: Sequence[str] | None = None) -> None:
+        """Change the constraints of a service. Swarm keeps a task whose node meets them.
+
+        Jobs are left to the next deployment of their stack, because each update runs them again.
+
+        :param volumes: more volumes to bind it to.
+        :param own: replace the user's constraints.
+        """
+
+        def call(api: DockerApi) -> None:
+            entry = api.service(service)
+            if entry is None or (found := service_of(entry)).replicas is None:
+                return
+            bound = {*bound_volumes(found.constraints), *volumes}
+            wanted = with_volumes(found.constraints if own is None else own, bound)
+            if wanted != found.constraints:
+                template = dict(entry["Spec"]["TaskTemplate"])
+                template["Placement"] = {**(template.get("Placement") or {}), "Constraints": wanted}
+                api.service_update(
+                    found.id, int(entry["Version"]["Index"]), {**entry["Spec"], "TaskTemplate": template}
+                )
+
+        self.ask(call)

@@ -1,0 +1,113 @@
+"""Bindings of volumes, their copies on hosts, and the hosts that may have them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from enum import StrEnum
+
+from metalswarm.compose.constraints import read_constraint
+from metalswarm.compose.volumes import Consumer
+from metalswarm.swarm.placement import NodeCandidate
+
+__all__ = ["Binding", "Copy", "Group", "Host"]
+
+
+@dataclass(frozen=True)
+class Binding:
+    """The record of one volume. A single write of it switches the current copy.
+
+    :ivar host: has the current copy.
+    :ivar node: ID of that host's node. With another ID, the host may have been reinstalled.
+    :ivar stale: hosts with an outdated or incomplete copy.
+    :ivar target: host to which a move has begun, until the switch.
+    :ivar source: host from which the volume came, from the switch until both hosts have renamed their directories.
+    :ivar stopped: services that a move stops, until they have a task again.
+    """
+
+    host: str
+    node: str = ""
+    stale: tuple[str, ...] = ()
+    target: str = ""
+    source: str = ""
+    stopped: tuple[str, ...] = ()
+
+    @property
+    def is_moving(self) -> bool:
+        return bool(self.target or self.source or self.stopped)
+
+    def stale_beside(self, host: str) -> tuple[str, ...]:
+        """Return the hosts with a stale copy once `host` has the current one."""
+        return tuple(sorted({*self.stale, self.host} - {host}))
+
+
+class Copy(StrEnum):
+    """State of a volume on one host. `REMOTE` has another driver or mount options."""
+
+    ABSENT = "absent"
+    EMPTY = "empty"
+    DATA = "data"
+    STALE = "stale"
+    REMOTE = "remote"
+    UNKNOWN = "unknown"
+
+
+@dataclass(frozen=True)
+class Group:
+    """Volumes and services that must be on one host. The volume of a removed stack has no service."""
+
+    volumes: tuple[str, ...]
+    consumers: tuple[Consumer, ...] = ()
+
+    def describe(self, volumes: Iterable[str] = ()) -> str:
+        """Name some of the volumes with the services; default: all."""
+        named = _several("volume", tuple(volumes) or self.volumes)
+        return f"{named} of {self.services}" if self.consumers else f"unused {named}"
+
+    @property
+    def services(self) -> str:
+        return _several("service", tuple(one.name for one in self.consumers))
+
+
+def _several(kind: str, names: tuple[str, ...]) -> str:
+    return f"{kind}{'s' if len(names) > 1 else ''} {', '.join(names)}"
+
+
+@dataclass(frozen=True)
+class Host:
+    """A host as it will be after this update.
+
+    :ivar node: with the labels and the role of the settings; None if the host is not in the swarm.
+    :ivar facts: values for constraints, from the settings.
+    :ivar keeps: it stays in the cluster, and runs tasks.
+    :ivar takes: it can get a volume now.
+    :ivar comes: it can get a volume later in this update.
+    :ivar erased: this update will reinstall it.
+    :ivar tasks: the service of each task on it.
+    """
+
+    name: str
+    node: NodeCandidate | None = None
+    facts: Mapping[str, str] = field(default_factory=dict)
+    keeps: bool = True
+    takes: bool = False
+    comes: bool = False
+    erased: bool = False
+    tasks: tuple[Consumer, ...] = ()
+
+    def fits(self, consumers: Iterable[Consumer]) -> bool:
+        """Return True if the host meets the placement constraints of all services."""
+        constraints = (read_constraint(text) for one in consumers for text in one.constraints)
+        return all(self.node.meets(one) if self.node else one.fits(self.facts) for one in constraints)
+
+    def has_room(self, group: Group) -> bool:
+        """Return True if the reservations and host ports of the services are free."""
+        names = {one.name for one in group.consumers}
+        others = [one for one in self.tasks if one.name not in names]
+        everything = (*others, *group.consumers)
+        taken = {port for one in others for port in one.ports}
+        return self.node is None or (
+            sum(one.cpus for one in everything) <= self.node.cpus
+            and sum(one.memory for one in everything) <= self.node.memory
+            and all(taken.isdisjoint(one.ports) for one in group.consumers)
+        )

@@ -1,0 +1,66 @@
+"""Survey of the data on a cluster's hosts, including data that cannot be bound."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+
+from metalswarm.context import Context
+from metalswarm.errors import ClusterError, HostError
+from metalswarm.volumes.copies import anonymous_volumes, connect, find_copies, off_limits
+from metalswarm.volumes.hosts import RunNotes, list_hosts
+from metalswarm.volumes.known import Known, digest_members
+from metalswarm.volumes.observe import Seen
+from metalswarm.volumes.plan import find_groups, unbound_data
+from metalswarm.volumes.spec import Copy
+
+__all__ = ["survey"]
+
+
+def survey(ctx: Context, cluster: str, seen: Seen, last: Known, *, ask_hosts: bool) -> Known:
+    """Return the data on the hosts. A volume that is not bound yet counts for the host on which it is used.
+
+    :param ask_hosts: ask them about anonymous and remote volumes, which the managers do not know.
+    """
+    remote = {*last.remote, *ctx.shared(RunNotes).remote.get(cluster, ())} - {*seen.bindings}
+    anonymous = last.anonymous
+    if ask_hosts:
+        anonymous = _anonymous(ctx, seen, anonymous)
+        writers = [one for one in seen.consumers if {*one.written} - {*seen.bindings}]
+        asked = {host for one in writers for host in seen.running_on(one.name)[:1]}
+        copies = find_copies(ctx, asked, {name for one in writers for name in one.written})
+        remote = {name for name, found in copies.items() if Copy.REMOTE in found.values()}
+    groups = find_groups(seen.own, seen.bindings, list_hosts(ctx, cluster, seen), remote)
+    bindable = {name for group in groups for name in group.volumes}
+    used = {name: seen.used_on([one.name for one in seen.own if name in one.written]) for name in bindable}
+    hosts = {name: min(found) for name, found in used.items() if len(found) == 1}
+    unbound = {}
+    for one in seen.consumers:
+        data = {*one.other_data, *(f"anonymous volume {path}" for path in anonymous.get(one.name, ()))}
+        for what in unbound_data(replace(one, other_data=tuple(sorted(data))), bindable, remote):
+            unbound[what] = tuple(sorted(seen.used_on([one.name])))
+    return Known(
+        members=digest_members(ctx.fleet, cluster),
+        hosts=hosts | {name: one.host for name, one in seen.bindings.items()},
+        # A constraint may hold the value of a secret.
+        consumers=tuple(replace(one, constraints=()) for group in groups for one in group.consumers),
+        remote=tuple(sorted(remote)),
+        unbound=unbound,
+        anonymous=anonymous,
+        warned=last.warned,
+    )
+
+
+def _anonymous(ctx: Context, seen: Seen, last: Mapping[str, tuple[str, ...]]) -> dict[str, tuple[str, ...]]:
+    """Ask one host of each service."""
+    found: dict[str, tuple[str, ...]] = {}
+    asked = set()
+    for service in seen.entries:
+        for host in seen.running_on(service):
+            if service not in found and host not in asked and not off_limits(ctx, host):
+                asked.add(host)
+                try:
+                    found |= anonymous_volumes(connect(ctx, host))
+                except (ClusterError, HostError) as error:
+                    ctx.run.progress(f"{host}: cannot list its anonymous volumes ({error.brief})")
+    return {service: paths for service, paths in {**last, **found}.items() if paths and service in seen.entries}

@@ -1,0 +1,79 @@
+"""Lines of a preview about volumes."""
+
+from __future__ import annotations
+
+import pytest
+
+from metalswarm.compose.changes import StacksUpdate
+from metalswarm.compose.plan import plan_stack
+from metalswarm.compose.source import Source
+from metalswarm.volumes.known import Known, count_data, digest_members, read_known, write_known
+from metalswarm.volumes.preview import VolumesUpdate
+from tests.unit.small_fleet import document, small_fleet
+
+WHAT, DOWN = "volume shop_data of service shop_db", "down for the last part of the copy"
+
+
+def plans(*constraints, **deploy):
+    mount = {"type": "volume", "source": "data", "target": "/data"}
+    db = {"volumes": [mount], "deploy": {"placement": {"constraints": [*constraints]}, **deploy}}
+    source = Source("shop", {}, {}, secrets={"A": "tests-only-hunter2"})
+    return {"shop": plan_stack(source, {"services": {"db": db}, "volumes": {"data": {}}}, b"s" * 32)}
+
+
+@pytest.fixture
+def lines(tmp_path):
+    def lines(last=None, now=None, members="", abandon=(), n2=None, **changes):
+        old = small_fleet(tmp_path)
+        new = small_fleet(tmp_path, {**document(), "limits": {"abandon": [*abandon]}}, n2=n2 or {})
+        known = Known(members or digest_members(old, "blue"), {"shop_data": "n2"})
+        stacks = StacksUpdate(last or plans(), now or last or plans())
+        return [*VolumesUpdate(old, new, "blue", stacks, known, **changes).lines()]
+
+    return lines
+
+
+def test_changes_of_other_hosts_need_no_line(lines):
+    assert lines(erased=["n1"], drained=["n1"]) == lines(members="other") == []
+
+
+def test_a_restart_names_the_service_as_down(lines):
+    assert lines(drained=["n2"]) == ["service shop_db will be down while n2 is drained, waiting for shop_data"]
+
+
+def test_a_reinstall_and_a_new_placement_name_the_move(lines):
+    assert (
+        lines(erased=["n2"]) == lines(now=plans("node.role == manager")) == [f"{WHAT} will move from n2 to n1; {DOWN}"]
+    )
+
+
+def test_after_an_update_on_another_machine_it_says_may(lines):
+    expected = [f"{WHAT} may move from n1; {DOWN}"]
+    assert lines(members="other", erased=["n1"]) == lines(plans("node.role == manager"), erased=["n1"]) == expected
+
+
+def test_a_lost_host_names_the_refusal_and_then_the_loss(lines):
+    (line,) = lines(n2={"lost": True})
+    assert line.startswith(f"{WHAT} cannot move from n2")
+    assert "`limits.abandon: [n2/shop_data]`" in line
+    assert lines(n2={"lost": True}, abandon=["n2/shop_data"]) == [f"{WHAT} on n2 WILL BE GIVEN UP (limits.abandon)"]
+
+
+def test_more_replicas_end_the_binding(lines):
+    assert lines(now=plans(replicas=2), erased=["n1"]) == [
+        "volume shop_data is no longer bound to n2; tasks on other hosts start without its data",
+        f"{WHAT} (several replicas) may have data on n1, which does not move",
+    ]
+
+
+def test_the_state_has_no_secret_of_a_constraint():
+    assert "hunter2" not in str(plans("node.labels.a == tests-only-hunter2"))
+
+
+def test_the_note_is_written_only_into_an_existing_data_folder(tmp_path):
+    fleet, known = small_fleet(tmp_path), Known("x", {"data": "n2"}, unbound={"bind mount /srv": ("n1", "n2")})
+    write_known(fleet, "blue", tmp_path, known)
+    assert read_known(fleet, "blue", tmp_path) == Known()
+    fleet.data(tmp_path).path.mkdir()
+    write_known(fleet, "blue", tmp_path, known)
+    assert count_data(fleet, tmp_path) == {"n1": 1, "n2": 2}
