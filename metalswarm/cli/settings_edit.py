@@ -27,6 +27,7 @@ from metalswarm.settings.parse import read_intent, with_includes
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.render import inline
 from metalswarm.settings.yaml_files import StackLoader, read_yaml
+from metalswarm.volumes.known import count_data
 
 __all__ = ["StackSettings", "print_difference", "restore_files"]
 
@@ -77,7 +78,12 @@ class StackSettings:
                     known[host] = entry
         names = document.get("include") or []
         includes = tuple(folder / file for file in ([names] if isinstance(names, str) else names))
-        return cls(name, path, includes, Draft(fleet, intent, known_servers(fleet, state, known)))
+        return cls(
+            name,
+            path,
+            includes,
+            Draft(fleet, intent, known_servers(fleet, state, known), data=count_data(fleet, folder)),
+        )
 
     def write(self) -> dict[Path, tuple[str, str]]:
         """Write the changes of the draft, and return the text of each changed file before and after.

@@ -18,6 +18,7 @@ from metalswarm.local_files import is_locked
 from metalswarm.settings.validate import known_names, natural
 from metalswarm.status.report import LAYERS, Check, FleetStatus
 from metalswarm.status.stacks import StackStatus
+from metalswarm.status.volumes import VolumeState, VolumeStatus
 
 if TYPE_CHECKING:
     from metalswarm.cli.stack import LastUpdate
@@ -99,6 +100,9 @@ def _print(found: FleetStatus) -> None:
     if found.stacks:
         console.print()
         console.print(_stacks(found.stacks))
+    if found.volumes:
+        console.print()
+        console.print(_volumes(found.volumes))
     if found.note:
         console.print(f"note: {found.note}", soft_wrap=True)
     for name, host in hosts:
@@ -129,11 +133,20 @@ def _stacks(stacks: Sequence[StackStatus]) -> Table:
     return table
 
 
+def _volumes(volumes: Sequence[VolumeStatus]) -> Table:
+    table = _table("volume", "cluster", "hosts", "services", "state", "stale copies")
+    for one in volumes:
+        hosts, services, stale = (", ".join(names) or "-" for names in (one.hosts, one.services, one.stale))
+        good = False if any(one.problems()) else one.state is VolumeState.BOUND or None
+        table.add_row(one.name, one.cluster, hosts, services, _cell(Check(one.state, good)), stale)
+    return table
+
+
 def _table(*columns: str) -> Table:
     table = Table(box=None, pad_edge=False, header_style="bold")
     for column in columns:
         # A narrow terminal wraps the others.
-        table.add_column(column, no_wrap=column in ("host", "address", "stack"))
+        table.add_column(column, no_wrap=column in ("host", "address", "stack", "volume"))
     return table
 
 

@@ -28,6 +28,7 @@ class Draft:
     :ivar intent: the same as the user has written them.
     :ivar servers: all hosts in pools, by name.
     :ivar faulty: hosts that no pool gets, because they do not answer or have another fault.
+    :ivar data: number of volumes and writable bind mounts on each host.
     :ivar pools: hosts of each pool, as edited.
     :ivar more: other changed values, by path.
     """
@@ -36,6 +37,7 @@ class Draft:
     intent: Intent
     servers: Mapping[str, Server]
     faulty: Collection[str] = ()
+    data: Mapping[str, int] = field(default_factory=dict)
     pools: dict[str, list[str]] = field(init=False)
     more: dict[tuple[str, ...], Any] = field(default_factory=dict)
 
@@ -114,7 +116,7 @@ class Draft:
         :returns: fewer than `number` if the others must stay.
         """
         needed = {host for cluster in self.fleet.clusters.values() for host in _named(cluster)}
-        chosen = choose_leaving(self.in_service(name), number, needed=needed)
+        chosen = choose_leaving(self.in_service(name), number, needed=needed, data=self.data)
         to = next(name for name in (*self._free, *_SPARE) if name in self._free or name not in self.pools)
         for host in chosen:
             self.pools[name].remove(host.name)

@@ -12,6 +12,7 @@ from metalswarm.proposals.servers import describe_joining
 from metalswarm.settings.spec import ClusterSpec, Fleet, Purpose
 from metalswarm.settings.validate import natural
 from metalswarm.status.report import FleetStatus, HostStatus
+from metalswarm.status.volumes import VolumeState
 
 __all__ = ["Finding", "heal"]
 
@@ -53,6 +54,8 @@ def _replaced(draft: Draft, found: FleetStatus, dead: HostStatus) -> Finding:
     what = f"{name} does not answer, power: {dead.power.state}"
     if spec.protected:
         return Finding(f"{what}. It is protected, so it stays")
+    if data := [one.name for one in found.volumes if name in one.hosts and one.state is not VolumeState.NOT_BOUND]:
+        return Finding(f"{what}. It has the only current copy of {names_in_short(data)}, so it stays")
     hold = ("hosts", name)
     if spec.purpose is Purpose.FREE:
         draft.more[*hold, "hold"] = _SILENT

@@ -108,18 +108,21 @@ def choose_joining(
     return chosen
 
 
-def choose_leaving(pool: Sequence[HostSpec], number: int, *, needed: Collection[str]) -> list[HostSpec]:
-    """Choose hosts that leave a pool, from the racks with the most of its hosts.
+def choose_leaving(
+    pool: Sequence[HostSpec], number: int, *, needed: Collection[str], data: Mapping[str, int]
+) -> list[HostSpec]:
+    """Choose hosts that leave a pool: those with the least data, from the racks with the most of its hosts.
 
     :param pool: without hosts on hold, which cannot leave.
     :param needed: hosts that must stay.
+    :param data: number of volumes and writable bind mounts on each host.
     :returns: fewer than `number` if there are no more.
     """
     racks = Counter(host.rack for host in pool)
     left = [host for host in pool if host.name not in needed and not host.protected]
     chosen: list[HostSpec] = []
     while left and len(chosen) < number:
-        best = max(left, key=lambda host: (racks[host.rack], natural(host.name)))
+        best = max(left, key=lambda host: (-data.get(host.name, 0), racks[host.rack], natural(host.name)))
         left.remove(best)
         chosen.append(best)
         racks[best.rack] -= 1

@@ -16,6 +16,7 @@ from metalswarm.settings.validate import natural
 from metalswarm.status.report import LAYERS, FleetStatus, HostStatus
 from metalswarm.status.stacks import StackStatus
 from metalswarm.status.timeline import longest_path, what_took_longest
+from metalswarm.status.volumes import VolumeStatus
 from metalswarm.update_log import Operation
 
 __all__ = ["Health", "Page", "Tile", "page_of"]
@@ -143,6 +144,7 @@ class Page:
     versions: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
     certificates: tuple[tuple[int, tuple[str, ...]], ...] = ()
     update: TimeLine | None = None
+    volumes: tuple[VolumeStatus, ...] = ()
 
     @cached_property
     def tiles(self) -> list[Tile]:
@@ -201,6 +203,7 @@ def page_of(
         note=found.note,
         clusters=tuple((cluster.name, tuple(_quorums(fleet, cluster, found))) for cluster in fleet.clusters.values()),
         stacks=found.stacks,
+        volumes=found.volumes,
         versions=_versions(found.hosts.values()),
         certificates=certificates,
         update=_time_line(fleet, operations, needs, runs=found.updating) if operations else None,

@@ -34,6 +34,7 @@ from metalswarm.status.report import (
 )
 from metalswarm.status.stacks import Problem, StackStatus, compare_stacks
 from metalswarm.status.strangers import fixed_settings, unknown_members, unknown_nodes
+from metalswarm.status.volumes import VolumeStatus, observe_volumes
 from metalswarm.swarm.advice import SwarmServices, read_swarm
 from metalswarm.swarm.managers import open_manager
 from metalswarm.swarm.services import group_tasks
@@ -65,6 +66,7 @@ class _ClusterAnswers:
     manager: Answer[dict[str, RingNode]] = field(default_factory=Answer)
     stacks: tuple[StackStatus, ...] = ()
     settings: SwarmState | None = None
+    volumes: tuple[VolumeStatus, ...] = ()
 
 
 def observe_fleet(
@@ -113,7 +115,8 @@ def observe_fleet(
     stacks = tuple(stack for name in clusters if name in answers for stack in answers[name].stacks)
     lost = {clusters[name].name: _lost_voters(clusters[name], hosts, seen) for name, seen in answers.items()}
     lost = {name: gone for name, gone in lost.items() if gone}
-    return FleetStatus(found, tuple(strangers), stacks, lost=lost, updating=updating)
+    volumes = tuple(volume for name in clusters if name in answers for volume in answers[name].volumes)
+    return FleetStatus(found, tuple(strangers), stacks, lost=lost, updating=updating, volumes=volumes)
 
 
 def _control_plane(cluster: ClusterSpec) -> tuple[str, ...]:
@@ -159,20 +162,22 @@ def _ask_cluster(
         silent = ClusterError(f"none of its hosts answers: {', '.join(hosts)}", next_step=UP)
         return Answer(None, silent.what, silent)
 
-    def swarm() -> tuple[View, tuple[StackStatus, ...]]:
+    def swarm() -> tuple[View, tuple[StackStatus, ...], tuple[VolumeStatus, ...]]:
         wanted = stack_names(cluster)
         with open_manager(ctx, cluster.id) as (api, view):
             seen = _read_services(ctx, fleet, cluster, api, wanted)
-        return view, compare_stacks(cluster.name, wanted, seen, deployed)
+            volumes = observe_volumes(ctx, cluster, api)
+        return view, compare_stacks(cluster.name, wanted, seen, deployed), volumes
 
     has_manager = cluster.manager.driver.on_hosts
     asked = ask(cluster.managers, swarm)
-    view, stacks = asked.value or (None, ())
+    view, stacks, volumes = asked.value or (None, (), ())
     return _ClusterAnswers(
         consul=ask(cluster.consul_servers, catalogue),
         swarm=Answer(view.nodes if view else None, asked.why, asked.error),
         manager=ask(cluster.container_managers, lambda: read_nodes(ctx, cluster.id)) if has_manager else Answer(),
         stacks=stacks,
+        volumes=volumes,
         settings=view.settings if view else None,
     )
 

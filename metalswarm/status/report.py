@@ -16,6 +16,7 @@ from metalswarm.host.spec import ReadyStatus
 from metalswarm.settings.spec import EngineRule, HostSpec, PowerState, Purpose
 from metalswarm.status.next_step import UP, choose_next_step
 from metalswarm.status.stacks import Problem, StackStatus
+from metalswarm.status.volumes import VolumeStatus
 from metalswarm.swarm.plan import Role
 from metalswarm.swarm.state import Node
 
@@ -124,6 +125,7 @@ class FleetStatus:
     locked: bool = False
     unreadable: str = ""
     stack: str = ""
+    volumes: tuple[VolumeStatus, ...] = ()
 
     @property
     def good(self) -> bool:
@@ -131,8 +133,9 @@ class FleetStatus:
 
     @property
     def problems(self) -> tuple[Problem, ...]:
-        """Problems of services in the settings."""
-        return tuple(problem for stack in self.stacks for problem in stack.problems())
+        """Problems of volumes, and of services in the settings."""
+        of_volumes = (problem for volume in self.volumes for problem in volume.problems())
+        return (*of_volumes, *(problem for stack in self.stacks for problem in stack.problems()))
 
     @property
     def next_step(self) -> str:
@@ -146,6 +149,7 @@ class FleetStatus:
             "hosts": {name: host.to_dict() for name, host in self.hosts.items()},
             "strangers": [stranger.what for stranger in self.strangers],
             "stacks": [stack.to_dict() for stack in self.stacks],
+            "volumes": [volume.to_dict() for volume in self.volumes],
             "services": [problem.what for problem in self.problems],
             "note": self.note,
             "updating": self.updating,

@@ -88,3 +88,10 @@ def test_hardware_of_a_free_server_is_known_from_its_last_system(tmp_path: Path)
         (1, 16, 0),
         (0, 0, 0),
     ]
+
+
+@pytest.mark.parametrize(("with_data", "leaves"), [("n4", "n5"), ("n5", "n4")])
+def test_a_host_without_data_leaves_first(tmp_path: Path, with_data: str, leaves: str) -> None:
+    draft = draft_of(tmp_path)
+    draft.data = {with_data: 1}
+    assert [host.name for host in draft.shrink("web", 1)] == [leaves]

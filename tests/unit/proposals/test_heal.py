@@ -10,6 +10,7 @@ from metalswarm.proposals.draft import Draft
 from metalswarm.proposals.heal import heal
 from metalswarm.status.report import Check, FleetStatus
 from metalswarm.status.stacks import ServiceStatus, StackStatus
+from metalswarm.status.volumes import VolumeStatus
 from metalswarm.swarm.shortage import Shortage
 from tests.unit.proposals.drafts import after, draft_of, settings
 from tests.unit.report.fleets import status_of
@@ -121,3 +122,12 @@ def test_a_dead_host_outside_a_cluster_gets_only_a_hold(tmp_path: Path) -> None:
         ("hosts", "n4", "hold"): "does not answer",
         ("hosts", "n6", "hold"): "does not answer",
     }
+
+
+def test_a_dead_host_with_data_is_not_replaced(tmp_path: Path) -> None:
+    draft = draft_of(tmp_path)
+    volumes = (VolumeStatus("shop_data", "blue", ("n4",), stale=("n5",)),)
+    (finding,) = heal(draft, status(draft, "n4", volumes=volumes))
+    assert finding.what.endswith("It has the only current copy of shop_data, so it stays")
+    assert not draft.changes
+    assert heal(draft, status(draft, "n5", volumes=volumes))[0].edits

@@ -12,6 +12,7 @@ import pytest
 from metalswarm.report.facts import Health, page_of
 from metalswarm.report.page import render_page
 from metalswarm.status.report import Check
+from metalswarm.status.volumes import VolumeStatus
 from tests.unit.report.fleets import NOW, fleet_of_size, page_of_size, status_of, update_of
 
 
@@ -100,3 +101,10 @@ def test_each_text_can_be_read_on_its_ground(scheme: int, ground: str, text: str
     colours = dict(re.findall(r"--(\w+): (#\w{6});", css.split(":root {")[scheme + 1]))
     light, dark = sorted((brightness(colours[ground]), brightness(colours[text])), reverse=True)
     assert (light + 0.05) / (dark + 0.05) >= 4.5
+
+
+def test_volumes_are_shown_with_their_hosts_and_stale_copies(tmp_path: Path) -> None:
+    fleet = fleet_of_size(tmp_path, 12)
+    found = replace(status_of(fleet), volumes=(VolumeStatus("data", "blue", ("r01-01",), ("db",), stale=("r02-01",)),))
+    text = re.sub(r"(<[^>]*>|\s)+", " ", render_page(page_of(fleet, found, (), {}, NOW)))
+    assert "data in blue r01-01 db bound r02-01" in text

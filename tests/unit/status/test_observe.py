@@ -256,6 +256,8 @@ def test_a_service_counts_hosts_that_are_off(tmp_path, monkeypatch) -> None:
         services=lambda: [{"ID": "web", "Spec": spec, "CreatedAt": "2026-12-23T18:00:00Z"}],
         nodes=lambda: [listed("n1", "manager", "ready"), listed("n2", "worker", "down")],
         service_tasks=lambda services: [],
+        all_tasks=list,
+        swarm=lambda: {"Spec": {}},
     )
     answers = {"n1": HostAnswers(Answer("on"), ReadyStatus(None, "ready")), "n2": HostAnswers(Answer("off"))}
     monkeypatch.setattr(observe, "ask_host", lambda ctx, host: answers[host.name])

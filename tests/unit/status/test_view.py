@@ -40,7 +40,17 @@ def test_each_fault_is_named_and_its_consequences_on_the_same_host_are_not() -> 
 
 def test_what_a_machine_reads() -> None:
     found = FleetStatus({"n1": replace(HOST, power=Check("off", False, "why"))}).to_dict()
-    assert list(found) == ["good", "hosts", "strangers", "stacks", "services", "note", "updating", "next_step"]
+    assert list(found) == [
+        "good",
+        "hosts",
+        "strangers",
+        "stacks",
+        "volumes",
+        "services",
+        "note",
+        "updating",
+        "next_step",
+    ]
     assert (found["good"], found["strangers"]) == (False, [])
     assert found["next_step"] == "run `pulumi up --refresh`: it switches n1 on"
     n1 = found["hosts"]["n1"]
