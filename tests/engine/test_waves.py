@@ -17,7 +17,7 @@ pytestmark = pytest.mark.engine
 WAVES = """
 class HostReadyProvider(NextLink):
     def apply(self, props, before):
-        if props["host"] == os.environ.get("BAD"):
+        if os.environ.get("BAD") in (props["host"], "all"):
             raise HostError("does not come up", fault=HostFault.TIMEOUT, host=props["host"], tried=["boot"],
                             seen="silence", next_step="look at its console")
         # The bad host gets its slot before the others are done, also on a busy machine.
@@ -93,7 +93,7 @@ def test_a_pool_is_reinstalled_in_waves_and_stops_at_the_first_that_fails(chain,
     assert (most, sorted(back)) == (2, web), done
     assert down_at_once(done, db)[0] == 1, done
 
-    # The first that fails stops its own pool's wave; those who wait are not touched, and the run comes to its end.
+    # The first that fails stops the wave; those who wait are not touched, and the run comes to its end.
     chain.environment["BAD"] = "w2"
     outcome, done = pool(3, timeout=120)
     outcome.expect(ok=False)
@@ -102,7 +102,6 @@ def test_a_pool_is_reinstalled_in_waves_and_stops_at_the_first_that_fails(chain,
     assert most <= 2, done
     assert "w2" in touched
     assert touched != set(web), "the wave went on past the host that failed"
-    assert sorted(down_at_once(done, db)[1]) == db, "another pool's wave goes on"
     assert "the rollout of pool web stopped at w2" in outcome.output
     assert "w2: does not come up" in outcome.output
     for waiting in set(web) - touched:
@@ -116,3 +115,11 @@ def test_a_pool_is_reinstalled_in_waves_and_stops_at_the_first_that_fails(chain,
     assert most <= 2, done
     assert set(back) == {"w2"} | (set(web) - touched), "the next run does what is left"
     assert pool(3)[1] == []
+
+    chain.environment["BAD"] = "all"
+    touched = set()
+    for _ in ("first run", "repetition"):
+        outcome, done = pool(4, timeout=120)
+        outcome.expect(ok=False)
+        touched |= {entry["host"] for entry in done}
+        assert len(touched) == 1, "a bad system reaches one host of all pools"
