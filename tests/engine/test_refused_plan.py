@@ -17,6 +17,7 @@ PARTS = """
 import asyncio
 import os
 import time
+from contextlib import nullcontext
 from pathlib import Path
 
 import pulumi
@@ -39,6 +40,10 @@ class Notes:
         if os.environ.get("FAILS") == f"{type(self).__name__} {props.get('host')}":
             raise HostError("no answer on port 22", fault=HostFault.TIMEOUT, host=props["host"], tried=["ssh"],
                             seen="connection refused", next_step="look at its console")
+        from metalswarm.rollout import rolling
+
+        # These hosts do not exist, so they can start no test container.
+        rolling.rolling = lambda *given: nullcontext()
         self.note("act", props)
         return dict(self.made)
 

@@ -123,13 +123,14 @@ def test_services_count_as_deployed_if_the_last_update_has_reached_them() -> Non
     }
 
 
-def test_a_state_of_a_release_has_settings_and_no_docker_stacks() -> None:
+def test_a_state_of_a_release_has_its_settings_and_docker_stacks() -> None:
     for release in CHECKOUT.glob("tests/released/*/dev.json"):
         state = json.loads(release.read_text())
         fleet = applied_fleet(state)
         assert fleet
         assert set(fleet.hosts) == {"n1", "n2", "n3", "n4", "n5", "n6"}
-        assert deployed_services(state) == {}
+        deployed = {cluster: set(services) for cluster, services in deployed_services(state).items()}
+        assert deployed == ({} if release.parent.name == "4067d1b" else {"blue": {"hello_web"}})
 
 
 def test_a_stack_without_a_cluster_has_no_deployed_services() -> None:
