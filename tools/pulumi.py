@@ -12,7 +12,7 @@ import tempfile
 import urllib.request
 from pathlib import Path
 
-from tools.cache import CACHE, ROOT, ToolError, cached, is_cached, say
+from tools.cache import ROOT, ToolError, cached, is_cached, say
 from tools.gobuild import go_program
 
 __all__ = ["pulumi"]
@@ -37,7 +37,7 @@ def pulumi(*, complete: bool = False) -> Path:
     :param complete: one that is built gets all commands and state backends, which takes twice as long.
     :raises ToolError: there is none, and none could be made.
     """
-    if (found := _on_path()) and not (complete and found.resolve() in CACHE.glob("lab-pulumi-*/pulumi")):
+    if found := _on_path():
         return found
     official = f"pulumi-{VERSION}-official"
     prefix = "" if complete else "lab-"

@@ -28,8 +28,9 @@ def copy_program(folder: Path) -> None:
 def test_a_comment_in_a_new_checkout_needs_no_download_and_no_build(pulumi_bin: Path, tmp_path: Path) -> None:
     # The Pulumi CLI of this test is there already.
     kept = tmp_path / "home" / ".cache" / "metalswarm"
-    kept.parent.mkdir(parents=True)
-    kept.symlink_to(CHECKOUT / ".metalswarm" / "cache")
+    kept.mkdir(parents=True)
+    # The lab's build stands in for the complete one, which a runner keeps.
+    (kept / pulumi_bin.parent.name.removeprefix("lab-")).symlink_to(pulumi_bin.parent)
     first = tmp_path / "first"
     first.mkdir()
     copy_program(first)

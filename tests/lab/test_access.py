@@ -10,6 +10,7 @@ import httpx
 import pytest
 
 from lab.install import docker_cli
+from metalswarm.consul.secrets import USER_POLICY
 from tests.lab.stack import IMAGE, MANAGER_KEY, LabStack, busybox_image
 from tests.waiting import wait_for
 from tools.__main__ import consul
@@ -68,7 +69,7 @@ def test_the_token_ends_by_itself_and_has_the_named_policy(stack: LabStack) -> N
     listed = refused.stderr.partition("--policy = nothing: no such policy in Consul; allowed: ")[2].splitlines()[0]
     policies = {policy["Name"] for policy in stack.consul("/v1/acl/policies")}
     assert set(listed.split(", ")) == policies
-    assert {"builtin/global-read-only", "global-management"} < policies
+    assert {USER_POLICY, "global-management"} < policies
 
 
 def test_the_web_pages_of_consul_and_the_container_manager_answer(stack: LabStack) -> None:
