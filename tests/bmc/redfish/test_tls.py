@@ -40,10 +40,19 @@ def test_a_pinned_bmc_is_reached_with_the_ciphers_it_has(
 
 @pytest.mark.parametrize("ca", [True, False])
 def test_an_outdated_cipher_is_named_at_once_with_the_fingerprint_to_pin(
-    redfish: Any, at: Any, make_pool: Any, tmp_path: Any, ca: bool
+    redfish: Any, at: Any, make_pool: Any, tmp_path: Any, monkeypatch: Any, ca: bool
 ) -> None:
     certificate = make_certificate(tmp_path / "rsa.pem", "127.0.0.1", rsa_bits=2048)
     responder = redfish(certificate=replace(certificate, ciphers="AES256-SHA"))
+    default = ssl.create_default_context
+
+    def strict(**options: Any) -> ssl.SSLContext:
+        """Refuse the cipher, as most builds of Python do. Debian's follows the system's policy, which allows it."""
+        context = default(**options)
+        context.set_ciphers("ECDH+AESGCM")
+        return context
+
+    monkeypatch.setattr(ssl, "create_default_context", strict)
     how = {"ca": str(certificate.pem)} if ca else {"fingerprint": ""}
     error = refused(make_pool(), at(responder, **how))
     assert error.fault is BmcFault.CERTIFICATE
