@@ -80,15 +80,15 @@ async def settle(owner: str) -> None:
         advice = f"{done} Fix the errors under Diagnostics, then run the same command again."
         raise pulumi.RunError("\n".join([*lines, advice]))
     if pulumi.runtime.is_dry_run():
-        await _summarise()
+        await _summarise(owner)
     # The SDK ends the program when this list is empty, even if the stack's outputs are not registered yet. A dummy
     # entry prevents that.
     manager.rpcs.append(asyncio.ensure_future(asyncio.sleep(0)))
 
 
-async def _summarise() -> None:
+async def _summarise(owner: str) -> None:
     """Show the summary of the preview below all resources."""
-    answer = await pulumi.runtime.invoke_async(SUMMARY, {})
+    answer = await pulumi.runtime.invoke_async(SUMMARY, {"owner": owner})
     if answer["lines"]:
         pulumi.log.info("\n".join(answer["lines"]))
 

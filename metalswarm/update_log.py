@@ -1,4 +1,4 @@
-"""Log of an update: its operations with their times and progress lines."""
+"""Log of an update: its operations with their times, progress lines and actions."""
 
 from __future__ import annotations
 
@@ -10,6 +10,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO, Any
+
+from metalswarm.actions import Action, Verb
 
 __all__ = ["Operation", "UpdateLog", "read_log", "read_logs"]
 
@@ -28,6 +30,7 @@ class Operation:
     :ivar ended: the same; None for one that runs, or that was killed.
     :ivar progress: time and text of each progress line.
     :ivar error: its first line; empty without one.
+    :ivar actions: those that it has begun, in their order.
     """
 
     urn: str
@@ -37,6 +40,7 @@ class Operation:
     ended: float | None = None
     progress: tuple[tuple[float, str], ...] = ()
     error: str = ""
+    actions: tuple[Action, ...] = ()
 
     @property
     def resource(self) -> str:
@@ -77,6 +81,11 @@ class UpdateLog:
         """Log a progress line of an operation."""
         if urn and self._file:
             self._write(urn, says=line)
+
+    def record(self, urn: str | None, action: Action) -> None:
+        """Log an action of an operation."""
+        if urn and self._file:
+            self._write(urn, does=action.verb, subject=action.subject, name=action.name)
 
     def _write(self, urn: str, **what: str) -> None:
         line = json.dumps({"at": round(time.time(), 3), "urn": urn, **what}) + "\n"
@@ -127,6 +136,9 @@ def read_log(lines: Iterable[str]) -> tuple[Operation, ...]:
             found.append(last[urn])
         elif "says" in entry:
             last[urn]["progress"].append((at, entry["says"]))
+        elif "does" in entry:
+            action = Action(Verb(entry["does"]), entry["subject"], entry["name"])
+            last[urn]["actions"] = (*last[urn].get("actions", ()), action)
         else:
             last[urn] |= {"ended": at, "error": entry["ends"]}
     return tuple(Operation(**{**one, "progress": tuple(one["progress"])}) for one in found)

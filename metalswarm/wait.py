@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, TypeVar
 
+from metalswarm.actions import Action
 from metalswarm.errors import Cancelled, ClusterError, HostError, HostFault, MetalError
 
 __all__ = ["LOOK_SECONDS", "Deadline", "Limit", "Pending", "Progress", "Run", "wait_until"]
@@ -55,12 +56,14 @@ class Run:
     :ivar progress: shows one short line, on the current resource if there is one.
     :ivar clock: monotonic seconds.
     :ivar orphaned: returns True if the run ends because its parent process died.
+    :ivar record: notes an action in the log of the update.
     """
 
     cancel: threading.Event = field(default_factory=threading.Event)
     progress: Callable[[str], None] = lambda line: None
     clock: Callable[[], float] = time.monotonic
     orphaned: Callable[[], bool] = lambda: False
+    record: Callable[[Action], None] = lambda action: None
 
     def pause(self, seconds: float, *, host: str | None = None) -> None:
         """Wait `seconds`. A cancelled run raises :class:`Cancelled` at once."""

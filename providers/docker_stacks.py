@@ -9,10 +9,12 @@ from typing import Any
 import pulumi
 from pulumi.dynamic import CheckResult, Resource
 
-from metalswarm.cluster.diff import plain
+from metalswarm.actions import Line
+from metalswarm.cluster.diff import BEGUN, plain
 from metalswarm.machine.plan import OFF
 from metalswarm.providers import preview, process
 from metalswarm.providers.resource import HostResource
+from metalswarm.providers.unsaved import unsaved
 
 __all__ = ["DockerStacks"]
 
@@ -59,6 +61,12 @@ class DockerStacksProvider(HostResource):
         volumes.warn_of_unbound()
         return {"deployed": services, "services": services}
 
+    def attempt(self, before: dict[str, Any], props: dict[str, Any]) -> dict[str, Any]:
+        services = (
+            name for plan in json.loads(props.get("plan") or "{}").values() for name in plan.get("services", ())
+        )
+        return {"tried": sorted({*before.get("tried", ()), *services})}
+
     def refresh(self, props: dict[str, Any]) -> dict[str, Any]:
         from metalswarm.swarm.stacks import observe_services
         from metalswarm.volumes.update import ClusterVolumes
@@ -70,13 +78,19 @@ class DockerStacksProvider(HostResource):
 
     def drift(self, olds: dict[str, Any], news: dict[str, Any]) -> tuple[str, ...]:
         deployed, found = olds.get("deployed") or {}, olds.get("services") or {}
-        lines = [f"volume {name} is bound to its current copy again" for name in olds.get("unsettled") or ()]
+        killed = unsaved.earlier(str(news["owner"])).get(self.identity(news))
+        unfinished = dict(killed.props) if killed else olds if olds.get(BEGUN) else None
+        tried = None if unfinished is None else self.attempt(unfinished, unfinished)["tried"]
+        preview.note_deployed(
+            str(news["cluster"]), [name for name in deployed if found.get(name) != deployed[name]], tried
+        )
+        lines = [Line(f"volume {name} is bound to its current copy again") for name in olds.get("unsettled") or ()]
         if deployed != found:
             from metalswarm.swarm.stacks_drift import describe_drift
 
             lines += describe_drift(deployed, found)
         for line in lines:
-            preview.note_line(f"{news['cluster']}: {line}")
+            preview.note_line(line.about([str(news["cluster"])], f"{news['cluster']}: {line}"))
         return ("services",) if lines else ()
 
     def delete_remote(self, props: dict[str, Any]) -> None:
@@ -89,7 +103,7 @@ class DockerStacks(Resource, module="metalswarm", name="DockerStacks"):
     """Inputs: `stacks` (a digest of the files of each), `plan` and `notes` for the preview.
 
     Outputs: `deployed` and `services`, digests of the services after the last update and at the last refresh;
-    `unsettled`, volumes whose binding needs a repair.
+    `unsettled`, volumes whose binding needs a repair; `tried`, the services of updates that have failed since.
     """
 
     def __init__(self, name: str, props: dict[str, Any], opts: pulumi.ResourceOptions | None = None) -> None:

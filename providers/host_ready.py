@@ -61,7 +61,9 @@ class HostReadyProvider(HostResource):
         outputs = _outputs(report)
         # A refresh does not see it, so it stays as it was.
         how = report.identified_by or before.get("identified_by")
-        return {**outputs, "identified_by": how} if how else outputs
+        # The host remembers its last label too, and does not reboot when that label comes back.
+        rebooted = "" if spec.reboot else before.get("reboot") or before.get("rebooted")
+        return outputs | {name: value for name, value in (("identified_by", how), ("rebooted", rebooted)) if value}
 
     def diff(self, id_: str, olds: dict[str, Any], news: dict[str, Any]) -> DiffResult:
         # The engine calls this for every host before other hosts connect to it.
@@ -124,7 +126,8 @@ class HostReadyProvider(HostResource):
 
 class HostReady(Resource, module="metalswarm", name="HostReady"):
     """Outputs: `host_key` (pinned until a reinstall), `machine_id`, `report` (system, hardware, met requirements),
-    `identified_by` (how the machine proved itself, if the boot service installed it).
+    `identified_by` (how the machine proved itself, if the boot service installed it), `rebooted` (the last `reboot`
+    label, while the settings have none).
     """
 
     host_key: pulumi.Output[str]

@@ -59,7 +59,9 @@ class PowerProvider(HostResource):
         return tuple(lacking)
 
     def foresee(self, olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
-        return {"power": str(news["power"]) if olds.get("state") not in (None, news["power"]) else ""}
+        if "state" not in olds:
+            return {"first_power": str(news["power"]) if news.get("bmc") else ""}
+        return {"power": str(news["power"]) if olds["state"] not in (None, news["power"]) else ""}
 
     def delete_remote(self, props: dict[str, Any]) -> None:
         from metalswarm.machine.power import release_power

@@ -7,6 +7,7 @@ from collections.abc import Collection
 from dataclasses import replace
 from pathlib import Path
 
+from metalswarm.actions import Line
 from metalswarm.cluster.fleet_plan import FleetPlan
 from metalswarm.compose.changes import Plans, StacksUpdate
 from metalswarm.providers import process
@@ -16,7 +17,9 @@ from metalswarm.rollout.change import Change, Installed, Operation
 from metalswarm.rollout.disks import erased_hosts, reinstalled_hosts
 from metalswarm.rollout.services import describe_clusters
 from metalswarm.rollout.summary import summarise_fleet
+from metalswarm.rollout.unfinished import Built
 from metalswarm.settings.codec import plain_values
+from metalswarm.settings.spec import OnLeave
 from metalswarm.volumes.known import read_known
 
 __all__ = [
@@ -25,6 +28,7 @@ __all__ = [
     "note_change",
     "note_cluster_change",
     "note_contents",
+    "note_deployed",
     "note_installed",
     "note_line",
     "note_plan",
@@ -42,7 +46,7 @@ _plan = (FleetPlan(), FleetPlan())
 _stacks: dict[str, StacksUpdate] = {}
 _clusters: dict[tuple[str, str], tuple[str, ...]] = {}
 _reads = False
-_lines: dict[str, None] = {}
+_lines: dict[Line, None] = {}
 _contents: dict[str, str] = {}
 
 
@@ -102,10 +106,18 @@ def is_destroy() -> bool:
     return not (_reads or process.has_registered())
 
 
+def note_deployed(cluster: str, drifted: Collection[str], tried: Collection[str] | None) -> None:
+    """Add the fields of :class:`StacksUpdate` that only the outputs of the last update show."""
+    with _lock:
+        if cluster in _stacks:
+            unfinished = None if tried is None else tuple(tried)
+            _stacks[cluster] = replace(_stacks[cluster], drifted=tuple(drifted), tried=unfinished)
+
+
 def note_line(line: str) -> None:
     """Note a line for the end of the summary."""
     with _lock:
-        _lines[line] = None
+        _lines[line if isinstance(line, Line) else Line(line)] = None
 
 
 def note_cluster_change(cluster: str, resource: str, keys: Collection[str]) -> None:
@@ -141,8 +153,9 @@ def forget() -> None:
         _contents.clear()
 
 
-def report() -> Report:
+def report(built: Built | None = None) -> Report:
     """Describe all changes of this run."""
+    built = built or Built()
     with _lock:
         old, new = _plan
         last, now = old.fleet, new.fleet
@@ -150,16 +163,20 @@ def report() -> Report:
         drift = [(change.host, key) for change in _changes.values() for key in change.drift]
         volumes = {name: read_known(now, name, Path.cwd()) for name in now.clusters}
         lines = [
-            *summarise_fleet(old, new, _changes.values(), _installed, _stacks, _contents, volumes),
+            *summarise_fleet(old, new, _changes.values(), _installed, _stacks, _contents, volumes, built),
             *describe_clusters(new, _clusters),
             *_lines,
         ]
         if old.settings and edited:
-            lines += describe_quiet_settings(last, now, alone=not lines)
+            lines += map(Line, describe_quiet_settings(last, now, alone=not lines))
+        erased = erased_hosts(last, now, _changes.values(), _installed, built.dropped(last, now, OnLeave.REINSTALL))
+        will = {action for line in lines for action in line.will}
         return Report(
             lines=tuple(lines),
-            erased=tuple(host for hosts in erased_hosts(last, now, _changes.values(), _installed) for host in hosts),
+            erased=tuple(host for hosts in erased for host in hosts),
             drifted={host: tuple(sorted({key for of, key in drift if of == host})) for host, _ in drift},
             edited=edited or any(update.changed for update in _stacks.values()),
             settings=changed_settings(plain_values(last), plain_values(now)) if edited else {},
+            will=tuple(sorted(will)),
+            may=tuple(sorted({action for line in lines for action in line.may} - will)),
         )

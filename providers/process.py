@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from metalswarm.actions import Action
 from metalswarm.machine.plan import DeleteReason
 from metalswarm.machine.spec import generation_of
 from metalswarm.providers.cli_process import is_update
@@ -146,7 +147,7 @@ def ctx(owner: str) -> Context:
     with _lock:
         if _ctx is None:
             fleet = load_fleet(document(), root=Path.cwd(), owner=owner)
-            run = Run(cancel=runtime.cancel_event(), progress=_progress, orphaned=runtime.is_orphaned)
+            run = Run(cancel=runtime.cancel_event(), progress=_progress, orphaned=runtime.is_orphaned, record=_record)
             credentials = Credentials.from_config(_config, os.environ)
             _ctx = Context.open(
                 fleet, credentials, run, pins=_pins, replaced=_replaced, settled=_settled, folder=Path.cwd()
@@ -160,6 +161,10 @@ def ctx(owner: str) -> Context:
 def _progress(line: str) -> None:
     update_log.progress(runtime.current_urn(), line)
     runtime.progress(line)
+
+
+def _record(action: Action) -> None:
+    update_log.record(runtime.current_urn(), action)
 
 
 def document() -> dict[str, Any]:

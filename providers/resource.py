@@ -19,6 +19,7 @@ from pulumi.dynamic import (
 )
 from pulumi.output import Unknown
 
+from metalswarm.actions import Line
 from metalswarm.cluster.diff import BEGUN, compare, plain, wants_eviction
 from metalswarm.errors import SILENT, BmcFault, Cancelled, HostFault, MetalError, PlanRefused, SettingsError
 from metalswarm.machine.plan import OFF, DeleteReason, unseen
@@ -118,6 +119,10 @@ class HostResource(ResourceProvider):
         """Return True if the state must keep the resource after a failed create."""
         return self.evicts or self.may_be_begun
 
+    def attempt(self, before: dict[str, Any], props: dict[str, Any]) -> dict[str, Any]:
+        """Return outputs that the state keeps if this update fails. The engine then keeps none of the new inputs."""
+        return {}
+
     def keeps_host(self, seen: dict[str, Any]) -> bool:
         """Return True if only this resource is deleted, while its host stays in service."""
         return False
@@ -187,14 +192,15 @@ class HostResource(ResourceProvider):
             delete_before_replace=True,
         )
 
-    def _disrupts_again(self, killed: UnsavedChange | None, spec: dict[str, Any]) -> tuple[str, ...]:
+    def _disrupts_again(self, killed: UnsavedChange | None, spec: dict[str, Any]) -> tuple[Line, ...]:
         """Describe the interruptions by which an update takes back what a killed run has changed."""
         if killed is None or killed.operation != "update":
             return ()
         begun = self._full(dict(killed.props))
         rolls = self.disruptive.intersection(compare(begun, spec, replaces=self.replaces, quiet=self.quiet).updates)
+        found = disruptions(begun, spec, rolls)
         unsure = "" if killed.ended else " if the killed update has changed it"
-        return tuple(f"{reason}{unsure}" for reason in disruptions(begun, spec, rolls))
+        return tuple(Line(f"{one}{unsure}", may=one.will | one.may) if unsure else one for one in found)
 
     def _note(self, operation: Operation, seen: dict[str, Any], spec: dict[str, Any], **what: Any) -> None:
         """Note a change of a host for the summary. A host on hold is not changed."""
@@ -217,7 +223,9 @@ class HostResource(ResourceProvider):
         with self._operation("update", before):
             # Plans and barriers of a cluster change nothing, so their failures need no mark.
             may_be_begun = "host" in before or "service" in before or self.may_be_begun
-            with _keep_unfinished(id_, may_be_begun), self._changing("update", id_, {**before, **spec}) as made:
+            tried = self.attempt(before, spec)
+            unfinished = _keep_unfinished(id_, may_be_begun, tried)
+            with unfinished, self._changing("update", id_, {**before, **spec, **tried}) as made:
                 made.update(self._change(before, spec))
             return UpdateResult(self._brief(made))
 
@@ -406,7 +414,7 @@ class HostResource(ResourceProvider):
 
 
 @contextmanager
-def _keep_unfinished(id_: str, may_be_begun: bool) -> Iterator[None]:
+def _keep_unfinished(id_: str, may_be_begun: bool, outputs: dict[str, Any] | None = None) -> Iterator[None]:
     """Mark a resource whose operation fails as unfinished, so that the state keeps it.
 
     The next run then updates or deletes it. After a failed create, only resources that affect other hosts need this.
@@ -418,7 +426,7 @@ def _keep_unfinished(id_: str, may_be_begun: bool) -> Iterator[None]:
     except Exception as error:
         if not may_be_begun:
             raise
-        raise Unfinished(str(error), id_=id_) from error
+        raise Unfinished(str(error), id_=id_, outputs=outputs) from error
 
 
 def pinned_access(props: dict[str, Any]) -> Access:

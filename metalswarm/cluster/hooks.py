@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass
 
+from metalswarm.actions import Line, Verb, named
 from metalswarm.settings.spec import HookSpec, Moment
 
 __all__ = ["HookChange", "describe_end"]
@@ -13,18 +14,20 @@ __all__ = ["HookChange", "describe_end"]
 _RUNS = {"run", "update", "stdin", "begun", "pending"}
 
 
-def _describe(name: str, here: bool, when: str) -> str:
-    return f"hook {name} runs{' on this machine' if here else ''} {when}"
+def _describe(name: str, here: bool, when: str, verb: Verb) -> Line:
+    return Line(f"hook {name} runs{' on this machine' if here else ''} {when}", named([name], verb))
 
 
-def describe_end(name: str, hook: HookSpec, *, leaves: bool) -> str:
+def describe_end(name: str, hook: HookSpec, *, leaves: bool) -> Line:
     """Describe the last command of a hook. Return an empty text if the host leaves and nothing runs.
 
     :param leaves: the host leaves or is reinstalled.
     """
     if leaves:
-        return _describe(name, hook.here, "before leave") if hook.last else ""
-    return _describe(name, hook.here, "its delete command") if hook.delete else f"hook {name} is removed"
+        return _describe(name, hook.here, "before leave", Verb.END_HOOK) if hook.last else Line("")
+    if hook.delete:
+        return _describe(name, hook.here, "its delete command", Verb.END_HOOK)
+    return Line(f"hook {name} is removed")
 
 
 @dataclass(frozen=True)
@@ -32,11 +35,13 @@ class HookChange:
     """A hook that the engine will create, replace or update.
 
     :ivar old: None for a new one.
+    :ivar returns: the host starts a new incarnation with the system that it has, which may have run the hook.
     """
 
     name: str
     old: HookSpec | None
     new: HookSpec
+    returns: bool = False
 
     def runs(self, keys: Collection[str], *, replaced: bool) -> bool:
         """Return True if the new version runs now.
@@ -46,9 +51,12 @@ class HookChange:
         first = self.old is None or replaced
         return self.new.moment is not Moment.LEAVE and (first or not _RUNS.isdisjoint(keys))
 
-    def describe(self, keys: Collection[str], *, replaced: bool) -> tuple[str, ...]:
+    def describe(self, keys: Collection[str], *, replaced: bool) -> tuple[Line, ...]:
         """Describe the commands that run, or a change that runs none."""
-        last = describe_end(self.name, self.old, leaves=True) if self.old and replaced else ""
+        last = describe_end(self.name, self.old, leaves=True) if self.old and replaced else Line("")
         if self.runs(keys, replaced=replaced):
-            return (*([last] if last else []), _describe(self.name, self.new.here, self.new.moment.value))
-        return (last or f"hook {self.name} is {'updated' if self.old else 'added'}",)
+            runs = _describe(self.name, self.new.here, self.new.moment.value, Verb.RUN_HOOK)
+            if self.returns and self.new.moment is Moment.READY and not self.new.last:
+                runs = Line(f"{runs}, unless this system has run it", may=runs.will)
+            return (last, runs) if last else (runs,)
+        return (last or Line(f"hook {self.name} is {'updated' if self.old else 'added'}"),)

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 
+from metalswarm.actions import Line, Verb, on_hosts
 from metalswarm.cluster.quorum import Member, Membership, majority, tolerance
 
 __all__ = [
@@ -14,6 +15,8 @@ __all__ = [
     "Step",
     "Vote",
     "Voters",
+    "joining",
+    "leaving",
     "names_in_short",
     "rack_losses",
     "sentence",
@@ -250,6 +253,7 @@ _SHOWN = 6
 _PLURAL = {
     "joins": "join",
     "is": "are",
+    "may": "may",
     "leaves": "leave",
     "becomes": "become",
     "counts": "count",
@@ -259,7 +263,7 @@ _PLURAL = {
 }
 
 
-def summarise(old: Membership | None, new: Membership) -> tuple[str, ...]:
+def summarise(old: Membership | None, new: Membership) -> tuple[Line, ...]:
     """Describe a membership change in a few lines; steps that change voters are numbered in the order of the run.
 
     Warnings come first, because Pulumi shows the last line longest.
@@ -270,11 +274,34 @@ def summarise(old: Membership | None, new: Membership) -> tuple[str, ...]:
     voting = [step for step in planned if step.votes]
     alike = old is None or old.managers == old.consul_servers
     words = _Wording(old, new, alike and new.managers == new.consul_servers)
-    lines = _racks(new, alike=words.alike) if voting else []
-    lines += [f"{number}. {line}" for number, line in enumerate(words.voting_steps(voting, born=old is None), start=1)]
-    lines += [words.of(step) for step in planned if not step.votes]
+    lines = [Line(text) for text in _racks(new, alike=words.alike)] if voting else []
+    for number, line in enumerate(words.voting_steps(voting, born=old is None), start=1):
+        lines.append(Line(f"{number}. {line}", line.will, line.may))
+    lines += [_announce(words.of(step), [step]) for step in planned if not step.votes]
     lines += _other(old, new)
     return tuple(lines)
+
+
+def joining(hosts: Collection[str], text: str) -> Line:
+    """Return a line about hosts that join. An engine or an agent that runs there already gets its new settings."""
+    return Line(text, on_hosts(hosts, Verb.JOIN), on_hosts(hosts, Verb.RESTART_ENGINE, Verb.RESTART_CONSUL))
+
+
+def leaving(hosts: Collection[str], text: str) -> Line:
+    """Return a line about hosts that leave. Their engines stop, except kept ones."""
+    return Line(text, on_hosts(hosts, Verb.LEAVE), on_hosts(hosts, Verb.STOP_ENGINE))
+
+
+def _announce(text: str, planned: Sequence[Step]) -> Line:
+    """Return a line with the actions of steps of one kind."""
+    hosts, first = [host for step in planned for host in step.hosts], planned[0]
+    if first.kind in (Kind.RISE, Kind.FALL):
+        verb = Verb.PROMOTE if first.kind is Kind.RISE else Verb.DEMOTE
+        verbs = {Vote.SWARM: verb, Vote.CONSUL: Verb.RESTART_CONSUL}
+        return Line(text, on_hosts(hosts, *(verbs[vote] for vote in first.votes)))
+    joins = joining(hosts if first.kind in (Kind.JOIN, Kind.REINSTALL) else (), text)
+    leaves = leaving(hosts if first.kind in (Kind.LEAVE, Kind.REINSTALL) else (), text)
+    return Line(text, joins.will | leaves.will, joins.may | leaves.may)
 
 
 def names_in_short(names: Sequence[str]) -> str:
@@ -293,15 +320,15 @@ class _Wording:
     def __init__(self, old: Membership | None, new: Membership, alike: bool) -> None:
         self.old, self.new, self.alike = old, new, alike
 
-    def voting_steps(self, voting: Sequence[Step], *, born: bool) -> list[str]:
+    def voting_steps(self, voting: Sequence[Step], *, born: bool) -> list[Line]:
         if not born:
-            return [f"{self.of(step)} ({self._counts(step)})" for step in voting]
+            return [_announce(f"{self.of(step)} ({self._counts(step)})", [step]) for step in voting]
         # A new cluster has no quorum to lose, so one line for each role is enough.
         lines: dict[str, list[Step]] = {}
         for step in voting:
             lines.setdefault(self._predicate(step), []).append(step)
         return [
-            f"{sentence([name for step in group for name in step.hosts], what)} ({self._counts(group[-1])})"
+            _announce(f"{sentence([step.hosts[0] for step in group], what)} ({self._counts(group[-1])})", group)
             for what, group in lines.items()
         ]
 
@@ -350,7 +377,7 @@ class _Wording:
         return member is not None and (member.manager or member.consul_server)
 
 
-def _other(old: Membership | None, new: Membership) -> list[str]:
+def _other(old: Membership | None, new: Membership) -> list[Line]:
     """Describe changes that affect neither votes nor membership."""
     before, after = (old.members if old else {}), new.members
     both = sorted(before.keys() & after.keys())
@@ -368,9 +395,12 @@ def _other(old: Membership | None, new: Membership) -> list[str]:
         "keeps the existing Docker Engine configuration; no Docker API on port 2475": [
             n for n in sorted(after) if after[n].kept and not (n in before and before[n].kept)
         ],
-        "has Docker Engine reconfigured and restarted": [n for n in both if before[n].kept and not after[n].kept],
     }
-    return [sentence(names, what) for what, names in lines.items() if names] + _evicted(old, new)
+    found = [Line(sentence(names, what)) for what, names in lines.items() if names]
+    if taken := [n for n in both if before[n].kept and not after[n].kept]:
+        text = sentence(taken, "has Docker Engine reconfigured and restarted")
+        found.append(Line(text, on_hosts(taken, Verb.RESTART_ENGINE), on_hosts(taken, Verb.DRAIN)))
+    return found + _evicted(old, new)
 
 
 def sentence(names: Sequence[str], what: str) -> str:
@@ -400,17 +430,18 @@ def _racks(membership: Membership, *, alike: bool) -> list[str]:
     ]
 
 
-def _evicted(old: Membership | None, new: Membership) -> list[str]:
+def _evicted(old: Membership | None, new: Membership) -> list[Line]:
     """Describe the voters that remain while hosts on hold are evicted."""
     out = {name for name, member in new.members.items() if member.evicted}
-    if not out or out == {name for name, member in (old.members if old else {}).items() if member.evicted}:
+    before = {name for name, member in (old.members if old else {}).items() if member.evicted}
+    if not out or out == before:
         return []
     lines = [f"{', '.join(sorted(out))} {'are' if len(out) > 1 else 'is'} evicted while on hold"]
     for words, wanted in (("managers", new.managers), ("Consul servers", new.consul_servers)):
         left = wanted - out
         if left != wanted:
             lines.append(f"{len(left)} of {len(wanted)} {words} remain, {_failures(len(left))}")
-    return ["; ".join(lines)]
+    return [leaving(out - before, "; ".join(lines))]
 
 
 def _failures(voters: int) -> str:

@@ -7,10 +7,13 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
+from metalswarm.actions import Line, Verb, named
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.names import WORKLOADS
 
 __all__ = ["Plans", "StacksUpdate"]
+
+_SERVICE_VERBS = (Verb.CREATE_SERVICE, Verb.UPDATE_SERVICE, Verb.REMOVE_SERVICE, Verb.OUTAGE)
 
 Plans = Mapping[str, Mapping[str, Any]]
 """Plans by stack, as :meth:`metalswarm.compose.prepare.Prepared.plan` returns them."""
@@ -29,62 +32,84 @@ class StacksUpdate:
     :ivar last: plans of the last update.
     :ivar notes: of the prepared stacks. Those of unchanged stacks are not shown.
     :ivar registered: services that release 4067d1b created, if no stack was deployed since then.
+    :ivar drifted: services that were changed or removed by hand.
+    :ivar tried: services of deployments that did not finish; None if the last one did.
     """
 
     last: Plans
     now: Plans
     notes: tuple[str, ...] = ()
     registered: tuple[str, ...] = ()
+    drifted: tuple[str, ...] = ()
+    tried: tuple[str, ...] | None = None
 
-    def losses(self) -> Iterator[str]:
+    def losses(self) -> Iterator[Line]:
         """Describe what is removed or interrupted."""
         yield from self._upgrade()
         old, new = self._old, self._new
+        for stack in sorted(self.last.keys() - self.now.keys()):
+            if not self._is_known(stack):
+                yield Line(f"stack {stack} is removed with its services", named([f"{stack}_*"], Verb.REMOVE_SERVICE))
+        if extra := sorted({*(self.tried or ())} - {*old["services"], *new["services"]}):
+            text = f"{_several('service', extra)} may be left from the last update, and will then be removed"
+            yield Line(text, may=named(extra, Verb.REMOVE_SERVICE))
         joined = {network for service in new["services"].values() for network in service["networks"]}
         for kind in ("service", "network", "secret", "config", "volume"):
             gone = sorted(old[f"{kind}s"].keys() - new[f"{kind}s"].keys() - (joined if kind == "network" else set()))
             if gone:
                 is_, its = ("are", "their") if len(gone) > 1 else ("is", "its")
                 after = f"no longer used; the hosts keep {its} data" if kind == "volume" else "removed"
-                yield f"{_several(kind, gone)} {is_} {after}"
+                removed = named(gone, Verb.REMOVE_SERVICE) if kind == "service" else ()
+                yield Line(f"{_several(kind, gone)} {is_} {after}", removed)
         for network in self._replaced:
             keys = _changed(old["networks"][network], new["networks"][network])
-            yield f"network {network} is replaced ({', '.join(keys)})"
+            yield Line(f"network {network} is replaced ({', '.join(keys)})")
         for service in self._kept_services:
+            stops = named([service.name], Verb.UPDATE_SERVICE, Verb.OUTAGE)
+            again = named([service.name] if service.is_recreated else [], Verb.REMOVE_SERVICE)
             if service.ends:
-                yield f"service {service.name} stops: scaled to 0 replicas"
+                yield Line(f"service {service.name} stops: scaled to 0 replicas", [*stops, *again])
             elif service.interrupted:
-                yield f"service {service.name} stops, then starts again ({service.reasons})"
+                yield Line(f"service {service.name} stops, then starts again ({service.reasons})", [*stops, *again])
         for volume, options in old["volumes"].items():
             if options != new["volumes"].get(volume, options):
-                yield f"volume {volume} keeps its old options on hosts that have it, until you remove it there"
+                yield Line(f"volume {volume} keeps its old options on hosts that have it, until you remove it there")
 
-    def additions(self) -> Iterator[str]:
+    def additions(self) -> Iterator[Line]:
         """Describe rolling updates, new services, and stacks of which only the files are known."""
-        deployed = {name for stack in self.changed for name in self.now[stack].get("services", ())}
+        repaired = [stack for stack, plan in self.now.items() if {*plan.get("services", ())} & {*self.drifted}]
+        deployed = {name for stack in (*self.changed, *repaired) for name in self.now[stack].get("services", ())}
         for service in self._kept_services:
             deploys = service.name in deployed
             if not service.ends and not service.interrupted and (line := service.describe(deploys=deploys)):
-                yield line
+                yield Line(line, named([service.name], Verb.UPDATE_SERVICE))
         if added := sorted(self._new["services"].keys() - {*self._old["services"], *self._recreated.values()}):
-            yield f"{_several('service', added)} {'start' if len(added) > 1 else 'starts'}"
+            text = f"{_several('service', added)} {'start' if len(added) > 1 else 'starts'}"
+            yield Line(text, named(added, Verb.CREATE_SERVICE))
         for name in self.changed:
             hint = "" if "services" in self.now[name] else "; install the docker command here to see the changes"
             if name not in self.last and hint:
-                yield f"stack {name} is new{hint}"
+                yield Line(f"stack {name} is new{hint}", named([f"{name}_*"], Verb.CREATE_SERVICE))
             elif not self._is_known(name):
-                yield f"the files of stack {name} have changed{hint}"
-        yield from (note for note in self.notes if note.partition(":")[0] in self.changed)
+                yield Line(f"the files of stack {name} have changed{hint}", may=named([f"{name}_*"], *_SERVICE_VERBS))
+        yield from (Line(note) for note in self.notes if note.partition(":")[0] in self.changed)
 
-    def _upgrade(self) -> Iterator[str]:
+    def _upgrade(self) -> Iterator[Line]:
         """Describe what happens to the services of release 4067d1b."""
         if gone := [name for name in self.registered if name not in self._recreated]:
-            yield f"{_several('service', gone)} {'are' if len(gone) > 1 else 'is'} removed"
+            text = f"{_several('service', gone)} {'are' if len(gone) > 1 else 'is'} removed"
+            yield Line(text, named(gone, Verb.REMOVE_SERVICE))
         if again := list(self._recreated):
             begin = "stop, then start" if len(again) > 1 else "stops, then starts"
-            yield f"{_several('service', again)} {begin} again as part of stack {WORKLOADS}, once"
+            yield Line(
+                f"{_several('service', again)} {begin} again as part of stack {WORKLOADS}, once",
+                [
+                    *named(again, Verb.REMOVE_SERVICE, Verb.OUTAGE),
+                    *named(self._recreated.values(), Verb.CREATE_SERVICE),
+                ],
+            )
         if self.registered:
-            yield "volumes, networks, secrets and configs in use stay; Pulumi deletes only its records of them"
+            yield Line("volumes, networks, secrets and configs in use stay; Pulumi deletes only its records of them")
 
     @cached_property
     def _recreated(self) -> dict[str, str]:
@@ -98,6 +123,11 @@ class StacksUpdate:
     def changed(self) -> tuple[str, ...]:
         """Stacks that are new, or whose files or values differ."""
         return tuple(name for name, one in self.now.items() if self.last.get(name, {}).get("digest") != one["digest"])
+
+    @property
+    def deployed(self) -> tuple[str, ...]:
+        """Services of the last deployment."""
+        return tuple(self._old["services"])
 
     def _is_known(self, stack: str) -> bool:
         """Return True if the services of a stack can be compared."""
@@ -169,9 +199,14 @@ class _Service:
         return not self._idle and self.will.get("deploy.replicas") == "0"
 
     @property
+    def is_recreated(self) -> bool:
+        """True if Docker cannot make this change to an existing service."""
+        return bool(self.networks) or "deploy.mode" in self.keys
+
+    @property
     def interrupted(self) -> bool:
         """True if no task runs for some time."""
-        if self.networks or "deploy.mode" in self.keys:
+        if self.is_recreated:
             return True
         batch, tasks = int(self._batch), self.will.get("deploy.replicas")
         at_once = not batch or (tasks is not None and batch >= int(tasks))

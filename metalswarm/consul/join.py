@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from contextlib import AbstractContextManager, nullcontext
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import TypeVar
 
+from metalswarm.actions import Action, Verb
 from metalswarm.advice import continue_or_read_log
 from metalswarm.cluster.verdict import Wait
 from metalswarm.consul import spec as paths
@@ -181,7 +182,7 @@ class _Ensuring:
         replaced = files.active and restarted
         if replaced:
             await_servers(self.ctx, self.spec)
-        with self.disrupt(_WHY) if replaced else nullcontext():
+        with self._restarting() if replaced else nullcontext():
             self._start(restarted=restarted, deadline=self._deadline())
         self._reload(self._deadline())
 
@@ -194,6 +195,8 @@ class _Ensuring:
         wanted = tuple(dialable_servers(self.ctx, self.spec))
         decision = decide_start(StartState(self.spec.host, wanted, files.formed, others))
         self.ctx.run.progress(f"{self.spec.host}: {decision.reason}")
+        if files.active and isinstance(decision, Birth | JoinServers):
+            self.ctx.run.record(Action(Verb.RESTART_CONSUL, self.spec.host))
         if isinstance(decision, Birth):
             write_config(self.ssh, self.installed, birth=True)
             self._start(restarted=files.active, deadline=self._deadline())
@@ -280,9 +283,15 @@ class _Ensuring:
 
         self._wait(f"{self.spec.host} has joined Consul through {host}", joined, deadline)
 
+    @contextmanager
+    def _restarting(self) -> Iterator[None]:
+        with self.disrupt(_WHY):
+            self.ctx.run.record(Action(Verb.RESTART_CONSUL, self.spec.host))
+            yield
+
     def _restart(self) -> None:
         """Restart a server's agent when the other servers keep the quorum."""
-        with self.disrupt(_WHY), self._lock():
+        with self._restarting(), self._lock():
             deadline = self._deadline()
             # Without a leader there is no quorum to protect, and this restart may bring one back.
             if isinstance(find_leader(self.ctx, self.spec, deadline=deadline), str):

@@ -9,6 +9,7 @@ from contextlib import ExitStack
 from dataclasses import asdict, dataclass
 from types import TracebackType
 
+from metalswarm.actions import Action, Verb
 from metalswarm.advice import on_host, restart_docker
 from metalswarm.context import Context
 from metalswarm.docker import spec as paths
@@ -231,6 +232,8 @@ def _configured(
     deadline = run.deadline(deadlines.engine)
     if not working.serves:
         forget_failure(ssh, paths.UNIT, paths.SOCKET)
+    elif reasons:
+        run.record(Action(Verb.RESTART_ENGINE, spec.host))
     ensure_active(ssh, paths.SOCKET, deadline=deadline)
     data = data_folder(ssh, spec.data_root).path
     ensure_active(ssh, paths.UNIT, deadline=deadline, restarted=bool(reasons), data=data)
@@ -387,6 +390,7 @@ def remove_engine(ctx: Context, spec: EngineSpec) -> None:
             return
         raise
     deadline = run.deadline(ctx.fleet.deadlines.engine)
+    run.record(Action(Verb.STOP_ENGINE, spec.host))
     # The socket first, because it would start the service again.
     for unit in (paths.SOCKET, paths.UNIT):
         stop(ssh, unit, deadline=deadline)

@@ -23,7 +23,7 @@ from metalswarm.machine.plan import (
     decide_again,
     decide_boot,
 )
-from metalswarm.machine.power import power_off_seconds, reach_power
+from metalswarm.machine.power import power_off_seconds, reach_power, switch_off, switch_on
 from metalswarm.machine.records import HostRecords
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.settings.access import BmcAddress
@@ -70,7 +70,7 @@ def retire_metal(ctx: Context, spec: MachineSpec, guid: str) -> None:
                 report(f"{spec.host}: the BMC at {old.address} may not be the old one; left alone")
                 return
             bmc.set_boot_device(BootTarget.DEFAULT, once=False, efi=None)
-            bmc.power_off(soft=ctx.fleet.deadlines.shutdown)
+            switch_off(ctx, spec.host, bmc)
             report(f"{spec.host}: the old server is off")
     except BmcError as error:
         report(
@@ -359,7 +359,7 @@ def _probe(ctx: Context, spec: MachineSpec) -> None:
     assert spec.bmc is not None
     with ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(ctx.fleet.deadlines.power)) as bmc:
         bmc.set_boot_device(BootTarget.DEFAULT, once=False, efi=None)
-        bmc.power_on()
+        switch_on(ctx, spec.host, bmc)
 
     def answer() -> bool | Pending:
         return Pending("nothing answers") if observe_marker(ctx, spec.access) is MissingMarker.UNREACHABLE else True

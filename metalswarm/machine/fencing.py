@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from metalswarm.context import Context, FencedHost
 from metalswarm.errors import SILENT, BmcError, HostError, HostFault
+from metalswarm.machine.power import switch_off
 from metalswarm.settings.access import Access
 from metalswarm.ssh.session import Ssh
 
@@ -56,7 +57,7 @@ def _fence(ctx: Context, host: str) -> FencedHost:
     try:
         with ctx.bmcs.open(facts.bmc, deadline=ctx.run.deadline(ctx.fleet.deadlines.power)) as bmc:
             # A system that does not answer would not shut down either.
-            bmc.power_off(soft=0)
+            switch_off(ctx, host, bmc, soft=False)
     except BmcError as error:
         return FencedHost(f"does not answer, and its power could not be cut: {error.what}", proven=False)
     return FencedHost("does not answer; its BMC reports power off", proven=True)

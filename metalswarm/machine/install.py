@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 
 import asyncssh
 
+from metalswarm.actions import Action, Verb
 from metalswarm.bmc.interface import Bmc, BootTarget, HasMailbox
 from metalswarm.context import Context
 from metalswarm.errors import SILENT, HostError, HostFault
@@ -77,6 +78,7 @@ def boot_installer(ctx: Context, spec: MachineSpec) -> str:
         guid = bmc.guid()
         if spec.install:
             secret = leave_secret(bmc)
+        ctx.run.record(Action(Verb.INSTALL, spec.host))
         request_boot(ctx, bmc, spec, BootTarget.PXE, once=True)
     if spec.install:
         if not (secret or spec.macs):

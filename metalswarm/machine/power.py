@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from metalswarm.bmc.interface import BootTarget, Power, restoring
+from metalswarm.actions import Action, Verb
+from metalswarm.bmc.interface import Bmc, BootTarget, Power, restoring
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault
 from metalswarm.host.marker import Marker
@@ -26,12 +27,28 @@ __all__ = [
     "read_restore",
     "release_power",
     "settle_restore",
+    "switch_off",
+    "switch_on",
 ]
 
 
 def power_off_seconds(ctx: Context) -> float:
     """Return the longest time for a power off: the system shuts down, else its power is cut."""
     return ctx.fleet.deadlines.power + ctx.fleet.deadlines.shutdown
+
+
+def switch_on(ctx: Context, host: str, bmc: Bmc) -> None:
+    ctx.run.record(Action(Verb.POWER_ON, host))
+    bmc.power_on()
+
+
+def switch_off(ctx: Context, host: str, bmc: Bmc, *, soft: bool = True) -> None:
+    """Switch a host off.
+
+    :param soft: first let its system shut down, for at most the deadline `shutdown`.
+    """
+    ctx.run.record(Action(Verb.POWER_OFF, host))
+    bmc.power_off(soft=ctx.fleet.deadlines.shutdown if soft else 0)
 
 
 def _visit_seconds(ctx: Context, spec: MachineSpec) -> float:
@@ -64,9 +81,9 @@ def keep_power(ctx: Context, spec: MachineSpec, records: HostRecords, *, moved: 
             if bmc.boot_device().installs and not (record and record.armed == spec.incarnation):
                 ctx.run.progress(f"{spec.host}: its BMC had a pending network boot, which was removed")
                 request_boot(ctx, bmc, spec, BootTarget(spec.boot_device.value), once=False)
-            bmc.power_on()
+            switch_on(ctx, spec.host, bmc)
         elif spec.power is PowerState.OFF and now is Power.ON:
-            bmc.power_off(soft=ctx.fleet.deadlines.shutdown)
+            switch_off(ctx, spec.host, bmc)
     return spec.power.value
 
 
@@ -92,15 +109,15 @@ def reach_power(ctx: Context, spec: MachineSpec, records: HostRecords) -> str:
                 request_network_boot(ctx, bmc, spec)
             armed = bmc.boot_device().installs
             if now is Power.ON and armed:
-                bmc.power_off(soft=0)
+                switch_off(ctx, spec.host, bmc, soft=False)
                 now = Power.OFF
             if now is Power.OFF and (armed or spec.power is PowerState.ON):
                 if begun:
                     # Before the command, because its answer may be lost. A host that is on later was started by it.
                     records.note_start(spec.host)
-                bmc.power_on()
+                switch_on(ctx, spec.host, bmc)
             elif now is Power.ON and spec.power is PowerState.OFF and not begun:
-                bmc.power_off(soft=ctx.fleet.deadlines.shutdown)
+                switch_off(ctx, spec.host, bmc)
     if begun:
         records.note_on(spec.host)
     if spec.power is PowerState.OFF and (armed or begun):
@@ -111,7 +128,7 @@ def reach_power(ctx: Context, spec: MachineSpec, records: HostRecords) -> str:
                 records.note_missed(spec.host, spec.incarnation)
             raise
         with ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(power_off_seconds(ctx))) as bmc:
-            bmc.power_off(soft=ctx.fleet.deadlines.shutdown)
+            switch_off(ctx, spec.host, bmc)
         records.write(spec.host, Entry(spec.generation))
     return spec.power.value
 
@@ -134,13 +151,13 @@ def release_power(ctx: Context, spec: MachineSpec, what: OnLeave) -> None:
         boot_installer(ctx, spec)
     with ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(power_off_seconds(ctx))) as bmc:
         if what is OnLeave.OFF:
-            bmc.power_off(soft=ctx.fleet.deadlines.shutdown)
+            switch_off(ctx, spec.host, bmc)
             return
         request_network_boot(ctx, bmc, spec)
         if bmc.power() is Power.ON:
             bmc.power_cycle()
         else:
-            bmc.power_on()
+            switch_on(ctx, spec.host, bmc)
     _await_fresh_system(ctx, spec)
 
 

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from metalswarm.actions import Action
 from metalswarm.settings.codec import decode, encode
 
 __all__ = ["Report", "Settings", "changed_settings"]
@@ -26,6 +27,7 @@ class Report:
     :ivar drifted: outputs of each host that have drifted; `begun` after an interrupted update.
     :ivar edited: the settings or Compose files differ from those of the last update.
     :ivar settings: old and new value of each changed setting, by host.
+    :ivar will, may: actions of all lines, as in :class:`metalswarm.actions.Line`.
     """
 
     lines: tuple[str, ...] = ()
@@ -33,6 +35,8 @@ class Report:
     drifted: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     edited: bool = False
     settings: Mapping[str, Mapping[str, tuple[str, ...]]] = field(default_factory=dict)
+    will: tuple[Action, ...] = ()
+    may: tuple[Action, ...] = ()
 
     def message(self) -> str:
         """Return the log message that carries the report to `metalswarm plan`.

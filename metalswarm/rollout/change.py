@@ -8,6 +8,7 @@ from enum import StrEnum
 from fnmatch import fnmatchcase
 from typing import Any
 
+from metalswarm.actions import Action, Line, Verb
 from metalswarm.cluster.hooks import HookChange
 from metalswarm.machine.plan import DiskLoss
 from metalswarm.settings.installation import InstallSpec
@@ -34,6 +35,7 @@ class Change:
     :ivar replaced: another server takes the host's name.
     :ivar stays: generation of an installed system that the state does not know, and that stays; 0 for none.
     :ivar power: new power state, if it changes.
+    :ivar first_power: wanted power state of a host whose present one is not known.
     :ivar settings: what is set on the host.
     :ivar drift: those of `keys` that no setting changes.
     :ivar hook: only for `Hook`.
@@ -43,10 +45,11 @@ class Change:
     resource: str
     operation: Operation
     keys: tuple[str, ...] = ()
-    disrupts: tuple[str, ...] = ()
+    disrupts: tuple[Line, ...] = ()
     explained: tuple[str, ...] = ()
     disks: DiskLoss = DiskLoss.NONE
     power: str = ""
+    first_power: str = ""
     settings: tuple[str, ...] = ()
     drift: tuple[str, ...] = ()
     hook: HookChange | None = None
@@ -55,7 +58,7 @@ class Change:
     stays: int = 0
 
     @property
-    def hooks(self) -> tuple[str, ...]:
+    def hooks(self) -> tuple[Line, ...]:
         """Descriptions of what happens to a hook."""
         return self.hook.describe(self.keys, replaced=self.operation is Operation.REPLACE) if self.hook else ()
 
@@ -83,7 +86,7 @@ _ENGINE = (
 )
 
 
-def disruptions(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection[str]) -> tuple[str, ...]:
+def disruptions(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection[str]) -> tuple[Line, ...]:
     """Describe the updates that interrupt a host's services.
 
     :param old: outputs of the resource.
@@ -103,15 +106,22 @@ def disruptions(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection
     if "engine_version" in old and _new_address(old, new) and not new.get("keep"):
         engine.append("certificate for its new address")
     if engine:
-        found.append(f"Docker Engine restarts ({'; '.join(engine)})")
+        found.append(Line(f"Docker Engine restarts ({'; '.join(engine)})", [Action(Verb.RESTART_ENGINE)]))
+    # A client that becomes a server is not drained.
+    consul = ["as client"] if "server" in keys and not new["server"] else []
+    if "access" in keys and "artifact" in old and _new_address(old, new):
+        consul.append("new address")
     if "artifact" in keys:
         versions = dict.fromkeys(str((one.get("artifact") or {}).get("version", "none")) for one in (old, new))
-        found.append(f"the Consul agent restarts ({' to '.join(versions)})")
+        consul.append(" to ".join(versions))
+    if consul:
+        found.append(Line(f"the Consul agent restarts ({'; '.join(consul)})", [Action(Verb.RESTART_CONSUL)]))
     if why := joins_again(old, new):
         but = ", unless the quorum needs it" if new["role"] == "manager" else ""
-        found.append(f"the {new['role']} leaves its swarm and joins again{but} ({why})")
-    if "reboot" in keys and new["reboot"]:
-        found.append(f"the host reboots ({new['reboot']})")
+        text, again = f"the {new['role']} leaves its swarm and joins again{but} ({why})", (Verb.LEAVE, Verb.JOIN)
+        found.append(Line(text, may=map(Action, again)) if "unless" in text else Line(text, map(Action, again)))
+    if "reboot" in keys and new["reboot"] not in ("", old.get("rebooted")):
+        found.append(Line(f"the host reboots ({new['reboot']})", [Action(Verb.REBOOT)]))
     return tuple(found)
 
 

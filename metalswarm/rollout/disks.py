@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import NamedTuple, Protocol
 
+from metalswarm.actions import Line, Verb, on_hosts
 from metalswarm.cluster.fleet_plan import FleetPlan
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.machine.plan import DiskLoss, disk_loss
@@ -15,7 +16,6 @@ from metalswarm.settings.spec import Fleet, OnLeave
 
 __all__ = [
     "Erased",
-    "Line",
     "describe_disks",
     "describe_kept_systems",
     "erased_hosts",
@@ -26,11 +26,8 @@ __all__ = [
 ]
 
 
-class Line(NamedTuple):
-    """A line of the summary, and the hosts whose change it describes."""
-
-    text: str
-    hosts: tuple[str, ...] = ()
+# An installation restarts the host through its BMC.
+_POWER = (Verb.POWER_ON, Verb.POWER_OFF)
 
 
 class Erased(NamedTuple):
@@ -48,14 +45,23 @@ class Erased(NamedTuple):
     returned: list[str]
 
 
-def erased_hosts(old: Fleet, new: Fleet, changes: Collection[Change], installed: Mapping[str, Installed]) -> Erased:
-    """List the hosts whose disks may be erased."""
+def erased_hosts(
+    old: Fleet,
+    new: Fleet,
+    changes: Collection[Change],
+    installed: Mapping[str, Installed],
+    dropped: Collection[str] = (),
+) -> Erased:
+    """List the hosts whose disks may be erased.
+
+    :param dropped: hosts with `on_leave: reinstall` that an earlier update has failed to remove.
+    """
     given_up = {name for name, host in {**new.unmanaged, **new.hosts}.items() if host.blank or host.lost}
     # Nothing is known about the disks of another server.
     others = {change.host for change in changes if change.replaced} - given_up
     again = {change.host for change in changes if change.disks is DiskLoss.REINSTALL} - others
     leavers = old.hosts.keys() - new.hosts.keys() - untouched_leavers(new)
-    again |= {name for name in leavers if old.hosts[name].on_leave is OnLeave.REINSTALL}
+    again |= {name for name in leavers if old.hosts[name].on_leave is OnLeave.REINSTALL} | {*dropped}
     unknown = others | {change.host for change in changes if change.disks is DiskLoss.FIRST}
     # With `--target`, the engine may leave out the settings.
     wanted = {name: host.generation for name, host in new.hosts.items()}
@@ -130,40 +136,41 @@ def describe_disks(
     installs = {change.host: change.install for change in changes if change.install}
     for install, hosts in _by_install(again, installs):
         what = f" with {install}; all data there" if install else ", all data"
-        yield _line(hosts, f"WILL BE REINSTALLED{what} is lost")
+        yield _line(hosts, f"WILL BE REINSTALLED{what} is lost", will=[Verb.INSTALL], may=_POWER)
     for install, hosts in _by_install(first, installs):
         what = f" with {install}; all data there is lost" if install else ", the disks are erased"
-        yield _line(hosts, f"WILL BE INSTALLED{what}")
+        yield _line(hosts, f"WILL BE INSTALLED{what}", will=[Verb.INSTALL], may=_POWER)
     present = {name: each.install for name, each in installed.items()}
     for install, hosts in _by_install(repeated, present):
         what = f" with {install}; all data there is lost" if install else ""
-        yield _line(
-            hosts, f"WILL BE INSTALLED again{what}, unless the new system answers by now; the last update got no answer"
-        )
+        unless = "unless the new system answers by now; the last update got no answer"
+        yield _line(hosts, f"WILL BE INSTALLED again{what}, {unless}", may=[Verb.INSTALL, *_POWER])
     written = {name: installs.get(name) for name in (*again, *first)} | {name: present[name] for name in repeated}
     if spared := [name for name, install in written.items() if install and install.spares_disks]:
         what = "UUIDs and labels that the new system has too are changed, and no data"
-        yield Line(_line(spared, f"on the other disks, {what}").text)
+        yield _line(spared, f"on the other disks, {what}")
     for name in sorted(unfinished_hosts(changes, installed).difference(repeated)):
         begun, wanted = installed[name].begun, new.hosts[name].generation
         yield _line(
             [name],
             f"the installation of generation {begun} did not finish, and is not repeated with generation: {wanted}",
+            may=_POWER,
         )
     if returned:
         only = "if a lower generation of this stack is on the disk"
-        yield _line(returned, f"WILL BE REINSTALLED {only}; other data is never erased (no blank: true)")
+        text = f"WILL BE REINSTALLED {only}; other data is never erased (no blank: true)"
+        yield _line(returned, text, may=[Verb.INSTALL, *_POWER])
     if unknown := erasing.difference(first, again, returned):
-        yield _line(unknown, "started from disk to see whose system is there, and never erased (no blank: true)")
+        text = "started from disk to see whose system is there, and never erased (no blank: true)"
+        yield _line(unknown, text, may=[Verb.POWER_ON])
     if replaced:
-        yield _line(replaced, "replaced; the old server is switched off, if its BMC answers")
+        yield _line(replaced, "replaced; the old server is switched off, if its BMC answers", may=_POWER)
     stays: dict[int, list[str]] = {}
     for change in changes:
         if change.stays:
             stays.setdefault(change.stays, []).append(change.host)
     for generation, hosts in sorted(stays.items()):
-        # Its other changes are described too, so this line does not count as theirs.
-        yield Line(_line(hosts, f"not installed again, because generation {generation} of this stack is there").text)
+        yield _line(hosts, f"not installed again, because generation {generation} of this stack is there")
 
 
 def describe_kept_systems(
@@ -203,6 +210,6 @@ def _by_install(
         yield install, [host for host in hosts if installs.get(host) == install]
 
 
-def _line(hosts: Iterable[str], what: str) -> Line:
+def _line(hosts: Iterable[str], what: str, *, will: Iterable[Verb] = (), may: Iterable[Verb] = ()) -> Line:
     names = tuple(sorted(set(hosts)))
-    return Line(f"{names_in_short(names)}: {what}", names)
+    return Line(f"{names_in_short(names)}: {what}", on_hosts(names, *will), on_hosts(names, *may))

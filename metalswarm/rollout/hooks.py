@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from metalswarm.actions import Action, Verb
 from metalswarm.context import Context
 from metalswarm.host.job import Job, run_job, run_local_job
 from metalswarm.machine.fencing import reach_leaver
@@ -96,6 +97,7 @@ def revert_hook(ctx: Context, access: Access) -> None:
 def _ensure(ctx: Context, access: Access, name: str, spec: HookSpec) -> None:
     record = f"{_RECORDS}/{name}"
     if command := choose_command(spec, (_connect(ctx, access).read(record) or b"").decode().strip()):
+        ctx.run.record(Action(Verb.RUN_HOOK, access.host, name))
         _run(ctx, access, name, spec, command)
         _connect(ctx, access).write(record, fingerprint(spec) + "\n", mode=0o644)
 
@@ -117,6 +119,7 @@ def end_hook(ctx: Context, access: Access, name: str, spec: HookSpec, *, leaves:
         ctx.run.progress(f"{access.host}: hook {name} is undone already")
         return
     if spec.last and (ssh or spec.here):
+        ctx.run.record(Action(Verb.END_HOOK, access.host, name))
         # The host removes the record itself, so that a run after a killed one does not repeat the command.
         _run(ctx, access, name, spec, spec.last if spec.here else f"{spec.last}\nrm -f {record}")
     if ssh:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from metalswarm.actions import Action, Verb
 from metalswarm.context import Context
 from metalswarm.host.reboot import RebootMove, RebootNote, decide_reboot, read_boot_id, read_note, reboot, write_note
 from metalswarm.locks import Disrupt
@@ -49,6 +50,7 @@ def ensure_rebooted(
             write_note(ssh, RebootNote(label, boot_id))
             run_drained(ctx, access, hooks)
             run.progress(f"{access.host}: rebooting for {label}")
+            run.record(Action(Verb.REBOOT, access.host))
             reboot(ctx.ssh, access, deadline=run.deadline(limits.boot))
             write_note(ctx.ssh.connect(access, deadline=run.deadline(limits.ssh)), RebootNote(label))
         return True

@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 
+from metalswarm.actions import Action, Verb
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
 from metalswarm.errors import Cancelled, ClusterError, MetalError
@@ -250,6 +251,7 @@ class _Disruption:
                 lambda _, view: bind_before_drain(self.ctx, self.health.cluster, self.host, view.swarm),
             )
             self.ctx.run.progress(f"{self.host}: draining: {why}")
+            self.ctx.run.record(Action(Verb.DRAIN, self.host))
             self._ask_manager("is drained", self._drain_by)
 
     def _drain_by(self, manager: DockerApi, view: View) -> None:

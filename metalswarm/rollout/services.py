@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import replace
 
+from metalswarm.actions import Action, Line, Verb
 from metalswarm.cluster.fleet_plan import FleetPlan, is_same_plan
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.changes import StacksUpdate
@@ -23,14 +24,14 @@ def with_registered(
         yield name, update
 
 
-def describe_losses(old: FleetPlan, new: FleetPlan, updates: Mapping[str, StacksUpdate]) -> Iterator[str]:
+def describe_losses(old: FleetPlan, new: FleetPlan, updates: Mapping[str, StacksUpdate]) -> Iterator[Line]:
     """Describe stacks and services that are removed or interrupted."""
     yield from _without_stacks(old, new)
     yield from _of_each(new, updates, StacksUpdate.losses)
     yield from _repeated(old, new, updates)
 
 
-def describe_additions(new: FleetPlan, updates: Mapping[str, StacksUpdate]) -> Iterator[str]:
+def describe_additions(new: FleetPlan, updates: Mapping[str, StacksUpdate]) -> Iterator[Line]:
     """Describe changes that interrupt nothing."""
     yield from _of_each(new, updates, StacksUpdate.additions)
 
@@ -41,7 +42,7 @@ _RESOURCES = {"DockerStacks": "the deployment of Docker stacks"}
 _TOLD = ("identity", "parent_id", "rotation", "services", "stacks", "workers")
 
 
-def describe_clusters(new: FleetPlan, updates: Mapping[tuple[str, str], Collection[str]]) -> Iterator[str]:
+def describe_clusters(new: FleetPlan, updates: Mapping[tuple[str, str], Collection[str]]) -> Iterator[Line]:
     """Describe updates of resources that belong to no host, as far as no other line does.
 
     :param updates: changed inputs and drifted outputs, by cluster and type.
@@ -54,33 +55,38 @@ def describe_clusters(new: FleetPlan, updates: Mapping[tuple[str, str], Collecti
                 if left == ["begun"]
                 else (f"is updated in place ({', '.join(left)})")
             )
-            yield f"{name}: {_RESOURCES.get(resource, resource)} {what}"
+            yield Line(f"{name}: {_RESOURCES.get(resource, resource)} {what}")
+        if resource == "Rebalance":
+            text = f"{name}: tasks of replicated services may move to new workers (rebalance)"
+            yield Line(text, may=[Action(Verb.REBALANCE, cluster, "*")])
 
 
 def _of_each(
-    new: FleetPlan, updates: Mapping[str, StacksUpdate], describe: Callable[[StacksUpdate], Iterator[str]]
-) -> Iterator[str]:
+    new: FleetPlan, updates: Mapping[str, StacksUpdate], describe: Callable[[StacksUpdate], Iterator[Line]]
+) -> Iterator[Line]:
     for name, cluster in new.fleet.clusters.items():
-        yield from (f"{cluster.name}: {line}" for line in describe(updates[name]))
+        yield from (line.about([name], f"{cluster.name}: {line}") for line in describe(updates[name]))
 
 
-def _without_stacks(old: FleetPlan, new: FleetPlan) -> Iterator[str]:
+def _without_stacks(old: FleetPlan, new: FleetPlan) -> Iterator[Line]:
     """Name the Docker stacks of clusters that keep none. Their resource goes, so it notes no plan."""
     for name, cluster in new.fleet.clusters.items():
         gone = sorted(old.stacks.get(name, ()))
         if gone and name not in new.stacks:
             what = "stacks {} are removed with their" if len(gone) > 1 else "stack {} is removed with its"
             shown = what.format(names_in_short(gone))
-            yield f"{cluster.name}: {shown} services; the hosts keep the volumes"
+            removed = [Action(Verb.REMOVE_SERVICE, name, f"{stack}_*") for stack in gone]
+            yield Line(f"{cluster.name}: {shown} services; the hosts keep the volumes", removed)
 
 
-def _repeated(old: FleetPlan, new: FleetPlan, updates: Mapping[str, StacksUpdate]) -> Iterator[str]:
+def _repeated(old: FleetPlan, new: FleetPlan, updates: Mapping[str, StacksUpdate]) -> Iterator[Line]:
     """Name the Docker stacks that a failed update may have changed, and that are now as before it."""
     for name, cluster in new.fleet.clusters.items():
         tried, wanted, update = old.stacks.get(name, {}), new.stacks.get(name, {}), updates[name]
         for stack in sorted(tried.keys() - update.last.keys() - update.now.keys()) if update.now else ():
-            yield f"{cluster.name}: stack {stack} of the unfinished last update is removed"
+            removed = Action(Verb.REMOVE_SERVICE, name, f"{stack}_*")
+            yield Line(f"{cluster.name}: stack {stack} of the unfinished last update is removed", may=[removed])
         for stack in sorted(update.now.keys() - {*update.changed}):
             if tried.get(stack, wanted.get(stack)) != wanted.get(stack):
                 why = "because the last update did not finish"
-                yield f"{cluster.name}: stack {stack} is deployed again, {why}"
+                yield Line(f"{cluster.name}: stack {stack} is deployed again, {why}")

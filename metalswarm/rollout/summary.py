@@ -6,17 +6,25 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
+from metalswarm.actions import Action, Line, Verb, on_hosts
 from metalswarm.cluster.fleet_plan import FleetPlan, dissolved, last_resource
 from metalswarm.cluster.hooks import describe_end
-from metalswarm.cluster.preview import names_in_short, sentence, summarise
+from metalswarm.cluster.preview import leaving, names_in_short, sentence, summarise
 from metalswarm.cluster.quorum import Member
 from metalswarm.compose.changes import StacksUpdate
 from metalswarm.machine.plan import DiskLoss
 from metalswarm.rollout.change import Change, Installed, Operation
-from metalswarm.rollout.disks import describe_disks, describe_kept_systems, erased_hosts, untouched_leavers
+from metalswarm.rollout.disks import (
+    describe_disks,
+    describe_kept_systems,
+    erased_hosts,
+    unfinished_hosts,
+    untouched_leavers,
+)
 from metalswarm.rollout.services import describe_additions, describe_losses, with_registered
+from metalswarm.rollout.unfinished import Built, describe_due, describe_redeployments, describe_repairs
 from metalswarm.run_state import plan_waves, slot_of
-from metalswarm.settings.spec import HostSpec, OnLeave
+from metalswarm.settings.spec import EngineRule, Fleet, HostSpec, OnLeave
 from metalswarm.volumes.known import Known
 from metalswarm.volumes.preview import VolumesUpdate
 
@@ -45,7 +53,8 @@ def summarise_fleet(
     stacks: Mapping[str, StacksUpdate] | None = None,
     contents: Mapping[str, str] | None = None,
     volumes: Mapping[str, Known] | None = None,
-) -> tuple[str, ...]:
+    built: Built | None = None,
+) -> tuple[Line, ...]:
     """Describe an update in the order of its risks.
 
     :param changes: of all resources of hosts, as the engine has found them.
@@ -54,7 +63,8 @@ def summarise_fleet(
     :param contents: what the last update has seen in each cluster.
     :param volumes: the data on the hosts of each cluster.
     """
-    return tuple(_Summary(old, new, changes, installed, stacks or {}, contents or {}, volumes or {}).lines())
+    summary = _Summary(old, new, changes, installed, stacks or {}, contents or {}, volumes or {}, built or Built())
+    return tuple(summary.lines())
 
 
 class _Summary:
@@ -67,50 +77,68 @@ class _Summary:
         stacks: Mapping[str, StacksUpdate],
         contents: Mapping[str, str],
         volumes: Mapping[str, Known],
+        built: Built,
     ) -> None:
         self._stacks = dict(with_registered(old, new, stacks))
         self._plans, self._installed = (old, new), installed
         self._old, self._new = old.fleet, new.fleet
-        self._changes = sorted(changes, key=lambda change: change.host)
-        self._contents, self._known = contents, volumes
+        self._changes = sorted(_with_wanted_hooks(changes, new.fleet), key=lambda change: change.host)
+        self._contents, self._known, self._built = contents, volumes, built
+        self._repairs = [
+            *describe_repairs(old.fleet, new.fleet, self._changes, built),
+            *describe_redeployments(new.fleet, self._stacks),
+        ]
         self._named: set[str] = set()
 
-    def lines(self) -> Iterator[str]:
-        erased = erased_hosts(self._old, self._new, self._changes, self._installed)
+    def lines(self) -> Iterator[Line]:
+        # An unfinished update may have done these already.
+        doubted = {action for line in self._repairs for action in line.may}
+        return (line.doubting(doubted) for line in self._lines())
+
+    def _lines(self) -> Iterator[Line]:
+        dropped = self._built.dropped(self._old, self._new, OnLeave.REINSTALL)
+        erased = erased_hosts(self._old, self._new, self._changes, self._installed, dropped)
         for line in describe_disks(self._new, erased, self._changes, self._installed):
-            self._name(line.hosts)
-            yield line.text
+            self._name(action.subject for action in line.may)
+            yield line
         for cluster in dissolved(self._old, self._new):
             hosts = sentence(self._name(cluster.hosts), "leaves")
-            yield f"{cluster.name}: WILL BE DELETED with its services, secrets and configs; {hosts}"
+            line = leaving(cluster.hosts, f"{cluster.name}: WILL BE DELETED with its services, secrets and configs")
+            # The last managers and dead hosts take no step to leave.
+            ends = [Action(verb, cluster.id, "*") for verb in (Verb.REMOVE_SERVICE, Verb.OUTAGE)]
+            yield Line(f"{line}; {hosts}", may=[*line.will, *line.may, *ends])
             if known := self._contents.get(cluster.id):
-                yield known
+                yield Line(known)
         yield from self._volumes({host for hosts in erased for host in hosts})
         yield from describe_losses(*self._plans, self._stacks)
         for name, cluster in self._new.clusters.items():
-            yield from (f"{cluster.name}: {line}" for line in self._members(name))
+            yield from (line.about([name], f"{cluster.name}: {line}") for line in self._members(name))
         yield from self._leavers()
+        yield from describe_due(self._old, self._new, self._built)
         yield from self._restarts()
+        yield from self._repairs
         yield from self._removed()
+        yield from self._taken_engines()
         yield from self._power()
         yield from describe_additions(self._plans[1], self._stacks)
         was, will = ({f"{boot.place} ({boot.interface})": None for boot in of.boot} for of in (self._old, self._new))
-        yield from (f"boot service: is removed from {place}" for place in was if place not in will)
+        yield from (Line(f"boot service: is removed from {place}") for place in was if place not in will)
         yield from self._rest()
-        yield from describe_kept_systems(self._old, self._new, self._changes, self._installed)
+        yield from map(Line, describe_kept_systems(self._old, self._new, self._changes, self._installed))
 
-    def _volumes(self, erased: Collection[str]) -> Iterator[str]:
+    def _volumes(self, erased: Collection[str]) -> Iterator[Line]:
         drained = {change.host for change in self._changes if change.disrupts or self._drains(change)}
         # A node that is replaced leaves its swarm first, also if its disks stay.
         nodes = (change for change in self._changes if change.resource == "SwarmNode")
-        leaving = {*erased, *(change.host for change in nodes if change.operation is Operation.REPLACE)}
+        repaired = {action.subject for line in self._repairs for action in line.may if action.verb is Verb.DRAIN}
+        gone = {*erased, *(change.host for change in nodes if change.operation is Operation.REPLACE)}
         for name, cluster in self._new.clusters.items():
             if name in self._old.clusters:
                 known = self._known.get(name, Known())
-                update = VolumesUpdate(self._old, self._new, name, self._stacks[name], known, leaving, drained)
-                yield from (f"{cluster.name}: {line}" for line in update.lines())
+                update = VolumesUpdate(self._old, self._new, name, self._stacks[name], known, gone, drained, repaired)
+                yield from (line.about([name], f"{cluster.name}: {line}") for line in update.lines())
 
-    def _members(self, name: str) -> tuple[str, ...]:
+    def _members(self, name: str) -> tuple[Line, ...]:
         """Compare with the resources that exist, not with what the last update intended."""
         reinstalled = {change.host for change in self._changes if change.disks is DiskLoss.REINSTALL}
         unfinished = {
@@ -123,7 +151,7 @@ class _Summary:
         after = new.membership(name)
         was = {
             host: replace(member, generation=0)
-            for host, member in (before.members.items() if before else ())
+            for host, member in self._as_built(name, before.members if before else {}, after.members).items()
             if host not in unfinished
         }
         will = {
@@ -134,9 +162,25 @@ class _Summary:
         present = replace(after, members=was, birth=before.birth) if before and was else None
         return summarise(present, replace(after, members=will))
 
-    def _leavers(self) -> Iterator[str]:
+    def _as_built(
+        self, cluster: str, before: Mapping[str, Member], after: Mapping[str, Member]
+    ) -> Mapping[str, Member]:
+        """Correct the members of the last update by its resources, in case that it did not finish."""
+        if self._built.stored is None or not before:
+            return before
+        nodes, agents = (
+            {one.host: one.props for one in self._built.of(kind) if one.props["cluster"] == cluster}
+            for kind in ("SwarmNode", "ConsulMember")
+        )
+        found = {host: member for host, member in before.items() if host in after or host in agents}
+        for host in nodes.keys() & agents.keys() & {*before, *after}:
+            roles = {"manager": nodes[host]["role"] == "manager", "consul_server": bool(agents[host].get("server"))}
+            found[host] = replace(before.get(host) or after[host], **roles)
+        return found
+
+    def _leavers(self) -> Iterator[Line]:
         if hosts := self._name(self._untouched()):
-            yield f"{sentence(hosts, 'is removed from this stack')}, without a change (on hold or lost)"
+            yield Line(f"{sentence(hosts, 'is removed from this stack')}, without a change (on hold or lost)")
         for action, what in (
             (OnLeave.KEEP, "{} this stack and {} running"),
             (OnLeave.OFF, "{} this stack and {} switched off"),
@@ -146,77 +190,104 @@ class _Summary:
             if hosts:
                 many = len(hosts) > 1
                 after = {OnLeave.KEEP: ("keep" if many else "keeps"), OnLeave.OFF: ("are" if many else "is")}[action]
-                yield f"{names_in_short(hosts)} {what.format('leave' if many else 'leaves', after)}"
+                text = f"{names_in_short(hosts)} {what.format('leave' if many else 'leaves', after)}"
+                yield Line(text, on_hosts(hosts, Verb.POWER_OFF) if action is OnLeave.OFF else ())
 
-    def _restarts(self) -> Iterator[str]:
-        reasons: dict[tuple[str, bool], list[str]] = {}
+    def _restarts(self) -> Iterator[Line]:
+        reasons: dict[tuple[Line, bool], list[str]] = {}
         members = {name for name, host in self._new.hosts.items() if host.cluster}
         again = [change for change in self._changes if change.disks is DiskLoss.REINSTALL]
         for change in self._changes:
             # The order of a single reinstall needs no line.
             disrupts = (*change.disrupts, *(change.hooks if self._drains(change) else ()))
-            for reason in (*disrupts, *(["reinstalls"] if change in again and len(again) > 1 else [])):
+            for reason in (*disrupts, *([Line("reinstalls")] if change in again and len(again) > 1 else [])):
                 reasons.setdefault((reason, change.host in members), []).append(change.host)
         for (reason, drained), hosts in reasons.items():
             self._name(hosts)
             waves = plan_waves(slot for host in {*hosts} if (slot := slot_of(self._new, host)))
-            yield f"{reason}{', drained' if drained else ', not drained (in no swarm)'}{_in_batches(waves)}"
+            text = f"{reason}{', drained' if drained else ', not drained (in no swarm)'}{_in_batches(waves)}"
+            # A swarm without a leader cannot drain a host.
+            yield Line(reason, reason.will, [*reason.may, *([Action(Verb.DRAIN)] if drained else [])]).about(
+                hosts, text
+            )
 
-    def _power(self) -> Iterator[str]:
-        for state in ("off", "on"):
-            hosts = [change.host for change in self._changes if change.power == state]
-            # A host that is installed or joins is switched on anyway.
-            hosts = self._name(host for host in hosts if state == "off" or host not in self._named)
-            if hosts:
-                yield sentence(hosts, f"is switched {state}")
+    def _power(self) -> Iterator[Line]:
+        certain = {change.host: change.power for change in self._changes if change.power}
+        unknown = {change.host: change.first_power for change in self._changes if change.first_power}
+        for state, verb in (("off", Verb.POWER_OFF), ("on", Verb.POWER_ON)):
+            if hosts := self._name(host for host, wanted in certain.items() if wanted == state):
+                yield Line(sentence(hosts, f"is switched {state}"), on_hosts(hosts, verb))
+            if hosts := sorted(host for host, wanted in unknown.items() if wanted == state and host not in certain):
+                yield Line(sentence(hosts, f"may be switched {state}"), may=on_hosts(hosts, verb))
+        off = {name for name, host in self._gone() if host.on_leave is not OnLeave.KEEP}
+        off |= {*self._untouched(), *self._reinstalled(), *(host for host in certain if certain[host] == "off")}
+        if hosts := sorted(name for name, host in self._old.hosts.items() if name not in off and self._is_fenced(host)):
+            text = f"{sentence(hosts, 'may be switched off')} if unreachable, so that no task runs twice"
+            yield Line(text, may=on_hosts(hosts, Verb.POWER_OFF))
 
-    def _removed(self) -> Iterator[str]:
+    def _is_fenced(self, was: HostSpec) -> bool:
+        """Return True if a host leaves its swarm, for which it has to answer or be off."""
+        will = self._new.hosts.get(was.name)
+        return bool(was.cluster and was.bmc and (will is None or (will.cluster != was.cluster and not will.hold)))
+
+    def _removed(self) -> Iterator[Line]:
         """Name the software that ends on hosts that stay."""
         both = [
             (name, last_resource(self._old, self._old.hosts[name]), last_resource(self._new, host))
             for name, host in self._new.hosts.items()
             if name in self._old.hosts
         ]
-        for what, hosts in (
-            (
-                "Docker Engine is stopped, its data stays",
-                [name for name, was, will in both if was in _WITH_ENGINE and will not in _WITH_ENGINE],
-            ),
-            (
-                "the container manager is removed",
-                [name for name, was, will in both if (was, will) == _WITH_ENGINE[-2:][::-1]],
-            ),
-        ):
-            if hosts:
-                yield f"{names_in_short(self._name(hosts))}: {what}"
+        stopped = [name for name, was, will in both if was in _WITH_ENGINE and will not in _WITH_ENGINE]
+        stopped += [name for name, host in self._gone() if host.purpose.has_docker and name not in self._untouched()]
+        if hosts := self._name(name for name in stopped if self._old.hosts[name].engine is not EngineRule.KEEP):
+            # A host that is off or dead has no engine to stop.
+            text = f"{names_in_short(hosts)}: Docker Engine is stopped, its data stays"
+            yield Line(text, may=on_hosts(hosts, Verb.STOP_ENGINE))
+        if hosts := self._name(name for name, was, will in both if (was, will) == _WITH_ENGINE[-2:][::-1]):
+            yield Line(f"{names_in_short(hosts)}: the container manager is removed")
 
-    def _rest(self) -> Iterator[str]:
+    def _taken_engines(self) -> Iterator[Line]:
+        """Name the hosts whose engine may run containers already, and gets new certificates."""
+        made = {
+            one.host
+            for one in self._changes
+            if one.resource == "DockerEngine" and one.operation is not Operation.UPDATE
+        }
+        made -= {*self._reinstalled(), *(change.host for change in self._changes if change.power)}
+        made -= unfinished_hosts(self._changes, self._installed)
+        wanted = (spec for name, spec in self._new.hosts.items() if name in made and spec.purpose.has_docker)
+        if hosts := sorted(spec.name for spec in wanted if spec.engine is not EngineRule.KEEP):
+            text = f"{names_in_short(hosts)}: Docker Engine restarts, if it runs already"
+            yield Line(text, may=on_hosts(hosts, Verb.STOP_ENGINE, Verb.RESTART_ENGINE))
+
+    def _rest(self) -> Iterator[Line]:
         new = self._name(name for name in self._new.hosts if name not in self._old.hosts and name not in self._named)
         if new:
-            yield sentence(new, "is added to this stack")
+            yield Line(sentence(new, "is added to this stack"))
         again = self._name(
             change.host
             for change in self._changes
             if not change.hook and change.host not in self._named and change.operation is not Operation.UPDATE
         )
         if again:
-            yield sentence(again, "continues where the last update stopped")
+            yield Line(sentence(again, "continues where the last update stopped"))
         yield from self._settings()
         for keys, hosts in self._updates(but=again).items():
             changed = ", ".join(_EFFECTS.get(key, key) for key in keys)
-            yield f"{sentence(self._name(hosts), 'is updated in place')} ({changed})"
+            yield Line(f"{sentence(self._name(hosts), 'is updated in place')} ({changed})")
         yield from self._hooks()
-        untouched = len(self._new.hosts.keys() - self._named)
+        repaired = {action.subject for line in self._repairs for action in line.may}
+        untouched = len(self._new.hosts.keys() - self._named - repaired)
         if self._named and untouched:
-            yield f"{untouched} other {'host is' if untouched == 1 else 'hosts are'} not touched"
+            yield Line(f"{untouched} other {'host is' if untouched == 1 else 'hosts are'} not touched")
 
-    def _settings(self) -> Iterator[str]:
+    def _settings(self) -> Iterator[Line]:
         found: dict[str, list[str]] = {}
         for change in self._changes:
             for setting in change.settings:
                 found.setdefault(setting, []).append(change.host)
         for setting, hosts in sorted(found.items()):
-            yield f"{setting}: {names_in_short(self._name(hosts))}"
+            yield Line(f"{setting}: {names_in_short(self._name(hosts))}")
 
     def _updates(self, *, but: Collection[str]) -> dict[tuple[str, ...], list[str]]:
         """Return the hosts by the changed inputs and drifted outputs that no other line names."""
@@ -234,20 +305,22 @@ class _Summary:
                 found.setdefault(tuple(sorted(keys)), []).append(host)
         return found
 
-    def _hooks(self) -> Iterator[str]:
+    def _hooks(self) -> Iterator[Line]:
         """Name the commands of hooks and where they run. Those that drain a host are named already."""
-        found: dict[str, set[str]] = {}
+        found: dict[Line, set[str]] = {}
         for change in self._changes:
             for command in () if self._drains(change) else change.hooks:
                 found.setdefault(command, set()).add(change.host)
-        for name, host in self._old.hosts.items():
-            now = self._new.hosts.get(name)
-            leaves = now is None or now.assignment != host.assignment or name in self._reinstalled()
-            for hook in host.hooks.keys() - (now.hooks if now else {}).keys():
-                if command := describe_end(hook, host.hooks[hook], leaves=leaves):
-                    found.setdefault(command, set()).add(name)
+        replaced = {change.host for change in self._changes if change.operation is Operation.REPLACE}
+        for (name, hook), spec in self._built.hooks(self._old).items():
+            was, now, facts = self._old.hosts.get(name), self._new.hosts.get(name), self._new.facts(name)
+            if (now and hook in now.hooks) or (facts and facts.hold):
+                continue
+            leaves = now is None or was is None or now.assignment != was.assignment or name in replaced
+            if command := describe_end(hook, spec, leaves=leaves):
+                found.setdefault(command, set()).add(name)
         for command, hosts in sorted(found.items()):
-            yield f"{command}: {names_in_short(self._name(hosts))}"
+            yield command.about(hosts, f"{command}: {names_in_short(self._name(hosts))}")
 
     def _drains(self, change: Change) -> bool:
         """Return True if a hook drains its host first, because the host is in a swarm and keeps its system."""
@@ -272,6 +345,20 @@ class _Summary:
         found = sorted(set(hosts))
         self._named.update(found)
         return found
+
+
+def _with_wanted_hooks(changes: Collection[Change], wanted: Fleet) -> Iterator[Change]:
+    """Give hooks their new settings. When a host's chain is replaced, the engine asks with the old ones."""
+    erased = {change.host for change in changes if change.disks is not DiskLoss.NONE}
+    begins = {one.host for one in changes if one.resource == "HostReady" and one.operation is not Operation.UPDATE}
+    for change in changes:
+        host = wanted.hosts.get(change.host)
+        # With `--target`, the engine may leave out the settings.
+        if change.hook is None or not wanted.hosts:
+            yield change
+        elif host and change.hook.name in host.hooks:
+            returns = change.host in begins - erased
+            yield replace(change, hook=replace(change.hook, new=host.hooks[change.hook.name], returns=returns))
 
 
 def _says(was: Member | None, will: Member | None) -> bool:

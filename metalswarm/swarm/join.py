@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 
+from metalswarm.actions import Action, Verb
 from metalswarm.advice import on_host, restart_docker
 from metalswarm.cluster.quorum import Rule, waives
 from metalswarm.cluster.verdict import Keep, Refuse, Wait
@@ -123,6 +124,8 @@ class _Member:
                 refuse_lost_membership(self.ssh, read_data_folder(self.api))
             local = self.own.look()
             self._check_name(local)
+            if local.state is LocalState.ACTIVE and not self.spec.known:
+                self._record(Verb.JOIN)  # an existing membership becomes one of this stack
             self.moved = "" if self.spec.stays else observe_move(self.ssh, self.api, self.spec)
             if self.moved and self._joins_again():
                 stack.enter_context(disrupt(f"its swarm node {self.moved}"))
@@ -256,14 +259,19 @@ class _Member:
             self._prune(manager, move.prune, deadline)
             return self._join(manager, view, deadline)
         if isinstance(move, LeaveThenJoin):
+            self._record(Verb.LEAVE)
             leave(self.ssh, self.api, deadline=deadline.within(self.ctx.fleet.deadlines.engine))
             self._prune(manager, move.prune, deadline, left=local.node)
             return self._join(manager, observe_view(manager), deadline)
         assert local.node is not None
         assert isinstance(move, Promote | Demote)
+        self._record(Verb.PROMOTE if isinstance(move, Promote) else Verb.DEMOTE)
         limit = deadline.within(self.ctx.fleet.deadlines.swarm)
         changed = change_role(self.own, manager, local.node, self.spec.role, deadline=limit)
         return Pending(f"became {self.spec.role}" if changed else "its engine is in error after the change of role")
+
+    def _record(self, verb: Verb) -> None:
+        self.ctx.run.record(Action(verb, self.host))
 
     def _before_demotion(self, local: Local, manager: DockerApi, view: View) -> str | None:
         return before_demotion(self.ctx, self.spec.cluster, view, host=self.host, node=local.node, asked=manager.host)
@@ -285,6 +293,7 @@ class _Member:
             if not self.record.claim(self.host, replacing=claimed):
                 return Pending("another host initializes the swarm")
             claimed = BirthRecord(self.host)
+        self._record(Verb.JOIN)
         initialise(self.api, self.spec)
         what = "has initialized its swarm"
         born = await_local(self.ssh, self.api, what, lambda local: local.swarm, deadline=deadline)
@@ -295,6 +304,7 @@ class _Member:
     def _join(self, manager: DockerApi, view: View, deadline: Deadline) -> Pending:
         cluster = self.ctx.fleet.clusters.get(self.spec.cluster)
         lasting = cluster.managers if cluster else ()
+        self._record(Verb.JOIN)
         join(self.api, self.spec, manager, view, lasting=lasting)
         self.moved = ""
         node = await_local(

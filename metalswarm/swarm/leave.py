@@ -6,6 +6,7 @@ import itertools
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
 
+from metalswarm.actions import Action, Verb
 from metalswarm.advice import quorum_lost
 from metalswarm.cluster.verdict import Wait
 from metalswarm.context import Context, FencedHost
@@ -244,6 +245,7 @@ class _Leaver:
         limits, run = self.ctx.fleet.deadlines, self.ctx.run
         if local is not None:
             self.managers.learn(addresses=local.managers)
+        run.record(Action(Verb.LEAVE, self.host))
         for step in steps:
             run.progress(f"{self.host}: {step.act}" + (f" {step.node}" if step.node else ""))
             if step.act is LeaveAct.LEAVE:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any
 
+from metalswarm.actions import Action, Verb
 from metalswarm.advice import on_host
 from metalswarm.consul.plan import is_behind
 from metalswarm.context import Context
@@ -157,6 +158,7 @@ def rebalance(ctx: Context, cluster: str, joined: Collection[str]) -> tuple[str,
         chosen = gaining(services, tasks, read_candidates(manager), joined)
         for service in chosen:
             ctx.run.progress(f"{cluster}: redistributing {service.name} ({service.replicas} replicas)")
+            ctx.run.record(Action(Verb.REBALANCE, cluster, service.name))
             _spread(ctx, cluster, manager, service)
     return tuple(service.name for service in chosen)
 

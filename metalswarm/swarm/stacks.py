@@ -7,6 +7,7 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from pathlib import Path
 
+from metalswarm.actions import Action, Verb
 from metalswarm.advice import on_host
 from metalswarm.compose.deployment import Deployment, deployment_of
 from metalswarm.compose.normal_form import has_docker, normalise_here
@@ -23,7 +24,7 @@ from metalswarm.swarm.record import open_record
 from metalswarm.swarm.service_state import Phase, ServiceState, examine_service
 from metalswarm.swarm.services import Managers, any_manager, await_ended, await_services, group_tasks
 from metalswarm.swarm.spec import NAMESPACE
-from metalswarm.swarm.stacks_changed import Bound, LastDeployment, stacks_to_deploy
+from metalswarm.swarm.stacks_changed import Bound, LastDeployment, service_actions, stacks_to_deploy
 from metalswarm.swarm.stacks_command import deploy_on, normalise_on
 from metalswarm.swarm.stacks_drift import digest_services
 from metalswarm.swarm.stacks_images import needed_registries, resolve_rule
@@ -103,7 +104,8 @@ def deploy_stacks(
         )
     wanted = [deployment_of(source, prepared.normal[source.name], seed) for source in prepared.sources]
     with managers() as api:
-        plan = plan_stacks(wanted, _contents(api), ctx.fleet.owner, manager=api.host)
+        found = _contents(api)
+        plan = plan_stacks(wanted, found, ctx.fleet.owner, manager=api.host)
     if plan.refused:
         raise PlanRefused(
             f"the Docker stacks of {cluster} cannot be deployed:\n  " + "\n  ".join(one.what for one in plan.refused),
@@ -118,6 +120,9 @@ def deploy_stacks(
         with managers() as api:
             changed = list(stacks_to_deploy(plan.stacks, bound, last, _without_failed(api), seed))
         refused = _deploy(ctx, cluster, managers, changed)
+        with managers() as api:
+            for action in service_actions(cluster, changed, found.services, api.services(), seed):
+                ctx.run.record(action)
     failed = await_services(ctx, cluster, managers, _services_of(managers, names))
     for stack, follow in (after or {}).items():
         if stack in names and stack not in refused and not any(name.startswith(f"{stack}_") for name in failed):
@@ -226,6 +231,7 @@ def _make_way(ctx: Context, cluster: str, managers: Managers, plan: StackPlan) -
         ctx.run.progress(f"{cluster}: warning: service {name} stays, because these settings have not created it")
     for id_, name in plan.services.items():
         ctx.run.progress(f"{cluster}: removing service {name}")
+        ctx.run.record(Action(Verb.REMOVE_SERVICE, cluster, name))
         with managers() as api:
             api.service_remove(id_)
     if plan.services:

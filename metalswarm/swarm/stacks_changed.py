@@ -6,13 +6,14 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from metalswarm.actions import Action, Verb
 from metalswarm.compose.deployment import Deployment
 from metalswarm.compose.volumes import bound_volumes, with_volumes
 from metalswarm.swarm.listing import service_of
 from metalswarm.swarm.objects import Entry, name_of
 from metalswarm.swarm.stacks_drift import digest_services
 
-__all__ = ["Bound", "LastDeployment", "stacks_to_deploy"]
+__all__ = ["Bound", "LastDeployment", "service_actions", "stacks_to_deploy"]
 
 Bound = Mapping[str, Collection[str]]
 """The volumes to which each service is bound, by the service's name."""
@@ -58,6 +59,23 @@ def stacks_to_deploy(
         if stack.name not in last.same or not all(is_same(f"{stack.name}_{name}") for name in own):
             placed = {name: _constrained(one, bound.get(f"{stack.name}_{name}", ())) for name, one in own.items()}
             yield replace(stack, document={**stack.document, "services": placed})
+
+
+def service_actions(
+    cluster: str, stacks: Iterable[Deployment], before: Sequence[Entry], after: Sequence[Entry], seed: bytes
+) -> Iterator[Action]:
+    """Yield what the deployment of these stacks has done to their services.
+
+    :param before, after: the services, as the API lists them.
+    """
+    names = [stack.name for stack in stacks]
+    was, now = (digest_services(services, names, seed) for services in (before, after))
+    jobs = {name_of(entry) for entry in after if "JobStatus" in entry}
+    for name, digest in now.items():
+        if name not in was:
+            yield Action(Verb.CREATE_SERVICE, cluster, name)
+        elif digest != was[name] or name in jobs:
+            yield Action(Verb.UPDATE_SERVICE, cluster, name)
 
 
 def _constrained(service: Entry, volumes: Collection[str]) -> Entry:

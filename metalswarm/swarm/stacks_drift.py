@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
 
+from metalswarm.actions import Line, Verb, named
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.digest import digest_with
 from metalswarm.compose.volumes import with_volumes
@@ -42,16 +43,17 @@ def _bare(value: Any) -> Any:
     return [_bare(member) for member in value] if isinstance(value, list) else value
 
 
-def describe_drift(deployed: Mapping[str, str], seen: Mapping[str, str]) -> Iterator[str]:
+def describe_drift(deployed: Mapping[str, str], seen: Mapping[str, str]) -> Iterator[Line]:
     """Describe the services that somebody has changed or removed since the last update.
 
     :param deployed: digests after the last update.
     :param seen: digests at the last refresh.
     """
     changed = sorted(name for name, digest in deployed.items() if seen.get(name, digest) != digest)
-    for names, what in ((sorted(deployed.keys() - seen.keys()), "removed"), (changed, "changed")):
+    removed = sorted(deployed.keys() - seen.keys())
+    for names, what, verb in ((removed, "removed", Verb.CREATE_SERVICE), (changed, "changed", Verb.UPDATE_SERVICE)):
         if names:
             several = len(names) > 1
             subject = f"{'services' if several else 'service'} {names_in_short(names)}"
             was, them = ("were", "them") if several else ("was", "it")
-            yield f"{subject} {was} {what} by hand; the next `pulumi up` restores {them}"
+            yield Line(f"{subject} {was} {what} by hand; the next `pulumi up` restores {them}", named(names, verb))

@@ -11,6 +11,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 from functools import partial
 
+from metalswarm.actions import Action, Verb
 from metalswarm.advice import restart_docker
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
@@ -63,6 +64,8 @@ def move(record: Record, seen: Seen, group: Group, volumes: Sequence[str], targe
     running = tuple(name for name in seen.bound_to(volumes) if seen.running_on(name))
     before = {name: replace(seen.bindings[name], stopped=running) for name in volumes}
     ctx.run.progress(f"{source}: copying {group.describe(volumes)} to {target.host}")
+    for name in volumes:
+        ctx.run.record(Action(Verb.MOVE_VOLUME, record.cluster, name))
     try:
         record.write(
             {

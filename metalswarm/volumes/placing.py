@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from metalswarm.actions import Action, Verb
 from metalswarm.context import Context
 from metalswarm.volumes.copies import Volume, find_copies, off_limits
 from metalswarm.volumes.hosts import is_busy, list_hosts
@@ -114,6 +115,7 @@ def _start_empty(record: Record, group: Group, target: Host) -> None:
     for name, binding in record.look().bindings.items():
         if name in group.volumes and binding.host != target.name:
             record.ctx.run.progress(f"{target.name}: {group.describe([name])} starts empty")
+            record.ctx.run.record(Action(Verb.GIVE_UP_VOLUME, record.cluster, name))
             Volume(record.ctx, target.name, name).clear()
             record.write({name: Binding(target.name, target.node.id, binding.stale_beside(target.name))})
             record.label()

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from functools import cached_property
 
+from metalswarm.actions import Action, Line, Verb, named
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.changes import Plans, StacksUpdate
 from metalswarm.compose.constraints import facts_of
@@ -25,6 +26,7 @@ class VolumesUpdate:
 
     :ivar erased: hosts that are reinstalled.
     :ivar drained: hosts that are drained for a restart.
+    :ivar repaired: hosts that may be drained, because the last update did not finish there.
     """
 
     old: Fleet
@@ -34,15 +36,18 @@ class VolumesUpdate:
     known: Known
     erased: Collection[str] = ()
     drained: Collection[str] = ()
+    repaired: Collection[str] = ()
 
-    def lines(self) -> Iterator[str]:
+    def lines(self) -> Iterator[Line]:
         """Describe the update. Lines say "may" if the host of a volume is not known."""
         bound = self.known.hosts if self._is_current else {}
         groups = find_groups(self._consumers, bound, self._hosts.values(), self.known.remote)
         for group in groups:
             yield from self._certain(group) if self._is_current else self._possible(group)
         for name in sorted(released(self._consumers) & {*bound}):
-            yield f"volume {name} is no longer bound to {bound[name]}; tasks on other hosts start without its data"
+            yield Line(
+                f"volume {name} is no longer bound to {bound[name]}; tasks on other hosts start without its data"
+            )
         yield from self._unbound({name for group in groups for name in group.volumes})
 
     @cached_property
@@ -79,33 +84,42 @@ class VolumesUpdate:
             return self.old.facts(name) is not None  # otherwise a node that was joined by hand
         return name in self.erased or not host.keeps or not host.fits(group.consumers)
 
-    def _certain(self, group: Group) -> Iterator[str]:
+    def _certain(self, group: Group) -> Iterator[Line]:
         bindings = {name: Binding(self.known.hosts[name]) for name in group.volumes if name in self.known.hosts}
         sources, abandon = sorted({one.host for one in bindings.values()}), self.new.limits.abandon
         down = "; down for the last part of the copy" if group.consumers else ""
+        outage = _outage(group)
         if len(sources) > 1:
-            yield f"{group.describe()} will move from {', '.join(sources)} to one host{down}"
+            text = f"{group.describe()} will move from {', '.join(sources)} to one host{down}"
+            yield Line(text, outage, named(group.volumes, Verb.MOVE_VOLUME))
         for source in sources:
             volumes = [name for name, one in bindings.items() if one.host == source]
             what, facts = group.describe(volumes), self.new.facts(source)
             if not self._loses(source, group):
+                waits = f"be down while {source} is drained, waiting for {', '.join(volumes)}"
                 if source in self.drained and group.consumers:
-                    yield f"{group.services} will be down while {source} is drained, waiting for {', '.join(volumes)}"
+                    yield Line(f"{group.services} will {waits}", outage)
+                elif source in self.repaired and group.consumers:
+                    yield Line(f"{group.services} may {waits}", may=outage)
                 continue
             targets = [host.name for host in choose_hosts(group, bindings, self._hosts.values(), leaving=source)]
             dead = facts is None or facts.lost or facts.hold
             why = "the host is out of service" if dead else "" if targets else "no other host fits"
             if is_abandoned(abandon, source, volumes):
-                yield f"{what} on {source} WILL BE GIVEN UP{'' if why else ' if it cannot move'} (limits.abandon)"
+                text = f"{what} on {source} WILL BE GIVEN UP{'' if why else ' if it cannot move'} (limits.abandon)"
+                lost = [*named(volumes, Verb.GIVE_UP_VOLUME), *outage]
+                yield Line(text, lost) if dead and targets else Line(text, may=lost)
             elif why:
                 edit = give_up(abandon, [source], volumes)
-                yield f"{what} cannot move from {source}: {why}, so the update will refuse. {edit}"
+                yield Line(f"{what} cannot move from {source}: {why}, so the update will refuse. {edit}")
             if not why:
-                yield f"{what} will move from {source} to {targets[0] if len(targets) == 1 else 'another host'}{down}"
+                target = targets[0] if len(targets) == 1 else "another host"
+                moves = named(volumes, Verb.MOVE_VOLUME)
+                yield Line(f"{what} will move from {source} to {target}{down}", [*moves, *outage])
                 if group.consumers and {*targets} & {*self.drained, *self.erased}:
-                    yield f"{group.services} may be down again while the new host is changed"
+                    yield Line(f"{group.services} may be down again while the new host is changed", may=outage)
 
-    def _possible(self, group: Group) -> Iterator[str]:
+    def _possible(self, group: Group) -> Iterator[Line]:
         last = {name: one for plan in self.stacks.last.values() for name, one in plan.get("services", {}).items()}
         was = [
             Consumer(one.name, constraints=tuple(last[one.name].get("deploy.placement.constraints", ())))
@@ -116,14 +130,17 @@ class VolumesUpdate:
         active = (host for host in members if not host.given_up and host.availability is not Availability.DRAIN)
         hosts = [host.name for host in active if Host(host.name, facts=facts_of(host)).fits(was)]
         if losing := [host for host in hosts if self._loses(host, group)]:
-            yield f"{group.describe()} may move from {names_in_short(losing)}; down for the last part of the copy"
+            text = f"{group.describe()} may move from {names_in_short(losing)}; down for the last part of the copy"
+            yield Line(text, may=[*named(group.volumes, Verb.MOVE_VOLUME), *_outage(group)])
         for host in losing:
             if volumes := [name for name in group.volumes if is_abandoned(self.new.limits.abandon, host, [name])]:
-                yield f"{group.describe(volumes)} on {host} WILL BE GIVEN UP if it cannot move (limits.abandon)"
-        if drained := [host for host in hosts if host in self.drained]:
-            yield f"{group.services} may be down while the host with the data is drained ({names_in_short(drained)})"
+                text = f"{group.describe(volumes)} on {host} WILL BE GIVEN UP if it cannot move (limits.abandon)"
+                yield Line(text, may=named(volumes, Verb.GIVE_UP_VOLUME))
+        if drained := [host for host in hosts if host in (*self.drained, *self.repaired)]:
+            text = f"{group.services} may be down while the host with the data is drained ({names_in_short(drained)})"
+            yield Line(text, may=_outage(group))
 
-    def _unbound(self, bindable: Collection[str]) -> Iterator[str]:
+    def _unbound(self, bindable: Collection[str]) -> Iterator[Line]:
         leaving = [
             host for host in self.old.clusters[self.cluster].hosts if host in self.erased or host not in self._hosts
         ]
@@ -132,9 +149,13 @@ class VolumesUpdate:
             # Swarm may have moved tasks since the last look, and earlier tasks have left their data behind.
             hosts = [host for host in self.known.unbound.get(what, ()) if host in leaving and self._is_current]
             if hosts:
-                yield f"{what} has data on {names_in_short(hosts)}, which DOES NOT MOVE"
+                yield Line(f"{what} has data on {names_in_short(hosts)}, which DOES NOT MOVE")
             if others := [host for host in leaving if host not in hosts]:
-                yield f"{what} may have data on {names_in_short(others)}, which does not move"
+                yield Line(f"{what} may have data on {names_in_short(others)}, which does not move")
+
+
+def _outage(group: Group) -> list[Action]:
+    return named((one.name for one in group.consumers), Verb.OUTAGE)
 
 
 def _consumers(plans: Plans) -> list[Consumer]:

@@ -37,10 +37,11 @@ def workers(environment: str | None) -> int:
     return count
 
 
-def _summary(log: EngineLog) -> dict[str, Any]:
+def _summary(log: EngineLog, owner: str) -> dict[str, Any]:
     from metalswarm.providers import preview
+    from metalswarm.providers.built import read_built
 
-    report = preview.report()
+    report = preview.report(read_built(owner))
     log.debug(None, report.message())  # `metalswarm plan` reads it in the events of the engine
     return {"lines": list(report.lines)}
 
@@ -83,7 +84,7 @@ def main() -> None:
         DESTROY: _is_destroy,
         LOAD: _load,
         SETTINGS: _take_settings,
-        SUMMARY: lambda _: _summary(log),
+        SUMMARY: lambda given: _summary(log, str(given["owner"])),
     }
     interceptor = RequestInterceptor(log.debug, functions)
     ending = Ending(interceptor.wait_idle)

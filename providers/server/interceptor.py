@@ -91,7 +91,9 @@ class RequestInterceptor(grpc.ServerInterceptor):  # type: ignore[misc]
         if isinstance(raised, Unfinished):
             # Until the run ends, the engine shows only the first line of its own message: "1 error occurred:".
             runtime.progress(text.partition("\n")[0])
-            context.set_trailing_metadata(trailer(code.value[0], text, raised.id_, known_of(request)))
+            known = known_of(request)
+            known.update(raised.outputs)
+            context.set_trailing_metadata(trailer(code.value[0], text, raised.id_, known))
         context.abort(code, text)
         raise AssertionError("abort always raises")
 

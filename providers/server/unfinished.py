@@ -23,11 +23,12 @@ class Unfinished(Exception):
     """An error during a create or update that may have changed something already.
 
     :ivar id_: id of the resource.
+    :ivar outputs: added to those that the state has.
     """
 
-    def __init__(self, text: str, *, id_: str) -> None:
+    def __init__(self, text: str, *, id_: str, outputs: dict[str, Any] | None = None) -> None:
         super().__init__(text)
-        self.id_ = id_
+        self.id_, self.outputs = id_, outputs or {}
 
     @property
     def cause(self) -> Exception:

@@ -5,6 +5,7 @@ a blank spare joins:
   lines:
   - "n5: WILL BE INSTALLED, the disks are erased"
   - "blue: n5 joins as worker"
+  - "n5 is switched on"
   - "4 other hosts are not touched"
 
 a spare with unknown disks joins:
@@ -12,6 +13,7 @@ a spare with unknown disks joins:
   lines:
   - "n5: started from disk to see whose system is there, and never erased (no blank: true)"
   - "blue: n5 joins as worker"
+  - "n5 is switched on"
   - "4 other hosts are not touched"
 
 a spare that this stack may have installed before joins a higher generation:
@@ -19,6 +21,7 @@ a spare that this stack may have installed before joins a higher generation:
   lines:
   - "n5: WILL BE REINSTALLED if a lower generation of this stack is on the disk; other data is never erased (no blank: true)"
   - "blue: n5 joins as worker"
+  - "n5 is switched on"
   - "4 other hosts are not touched"
 
 a host of this stack returns:
@@ -27,6 +30,7 @@ a host of this stack returns:
   lines:
   - "n5: not installed again, because generation 1 of this stack is there"
   - "blue: n5 joins as worker"
+  - "n5 is switched on"
   - "4 other hosts are not touched"
 
 a host of this stack returns with a higher generation:
@@ -35,6 +39,7 @@ a host of this stack returns with a higher generation:
   lines:
   - "n5: WILL BE REINSTALLED, all data is lost"
   - "blue: n5 joins as worker"
+  - "n5 is switched on"
   - "4 other hosts are not touched"
 
 a spare that was installed joins:
@@ -42,6 +47,7 @@ a spare that was installed joins:
   installed: {n5: 1}
   lines:
   - "blue: n5 joins as worker"
+  - "n5 is switched on"
   - "4 other hosts are not touched"
 
 hosts get another time zone:
@@ -292,6 +298,7 @@ a promotion and another label:
   - "blue: 2. n3 is demoted to worker (3 voters, 2 needed, 1 may fail)"
   - "blue: n4 becomes container manager"
   - "blue: n3 is no longer container manager"
+  - "the Consul agent restarts (as client), drained: n3"
   - "n1, n2 are updated in place (servers)"
   - "n4 is updated in place (labels, by which services may move)"
   - "1 other host is not touched"
@@ -323,6 +330,7 @@ a worker has a new address:
   moved: [n4]
   edit: {}
   lines:
+  - "the Consul agent restarts (new address), drained: n4"
   - "Docker Engine restarts (certificate for its new address), drained: n4"
   - "the worker leaves its swarm and joins again (address: 10.0.0.4 to 10.0.1.4), drained: n4"
   - "4 other hosts are not touched"
@@ -331,6 +339,7 @@ a worker has a new address, maybe on the interface that it advertises:
   moved: [n4]
   edit: {}
   lines:
+  - "the Consul agent restarts (new address), drained: n4"
   - "Docker Engine restarts (certificate for its new address), drained: n4"
   - "the worker leaves its swarm and joins again (address: 10.0.0.4 to 10.0.1.4, unless eth0 keeps its own), drained: n4"
   - "4 other hosts are not touched"

@@ -12,7 +12,7 @@ import ssl
 import subprocess
 import sys
 import tarfile
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -26,6 +26,7 @@ from metalswarm.pki.certificates import client_certificate
 from metalswarm.pki.secrets import ClusterSecrets
 from metalswarm.settings.spec import Identity
 from tests.engine.project import CHECKOUT, Outcome, Project
+from tests.lab.actions import check_actions, recorded
 from tests.waiting import wait_for
 from tools.pulumi import pulumi
 
@@ -120,6 +121,7 @@ class LabStack:
     :ivar fleet: fleet document; edit it between runs.
     :ivar inventory: inventory; edit it between runs.
     :ivar said: output and events of all runs.
+    :ivar compares: :meth:`up` compares its actions with a preview.
     """
 
     def __init__(self, folder: Path, pulumi: Path, lab: Lab, fleet: dict[str, Any] | None = None) -> None:
@@ -128,6 +130,7 @@ class LabStack:
         self.inventory: dict[str, Any] = copy.deepcopy(lab.inventory(profile="default"))  # type: ignore[arg-type]
         self.project = Project(folder, pulumi, name="metalswarm")
         self.said: list[str] = []
+        self.compares = True
         login = lab.bmc_login
         self.project.environment.update(
             {
@@ -156,9 +159,19 @@ class LabStack:
         config = {**(before.get("config") or {}), "metalswarm:fleet": self.fleet}
         return yaml.safe_dump({**before, "config": config})
 
-    def up(self, *arguments: str, timeout: float = 600) -> Outcome:
+    def up(self, *arguments: str, timeout: float = 600, unforeseen: Collection[str] = ()) -> Outcome:
+        """Run the update. In a test, fail if its actions differ from those of its preview.
+
+        :param unforeseen: differences that result from changes by hand, which only `--refresh` would show.
+        """
         self._write()
-        return self._kept(self.project.up(*arguments, timeout=timeout))
+        if "PYTEST_VERSION" not in os.environ or not self.compares:  # benchmarks measure the update alone
+            return self._kept(self.project.up(*arguments, timeout=timeout))
+        foreseen = self.preview(*arguments)
+        with recorded(self.project, self.fleet) as done:
+            outcome = self._kept(self.project.up(*arguments, timeout=timeout))
+        check_actions(foreseen, done, complete=outcome.ok, unforeseen=unforeseen)
+        return outcome
 
     def preview(self, *arguments: str) -> Outcome:
         self._write()

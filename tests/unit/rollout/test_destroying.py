@@ -30,6 +30,8 @@ def test_a_destroy_names_what_is_lost_before_what_stays(tmp_path) -> None:
         "blue had 1 service (web) on 2026-12-23 21:04 UTC; the settings deploy the Docker stack shop",
         "n4, n5 leave this stack and keep running",
         "n1, n2, n3 leave this stack and are switched off",
+        "n1, n2, n3, n4: Docker Engine is stopped, its data stays",
+        "n4 may be switched off if unreachable, so that no task runs twice",
         "hook bye runs before leave: n4",
         "systems, volumes and images stay on the disks of n1, n2, n3, n4, n5",
     ]

@@ -1,0 +1,138 @@
+"""Lines of a preview about work that earlier updates have left: steps that are repeated, and removals that are due.
+
+The stored settings are those of the last update that began. Only the resources show how far it got.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from metalswarm.actions import Action, Line, Verb, on_hosts
+from metalswarm.cluster.diff import BEGUN
+from metalswarm.cluster.preview import leaving, names_in_short, sentence
+from metalswarm.compose.changes import StacksUpdate
+from metalswarm.rollout.change import Change
+from metalswarm.rollout.disks import untouched_leavers
+from metalswarm.settings.codec import decode
+from metalswarm.settings.spec import Fleet, HookSpec, OnLeave
+
+__all__ = ["Built", "Resource", "describe_due", "describe_redeployments", "describe_repairs"]
+
+
+@dataclass(frozen=True)
+class Resource:
+    """A resource of a host.
+
+    :ivar kind: its type, like `SwarmNode`.
+    :ivar props: its outputs, without those that have their default value.
+    """
+
+    host: str
+    kind: str
+    props: Mapping[str, Any]
+
+
+@dataclass(frozen=True)
+class Built:
+    """The resources that earlier updates have made.
+
+    :ivar stored: those in the state; None if it cannot be read.
+    :ivar killed: those that a killed run has changed, which the state does not show.
+    """
+
+    stored: tuple[Resource, ...] | None = None
+    killed: tuple[Resource, ...] = ()
+
+    def of(self, kind: str) -> list[Resource]:
+        """Return the stored resources of a type that exist on their hosts."""
+        return [one for one in self.stored or () if one.kind == kind and not one.props.get("pending")]
+
+    def hooks(self, last: Fleet) -> dict[tuple[str, str], HookSpec]:
+        """Return the hooks by host and name.
+
+        :param last: settings of the last update, which count if the state cannot be read.
+        """
+        if self.stored is None:
+            return {(host.name, name): hook for host in last.hosts.values() for name, hook in host.hooks.items()}
+        return {(one.host, str(one.props["hook"])): decode(HookSpec, dict(one.props)) for one in self.of("Hook")}
+
+    def dropped(self, last: Fleet, now: Fleet, on_leave: OnLeave) -> list[str]:
+        """Return the hosts with this `on_leave` that an earlier update has failed to remove from the stack."""
+        others = {*last.hosts, *now.hosts, *untouched_leavers(now)}
+        found = (one.host for one in self.of("Power") if one.props.get("on_leave", OnLeave.KEEP) == on_leave)
+        return sorted({*found} - others)
+
+
+def describe_due(last: Fleet, now: Fleet, built: Built) -> Iterator[Line]:
+    """Describe the removals that the settings of the last update asked for already."""
+    why = "because the last update did not finish"
+    leavers: dict[str, list[str]] = {}
+    for node in built.of("SwarmNode"):
+        cluster, specs = str(node.props["cluster"]), [fleet.hosts.get(node.host) for fleet in (last, now)]
+        facts = now.facts(node.host)
+        if not (any(spec and spec.cluster == cluster for spec in specs) or (facts and facts.hold)):
+            leavers.setdefault(cluster, []).append(node.host)
+    for cluster, hosts in sorted(leavers.items()):
+        name = now.clusters[cluster].name if cluster in now.clusters else cluster
+        line = leaving(hosts, f"{name}: {sentence(sorted(hosts), 'may still have to leave')}, {why}")
+        yield line.doubting(line.will)
+    if hosts := built.dropped(last, now, OnLeave.OFF):
+        yield Line(f"{sentence(hosts, 'is switched off')}, {why}", on_hosts(hosts, Verb.POWER_OFF))
+    wanted = {name for fleet in (last, now) for name, spec in fleet.hosts.items() if spec.purpose.has_docker}
+    wanted |= untouched_leavers(now)
+    engines = {one.host for one in built.of("DockerEngine") if not one.props.get("keep")}
+    if hosts := sorted(engines - wanted - {host for each in leavers.values() for host in each}):
+        yield Line(f"{names_in_short(hosts)}: Docker Engine is stopped, {why}", may=on_hosts(hosts, Verb.STOP_ENGINE))
+
+
+# What an operation on a resource may do if the host is not as the state says.
+_REPAIRS: Mapping[str, tuple[str, tuple[Verb, ...]]] = {
+    "Power": ("the power may be switched", (Verb.POWER_ON, Verb.POWER_OFF)),
+    "HostReady": ("the host may reboot", (Verb.DRAIN, Verb.REBOOT)),
+    "Hook": ("hooks may run or be undone", (Verb.DRAIN, Verb.RUN_HOOK, Verb.END_HOOK)),
+    "DockerEngine": ("Docker Engine may restart", (Verb.DRAIN, Verb.RESTART_ENGINE, Verb.STOP_ENGINE)),
+    "ConsulMember": ("the Consul agent may restart", (Verb.DRAIN, Verb.RESTART_CONSUL)),
+    "SwarmNode": ("the node may leave, join or change its role", (Verb.LEAVE, Verb.JOIN, Verb.PROMOTE, Verb.DEMOTE)),
+}
+
+
+def describe_repairs(last: Fleet, now: Fleet, changes: Collection[Change], built: Built) -> Iterator[Line]:
+    """Describe what may happen on hosts whose last operation did not finish, or whose membership has drifted."""
+    unfinished = {(one.kind, one.host) for one in built.killed if not ((facts := now.facts(one.host)) and facts.hold)}
+    unfinished |= {(change.resource, change.host) for change in changes if {BEGUN, "pending"} & {*change.keys}}
+    # A reboot runs the hooks that are due.
+    unfinished |= {("Hook", host) for kind, host in unfinished if kind == "HostReady"}
+    drifted = {(change.resource, change.host) for change in changes if "membership" in change.drift} - unfinished
+    for found, why in ((unfinished, "the last update did not finish"), (drifted, "a membership needs repair")):
+        groups: dict[tuple[str, ...], list[str]] = {}
+        for host in sorted({host for _, host in found}):
+            kinds = tuple(kind for kind in _REPAIRS if (kind, host) in found and _may_act(kind, host, last, now, built))
+            if kinds:
+                groups.setdefault(kinds, []).append(host)
+        for kinds, hosts in groups.items():
+            may = [Action(verb, host, "*") for host in hosts for kind in kinds for verb in _REPAIRS[kind][1]]
+            what = "; ".join(_REPAIRS[kind][0] for kind in kinds)
+            yield Line(f"{names_in_short(hosts)}: {why}, so {what}", may=may)
+
+
+def _may_act(kind: str, host: str, last: Fleet, now: Fleet, built: Built) -> bool:
+    specs = [spec for fleet in (last, now) if (spec := fleet.hosts.get(host))]
+    killed = [one for one in built.killed if one.host == host]
+    if kind == "HostReady":
+        return any(spec.reboot for spec in specs)
+    if kind == "Hook":
+        stored = (*built.of("Hook"), *killed)
+        return any(spec.hooks for spec in specs) or any(one.host == host and one.kind == kind for one in stored)
+    return True
+
+
+def describe_redeployments(now: Fleet, updates: Mapping[str, StacksUpdate]) -> Iterator[Line]:
+    """Describe the repetition of deployments that did not finish. Their services may be in any state between."""
+    for name, cluster in now.clusters.items():
+        if updates[name].tried is not None:
+            may = [Action(verb, name, "*") for verb in (Verb.CREATE_SERVICE, Verb.UPDATE_SERVICE, Verb.OUTAGE)]
+            may += [Action(Verb.REMOVE_SERVICE, name, service) for service in updates[name].deployed]
+            text = "services may restart and jobs may run again, because the last deployment did not finish"
+            yield Line(f"{cluster.name}: {text}", may=may)
