@@ -53,6 +53,13 @@ class RunningUp:
             if words in line:
                 return
 
+    def ends_within(self, seconds: float) -> bool:
+        try:
+            self._engine.wait(seconds)
+        except subprocess.TimeoutExpired:
+            return False
+        return True
+
     def kill(self) -> None:
         """Send SIGKILL to the engine and its process group; the processes that it started must end by themselves."""
         os.killpg(self._engine.pid, signal.SIGKILL)

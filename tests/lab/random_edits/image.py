@@ -1,0 +1,30 @@
+"""An image with Debian's Redis, built without a registry."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+import tarfile
+from pathlib import Path
+
+
+def redis_root(folder: Path) -> Path:
+    """Write a root file system with `/redis-server` and its libraries, as a tar for `docker import`."""
+
+    def run(*command: str | Path) -> str:
+        return subprocess.run(command, cwd=folder, check=True, capture_output=True, text=True).stdout
+
+    missing = re.findall(r"^Inst (lib\S+)", run("apt-get", "--simulate", "install", "redis-tools"), re.MULTILINE)
+    run("apt-get", "download", "redis-tools", *missing)
+    tree = folder / "tree"
+    for package in folder.glob("*.deb"):
+        run("dpkg-deb", "--extract", package, tree)
+    # The server and this checker are one program, which looks at its own name.
+    program = tree / "usr/bin/redis-check-rdb"
+    search = ":".join({str(library.parent) for library in tree.rglob("lib*.so*")})
+    libraries = re.findall(r"(/\S+) \(0x", run("env", f"LD_LIBRARY_PATH={search}", "ldd", program))
+    with tarfile.open(folder / "root.tar", "w", dereference=True) as out:
+        out.add(program, "redis-server")
+        for library in libraries:
+            out.add(library, library.removeprefix(str(tree)))
+    return folder / "root.tar"
