@@ -31,7 +31,7 @@ def read_built(owner: str) -> Built:
         return Built(None, killed)
     stored = (
         Resource(str(props["host"]), one["type"].removeprefix(_TYPE), props)
-        for one in state["deployment"].get("resources") or ()
+        for one in (state["deployment"] or {}).get("resources") or ()
         if one["type"].startswith(_TYPE) and "host" in (props := one.get("outputs") or {})
     )
     return Built(tuple(stored), killed)

@@ -44,6 +44,6 @@ def check_actions(
     preview: Outcome, done: Collection[Action], *, complete: bool, unforeseen: Collection[str] = ()
 ) -> None:
     if preview.ok or complete:  # a refused preview has no summary
-        report = report_of(preview)
+        report = report_of(preview.expect())
         found = sorted(differences(report, done, complete=complete) - {*unforeseen})
         assert not found, "\n".join(["the update differs from its preview", *found, "preview:", *report.lines])
