@@ -30,11 +30,11 @@ EMPTY = "import pulumi\n"
 
 TEXT = """## First update and preview
 
-Written by `make bench`, on {cores} cores with {memory} GiB of memory. Each row compares two medians of the same run
-({births} first updates, {previews} previews). Compare the ratios; the seconds depend on the machine.
+Measured with `make bench`, on {cores} cores with {memory} GiB of memory. Medians of {births} first updates and
+{previews} previews:
 
 {table}
-Every host starts powered off with an empty disk. The empty program only imports the Pulumi SDK.
+Every host starts powered off, with an empty disk. The empty program only imports the Pulumi SDK.
 """
 
 
@@ -48,7 +48,11 @@ def main() -> int:
         finally:
             lab.down()
     text = TEXT.format(
-        cores=os.cpu_count(), memory=memory_gib(), births=BIRTHS, previews=PREVIEWS, table=markdown(figures)
+        cores=os.cpu_count(),
+        memory=memory_gib(),
+        births=BIRTHS,
+        previews=PREVIEWS,
+        table=markdown(figures, goals=False),
     )
     put_section(CHECKOUT / "docs" / "benchmarks.md", "make bench", text)
     sys.stdout.write(markdown(figures))

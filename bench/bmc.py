@@ -26,7 +26,19 @@ from queue import Empty, SimpleQueue
 from typing import Any
 
 from bench.ansible.install import CORE, DISTRIBUTION, Ansible, AnsibleMissing, ensure_ansible
-from bench.figures import AnsibleFigures, Measured, PowerOn, Sweep, memory_gib, plot, put_section, report, rules, say
+from bench.figures import (
+    AnsibleFigures,
+    Measured,
+    PowerOn,
+    Sweep,
+    memory_gib,
+    plot,
+    put_section,
+    report,
+    rules,
+    say,
+    verdicts,
+)
 from bench.rack import PORT, USER, Rack, Target, targets
 from metalswarm.bmc.pool import BmcPool
 from metalswarm.errors import MetalError
@@ -63,7 +75,7 @@ def main() -> int:
     text = report(run, subnets=subnets, plot=PLOT)
     put_section(ROOT / "docs" / "benchmarks.md", "make bench-bmc", text)
     (ROOT / "docs" / PLOT).write_text(plot(run), encoding="utf-8")
-    sys.stdout.write(text)
+    sys.stdout.write(f"{text}\n{verdicts(run)}")
     return 0 if all(rule.met for rule in rules(run)) else 1
 
 

@@ -26,6 +26,8 @@ __all__ = [
     "report",
     "rules",
     "say",
+    "table_of",
+    "verdicts",
 ]
 
 
@@ -73,18 +75,22 @@ class Figure:
         return f"at most {self.factor:g} x{extra}"
 
 
-def markdown(figures: Sequence[Figure]) -> str:
-    """Make a table with one line for each figure."""
-    lines = [
-        "| figure | median | range | against | range | ratio | rule | met |",
-        "|---|---|---|---|---|---|---|---|",
-    ]
+def markdown(figures: Sequence[Figure], *, goals: bool = True) -> str:
+    """Make a table with one line for each figure.
+
+    :param goals: add each figure's limit and whether it was met, which the manual leaves out.
+    """
+    rows = [["measurement", "median", "range", "baseline", "range", "ratio", "rule", "met"]]
     for figure in figures:
-        lines.append(
-            f"| {figure.title} | {_median(figure.measured)} | {_range(figure.measured)} | {_median(figure.against)} "
-            f"| {_range(figure.against)} | {figure.ratio:.2f} | {figure.rule()} | {'yes' if figure.met else '**no**'} |"
-        )
-    return "\n".join(lines) + "\n"
+        times = [cell(seconds) for seconds in (figure.measured, figure.against) for cell in (_median, _range)]
+        rows.append([figure.title, *times, f"{figure.ratio:.2f}", figure.rule(), "yes" if figure.met else "**no**"])
+    return table_of(rows if goals else [row[:-2] for row in rows])
+
+
+def table_of(rows: Sequence[Sequence[str]]) -> str:
+    """Make a Markdown table whose head is the first row."""
+    head, *body = (f"| {' | '.join(row)} |\n" for row in rows)
+    return "".join([head, "|---" * len(rows[0]) + "|\n", *body])
 
 
 def _median(seconds: Sequence[float]) -> str:
@@ -240,29 +246,25 @@ def _faster(ours: Sweep, other: Sweep, factor: int) -> Rule:
 
 _TEXT = """## {bmcs} BMCs
 
-Written by `make bench-bmc`, on {cores} cores with {memory} GiB of memory and a load of {load:.1f}. The {bmcs} BMCs in
-{subnets} subnets are simulated by `ipmi_sim` on the same machine. *Ours* is Metalswarm with its default limits.
-
-| goal | measured | met |
-|---|---|---|
-{goals}
+Measured with `make bench-bmc`, on {cores} cores with {memory} GiB of memory and a load of {load:.1f}. `ipmi_sim`
+simulates {bmcs} BMCs in {subnets} subnets on the same machine. *Ours* is Metalswarm with its default limits.
 
 ![status sweeps and power-on]({plot})
 
-**Power status of all**
+**Reading the power state of all BMCs**
 
-| client | BMCs | at once | rounds | median | range | against ours | processor time |
+| client | BMCs | in parallel | rounds | median | range | relative to ours | CPU time |
 |---|---|---|---|---|---|---|---|
 {sweeps}
 
-**Power-on of {bmcs}, all off before**
+**Powering on all {bmcs} servers**
 
-| dead | total | slowest healthy | deadline | memory | threads | hung | controls a healthy BMC |
-|---|---|---|---|---|---|---|---|
+| dead | total | slowest healthy | timeout | memory | threads | hung | commands | failed |
+|---|---|---|---|---|---|---|---|---|
 {power}
 
-*Dead* BMCs do not answer, or stop answering after the login. *Controls* counts the power commands that a BMC carried
-out.
+*Dead* BMCs are unreachable, or stop responding after the login. *Commands* is the number of power commands that each
+healthy BMC executed. *Failed* is the number of servers with a healthy BMC that stayed off.
 """
 
 
@@ -281,15 +283,16 @@ def report(run: Measured, *, subnets: int, plot: str) -> str:
         cores=run.cores,
         memory=run.memory_gib,
         load=run.load,
-        goals="\n".join(_goal(rule) for rule in rules(run)),
         plot=plot,
         sweeps="\n".join(sweeps),
         power="\n".join(_power(one) for one in run.power),
     )
 
 
-def _goal(rule: Rule) -> str:
-    return f"| {rule.text} | {rule.measured} | {'yes' if rule.met else '**no**'} |"
+def verdicts(run: Measured) -> str:
+    """Make a table of the goals and whether they were met, which the manual leaves out."""
+    rows = [[rule.text, rule.measured, "yes" if rule.met else "**no**"] for rule in rules(run)]
+    return table_of([["goal", "measured", "met"], *rows])
 
 
 def _sweep(sweep: Sweep, ours: Sweep) -> str:
@@ -305,7 +308,8 @@ def _power(one: PowerOn) -> str:
     counts = sorted(set(one.controls))
     return (
         f"| {one.dead} ({one.percent} %) | {one.seconds:.2f} s | {one.slowest:.2f} s | {one.deadline:.0f} s "
-        f"| {one.memory / 1e6:.0f} MB | {one.threads} | {one.hung} | {', '.join(str(count) for count in counts)} |"
+        f"| {one.memory / 1e6:.0f} MB | {one.threads} | {one.hung} | {', '.join(str(count) for count in counts)} "
+        f"| {one.failed} |"
     )
 
 

@@ -29,16 +29,15 @@ SPEC = LabSpec(
     directory=CHECKOUT / ".metalswarm" / "bench-lifecycle",
 )
 
-TEXT = """## Changes of a cluster
+TEXT = """## Changes to a cluster
 
-Written by `make bench-lifecycle`, on {cores} cores with {memory} GiB of memory. Each row compares the medians of
-{turns} runs of `pulumi up`.
+Measured with `make bench-lifecycle`, on {cores} cores with {memory} GiB of memory. Medians of {turns} updates:
 
 {table}
-- A *bare* worker is installed first. A *spare* one has its system and is off.
-- *To {large}* or *to {small} nodes* is the size of the cluster before the worker joins. All members but one are on
-  hold: the figures include Pulumi's and Metalswarm's share, not Swarm's or Consul's.
-- A host is *moved* to another cluster of the stack, with or without a reinstall.
+- A *bare* worker is installed first. A *spare* is already installed, and powered off.
+- The cluster has {large} or {small} nodes before the worker joins. All but one are on hold, so the times include
+  the work of Pulumi and Metalswarm, but not that of Swarm or Consul.
+- A *moved* host goes to another cluster of the same stack.
 """
 
 
@@ -98,7 +97,7 @@ def main() -> int:
         turns=TURNS,
         small=SMALL,
         large=LARGE,
-        table=markdown(figures),
+        table=markdown(figures, goals=False),
     )
     put_section(CHECKOUT / "docs" / "benchmarks.md", "make bench-lifecycle", text)
     sys.stdout.write(markdown(figures))

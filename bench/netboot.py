@@ -29,21 +29,21 @@ MANY = 20
 
 TEXT = """## Installation over the network
 
-Written by `make bench-netboot`, on {cores} cores with {memory} GiB of memory. The servers are emulated without KVM.
-A real one spends most of its time in its firmware. Medians of {turns} installations of Debian 13, in seconds after
+Measured with `make bench-netboot`, on {cores} cores with {memory} GiB of memory. The servers are emulated without KVM;
+a real server spends most of its time in firmware. Medians of {turns} installations of Debian 13, in seconds after
 power-on:
 
-| firmware | boot loader runs | system in memory runs | disk is written | SSH answers |
+| firmware | boot loader starts | ramdisk starts | disk is written | SSH is up |
 |---|---|---|---|---|
 {modes}
 
-Each server fetches {size} MB: {parts}.
+Each server downloads {size} MB: {parts}.
 
-| servers at once | all have everything after | each gets |
+| servers in parallel | download time | rate per server |
 |---|---|---|
 {clients}
 
-Servers and boot service share the cores here, so this is the limit of the machine, not of a network card.
+The servers and the boot service share the cores, so these rates are limited by the machine, not by a network card.
 """
 
 
@@ -100,7 +100,7 @@ def parts() -> dict[str, Path]:
     """Return the files that a real server fetches."""
     return {
         "kernel": ROOT / "ram" / "kernel",
-        "system in memory": ROOT / "ram" / "ram",
+        "ramdisk": ROOT / "ram" / "ram",
         "drivers": ROOT / "ram" / "drivers",
         "image": next(ROOT.glob("images/*/disk.zst")),
     }

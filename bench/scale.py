@@ -57,14 +57,12 @@ class Part(Resource):
 
 TEXT = """## Large stacks
 
-Written by `make bench-scale`, on {cores} cores with {memory} GiB of memory. Each row compares the medians of {turns}
-runs of `pulumi up`.
+Measured with `make bench-scale`, on {cores} cores with {memory} GiB of memory. Medians of {turns} updates:
 
 {table}
-- All hosts are on hold, so the figures are Pulumi's and Metalswarm's share. Each host has 6 resources.
-- The *plain program* makes as many resources, of the same kinds and with as many inputs, with nothing but Pulumi's
-  Python SDK.
-- *Pulumi's log* is the one of each command in `~/.pulumi/logs`.
+- All hosts are on hold, so the times cover only Pulumi and Metalswarm. Each host has 6 resources.
+- The *plain program* uses only Pulumi's Python SDK to create the same number and kinds of resources and inputs.
+- *Pulumi's log* is the file that each command writes to `~/.pulumi/logs`.
 - *Checkpoints* are off by default (`PULUMI_SKIP_CHECKPOINTS=true`). With them, the time grows with the square of the
   number of hosts.
 """
@@ -74,7 +72,7 @@ def main() -> int:
     engine = pulumi()
     with tempfile.TemporaryDirectory(prefix="metalswarm-bench-") as folder:
         figures = [_created(engine, Path(folder)), *_unchanged(engine, Path(folder))]
-    text = TEXT.format(cores=os.cpu_count(), memory=memory_gib(), turns=TURNS, table=markdown(figures))
+    text = TEXT.format(cores=os.cpu_count(), memory=memory_gib(), turns=TURNS, table=markdown(figures, goals=False))
     put_section(CHECKOUT / "docs" / "benchmarks.md", "make bench-scale", text)
     sys.stdout.write(markdown(figures))
     return 0 if all(figure.met for figure in figures) else 1

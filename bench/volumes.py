@@ -29,11 +29,11 @@ SPEC = LabSpec(
 
 TEXT = """## Move of a volume
 
-Written by `{command}`, on {cores} cores with {memory} GiB of memory. The row compares the medians of {turns} runs.
+Measured with `{command}`, on {cores} cores with {memory} GiB of memory. Medians of {turns} runs:
 
 {table}
-The volume has 2 GiB of idle random data in 2,048 files. The service appends five rows a second to another file. Its
-downtime is the gap between the last row of the old container and the first row of the new one. A plain restart is
+The volume has 2 GiB of unchanging random data in 2,048 files. The service appends five rows a second to another file.
+Downtime is the gap between the old container's last row and the new one's first. A plain restart is
 `docker service update --force`.
 """
 
@@ -47,10 +47,10 @@ def main() -> int:
             figure = _measure(database_stack(lab, pulumi(), Path(folder)))
         finally:
             lab.down()
-    table = markdown([figure])
+    table = markdown([figure], goals=False)
     text = TEXT.format(command=COMMAND, cores=os.cpu_count(), memory=memory_gib(), turns=TURNS, table=table)
     put_section(CHECKOUT / "docs" / "benchmarks.md", COMMAND, text)
-    sys.stdout.write(table)
+    sys.stdout.write(markdown([figure]))
     return 0 if figure.met else 1
 
 

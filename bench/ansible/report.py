@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 
 from bench.ansible.install import CORE
 from bench.ansible.steps import STEPS
+from bench.figures import table_of
 
 __all__ = ["SUMMARY", "Measured", "report", "summary", "table", "with_summary"]
 
@@ -28,18 +29,18 @@ class Measured:
 
 _TEXT = """## Comparison with Ansible
 
-Written by `make bench-ansible`, on {cores} cores with {memory} GiB of memory and a load of {load:.1f}. `pulumi up` and
-a playbook for {core} build the same swarm in turn, on the same six virtual servers. The three managers
-are Consul servers too. Medians of {rounds}:
+Measured with `make bench-ansible`, on {cores} cores with {memory} GiB of memory and a load of {load:.1f}. `pulumi up`
+and a playbook for {core} take turns building the same swarm on the same six virtual servers.
+The three managers are also Consul servers. Medians of {rounds}:
 
 {table}
-- All hosts share the cores with the tool. This favours the tool that does less on the hosts.
-- *Bare* hosts have Debian, SSH and Python. Both tools install the same versions, from a mirror on this machine.
-- Both programs are in memory before the first step. Ansible's SSH connections stay open between the steps.
-- The playbook gathers no facts. Each step runs all of it, but the removal has a playbook of its own.
-- Metalswarm also reads the BMCs and protects Consul with access control lists. The playbook does neither.
-- Engines restart in batches: `pulumi up` takes one manager and one host of each pool, the playbook one manager and one
-  worker. Meanwhile, a client asks for a service with a replica in each of two pools. Failed requests: {ours} with
+- The hosts share the cores with the tool, which favours the tool that does less on the hosts.
+- *Bare* hosts have Debian, SSH and Python. Both tools install the same versions from a local mirror.
+- Both tools are cached in memory before the first step. Ansible's SSH connections stay open between steps.
+- The playbook gathers no facts. Each step runs the whole playbook, except the removal, which has its own.
+- Metalswarm also queries the BMCs and protects Consul with ACLs. The playbook does neither.
+- Docker restarts in batches: one manager and one host per pool with `pulumi up`, one manager and one worker with
+  Ansible. Meanwhile, a client polls a service with a replica in each of two pools. Failed requests: {ours} with
   `pulumi up`, {theirs} with Ansible.
 """
 
@@ -56,31 +57,29 @@ def report(ours: Measured, theirs: Measured, *, cores: int, memory: int, load: f
         load=load,
         rounds=f"{rounds} rounds" if rounds > 1 else "1 round",
         core=CORE,
-        table=table(ours, theirs),
+        table=table(ours, theirs, goals=False),
         ours=f"{ours.failed} of {ours.sent}",
         theirs=f"{theirs.failed} of {theirs.sent}",
     )
 
 
-def table(ours: Measured, theirs: Measured) -> str:
-    """Make a table with one line for each measured step."""
-    lines = [
-        "| step | `pulumi up` | range | Ansible | range | Ansible / `pulumi up` | goal | met |",
-        "|---|---|---|---|---|---|---|---|",
-    ]
+def table(ours: Measured, theirs: Measured, *, goals: bool = True) -> str:
+    """Make a table with one line for each measured step.
+
+    :param goals: add each step's goal and whether it was met, which the manual leaves out.
+    """
+    rows = [["step", "`pulumi up`", "range", "Ansible", "range", "Ansible / `pulumi up`", "goal", "met"]]
     for name, step in STEPS.items():
         if name in ours.seconds:
             mine, others = ours.seconds[name], theirs.seconds[step.against or name]
             ratio = statistics.median(others) / statistics.median(mine)
             met = "yes" if ratio >= step.goal else "**no**"
-            lines.append(
-                f"| {step.title} | {_times(mine)} | {_times(others)} | {ratio:.1f} | at least {step.goal:g} | {met} |"
-            )
-    return "\n".join(lines) + "\n"
+            rows.append([step.title, *_times(mine), *_times(others), f"{ratio:.1f}", f"at least {step.goal:g}", met])
+    return table_of(rows if goals else [row[:-2] for row in rows])
 
 
-def _times(seconds: Sequence[float]) -> str:
-    return f"{statistics.median(seconds):.1f} s | {min(seconds):.1f}-{max(seconds):.1f} s"
+def _times(seconds: Sequence[float]) -> tuple[str, str]:
+    return f"{statistics.median(seconds):.1f} s", f"{min(seconds):.1f}-{max(seconds):.1f} s"
 
 
 SUMMARY = "`pulumi up` turns five bare hosts into a swarm "
@@ -89,8 +88,8 @@ SUMMARY = "`pulumi up` turns five bare hosts into a swarm "
 
 def summary(benchmarks: str) -> str:
     """Repeat two rows of docs/benchmarks.md as a paragraph of one line."""
-    rows = [line.split(" | ") for line in benchmarks.splitlines()]
-    ratios = {row[0].removeprefix("| "): row[5] for row in rows if len(row) == 8}
+    rows = [line.strip("| ").split(" | ") for line in benchmarks.splitlines()]
+    ratios = {row[0]: row[5] for row in rows if len(row) == 6}
     first, none = (ratios[STEPS[name].title] for name in ("first", "none"))
     return (
         f"{SUMMARY}{first} times as fast as an Ansible playbook. "

@@ -32,6 +32,10 @@ def test_the_report_counts_failed_requests():
     assert "Failed requests: 2 of 300 with `pulumi up`, 0 of 900 with Ansible." in text
 
 
+def test_the_report_has_no_goals():
+    assert "| 20.0 s | 10.0-40.0 s | 50.0 s | 30.0-50.0 s | 2.5 |\n" in report(OURS, THEIRS, cores=2, memory=24, load=0)
+
+
 def test_the_readme_gets_one_summary():
     benchmarks = report(OURS, THEIRS, cores=2, memory=24, load=0.5)
     told = summary(benchmarks)

@@ -7,7 +7,19 @@ from dataclasses import replace
 
 import pytest
 
-from bench.figures import AnsibleFigures, Figure, Measured, PowerOn, Sweep, markdown, plot, put_section, report, rules
+from bench.figures import (
+    AnsibleFigures,
+    Figure,
+    Measured,
+    PowerOn,
+    Sweep,
+    markdown,
+    plot,
+    put_section,
+    report,
+    rules,
+    verdicts,
+)
 
 
 def test_a_figure_is_judged_by_medians_against_factor_and_allowance():
@@ -81,12 +93,12 @@ def test_a_run_that_meets_every_goal():
 def test_each_goal_that_is_missed_is_told(number, changes):
     run = replace(RUN, **changes)
     assert [rule.met for rule in rules(run)] == [turn != number for turn in range(7)]
-    assert report(run, subnets=10, plot="x.svg").count("**no**") == 1
+    assert verdicts(run).count("**no**") == 1
 
 
 def test_the_tables():
     text = report(RUN, subnets=10, plot="x.svg")
-    assert "| status sweep: at least 8 x faster than ipmitool in parallel | 10.0 x | yes |" in text
+    assert "| status sweep: at least 8 x faster than ipmitool in parallel | 10.0 x | yes |" in verdicts(RUN)
     assert "| ours | 300 | 64 | 3 | 0.60 s | 0.50-9.00 s | 1 | 0.80 s |" in text
     assert "| ours, whole process | 300 | 64 | 3 | 1.00 s | 0.90-9.40 s | 1.7 x | 0.80 s |" in text
     assert "| ipmitool in sequence | 300 | 1 | 3 | 12.60 s | 12.00-13.00 s | 21.0 x | 0.80 s |" in text
@@ -95,6 +107,12 @@ def test_the_tables():
     )  # against ours on the same 20
     assert "| 15 (5 %) | 20.10 s | 2.00 s | 20 s | 40 MB | 301 | 0 | 1 |" in text
     assert "a load of 0.4" in text
+
+
+def test_the_manual_gets_measurements_without_goals():
+    figure = Figure("a", [2.0], [1.0], 1.5)
+    assert markdown([figure], goals=False).endswith("| a | 2.0 s | 2.0-2.0 s | 1.0 s | 1.0-1.0 s | 2.00 |\n")
+    assert "| met |" not in report(RUN, subnets=10, plot="x.svg")
 
 
 def test_what_was_not_measured_is_not_made_up():
