@@ -50,7 +50,7 @@ def test_the_wheel_has_every_file_of_the_package_and_the_schemas_for_editors(whe
 
 def test_the_wheel_has_the_manual_with_all_files_that_it_links(wheel: dict[str, bytes]) -> None:
     files = shared(wheel)
-    pages = {path.name for path in CHECKOUT.glob("docs/*.md")}
+    pages = {str(path.relative_to(CHECKOUT / "docs")) for path in CHECKOUT.glob("docs/**/*.md")}
     assert {name.removeprefix("docs/") for name in files if name.startswith("docs/")} >= pages
     for name in [name for name in files if name.endswith(".md")]:
         links = Document(CHECKOUT / name, files[name].decode()).links

@@ -92,5 +92,5 @@ def documents() -> list[Document]:
         text=True,
         check=False,
     ).stdout.split()
-    paths = [CHECKOUT / name for name in listed] or [*CHECKOUT.glob("*.md"), *CHECKOUT.glob("docs/*.md")]
+    paths = [CHECKOUT / name for name in listed] or [*CHECKOUT.glob("*.md"), *CHECKOUT.glob("docs/**/*.md")]
     return [Document(path, path.read_text(encoding="utf-8")) for path in sorted(paths) if path.exists()]
