@@ -202,7 +202,10 @@ class _Summary:
             disrupts = (*change.disrupts, *(change.hooks if self._drains(change) else ()))
             for reason in (*disrupts, *([Line("reinstalls")] if change in again and len(again) > 1 else [])):
                 reasons.setdefault((reason, change.host in members), []).append(change.host)
-        for (reason, drained), hosts in reasons.items():
+        # Hooks run before the reboot.
+        for (reason, drained), hosts in sorted(
+            reasons.items(), key=lambda item: Action(Verb.REBOOT) in item[0][0].will
+        ):
             self._name(hosts)
             waves = plan_waves(slot for host in {*hosts} if (slot := slot_of(self._new, host)))
             text = f"{reason}{', drained' if drained else ', not drained (in no swarm)'}{_in_batches(waves)}"

@@ -99,13 +99,19 @@ _REPAIRS: Mapping[str, tuple[str, tuple[Verb, ...]]] = {
 
 
 def describe_repairs(last: Fleet, now: Fleet, changes: Collection[Change], built: Built) -> Iterator[Line]:
-    """Describe what may happen on hosts whose last operation did not finish, or whose membership has drifted."""
+    """Describe the repair of hosts whose last operation did not finish or was put off, or that have drifted."""
     unfinished = {(one.kind, one.host) for one in built.killed if not ((facts := now.facts(one.host)) and facts.hold)}
     unfinished |= {(change.resource, change.host) for change in changes if {BEGUN, "pending"} & {*change.keys}}
     # A reboot runs the hooks that are due.
     unfinished |= {("Hook", host) for kind, host in unfinished if kind == "HostReady"}
     drifted = {(change.resource, change.host) for change in changes if "membership" in change.drift} - unfinished
-    for found, why in ((unfinished, "the last update did not finish"), (drifted, "a membership needs repair")):
+    resumed = {(kind, host) for kind, host in unfinished if host in last.hosts and last.hosts[host].hold}
+    reasons = {
+        "the last update did not finish": unfinished - resumed,
+        "its hold ends": resumed,
+        "a membership needs repair": drifted,
+    }
+    for why, found in reasons.items():
         groups: dict[tuple[str, ...], list[str]] = {}
         for host in sorted({host for _, host in found}):
             kinds = tuple(kind for kind in _REPAIRS if (kind, host) in found and _may_act(kind, host, last, now, built))

@@ -1,0 +1,134 @@
+"""Typed actions of a preview, also after updates that did not finish, and their comparison with an update."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from metalswarm.actions import Action, Verb
+from metalswarm.compose.changes import StacksUpdate
+from metalswarm.providers import preview
+from metalswarm.review.report import Report
+from metalswarm.rollout.unfinished import Built, Resource
+from metalswarm.settings.spec import Fleet
+from metalswarm.update_log import UpdateLog, read_logs
+from tests.lab.actions import differences
+from tests.lab.scenario import patched
+from tests.unit.previewing import preview_of, registered
+from tests.unit.rollout.test_summary import plan_of, three_managers
+from tests.unit.small_fleet import small_fleet
+
+JOIN = {"pools": {"web": {"hosts": ["n4", "n5"]}, "spare": {"hosts": []}}}
+HOOK = {"pools": {"web": {"hooks": {"agent": {"after": "join", "run": "install", "delete": "remove"}}}}}
+
+
+@pytest.fixture
+def fleet(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+    def make(*edits: dict[str, Any]) -> Fleet:
+        document = three_managers()
+        for edit in edits:
+            document = patched(document, edit)
+        return small_fleet(tmp_path, document, n5={"blank": True})
+
+    return make
+
+
+def built(fleet: Fleet) -> Built:
+    resources = [(name.split()[0], one.inputs) for name, one in registered(fleet).items() if "host" in one.inputs]
+    return Built(tuple(Resource(props["host"], kind, props) for kind, props in resources))
+
+
+def report(last: Fleet, now: Fleet, state: Built | None = None) -> Report:
+    preview_of(last, now)
+    return preview.report(state or built(last))
+
+
+def texts(actions) -> set[str]:
+    return {str(action) for action in actions}
+
+
+@pytest.mark.parametrize(
+    ("edit", "will"),
+    [
+        ({}, set()),
+        (JOIN, {"n5: install", "n5: power on", "n5: join"}),
+        ({"pools": {"web": {"reboot": "k2"}}}, {"n4: reboot"}),
+        ({"pools": {"web": {"generation": 2}}}, {"n4: install", "n4: leave", "n4: join"}),
+        ({"pools": {"web": {"hosts": []}, "spare": {"hosts": ["n4", "n5"]}}}, {"n4: leave", "n4: power off"}),
+        (HOOK, {"n4: run hook agent"}),
+        ({"docker": {"daemon": {"mtu": 1400}}}, {f"n{number}: restart engine" for number in range(1, 5)}),
+        (
+            {"clusters": {"blue": {"managers": ["n1", "n2", "n4"]}}},
+            {"n4: promote", "n4: restart consul", "n3: demote", "n3: restart consul"},
+        ),
+    ],
+)
+def test_an_edit_promises_these_actions(fleet, edit, will) -> None:
+    found = report(fleet(), fleet(edit))
+    assert texts(found.will) == will
+    assert Report.read(found.message()) == found
+
+
+def test_a_removal_that_a_failed_update_has_put_off_still_counts_as_erasing(fleet) -> None:
+    wiped = {"pools": {"web": {"on_leave": "reinstall"}}}
+    without = fleet({"pools": {"web": None}})
+    found = report(without, without, built(fleet(wiped, HOOK)))
+    assert found.lines == (
+        "n4: WILL BE REINSTALLED, all data is lost",
+        "blue: n4 may still have to leave, because the last update did not finish",
+        "hook agent runs before leave: n4",
+        "4 other hosts are not touched",
+    )
+    assert found.erased == ("n4",)
+    assert texts(found.will) == {"n4: install", "n4: end hook agent"}
+
+
+def test_a_hook_and_a_member_that_a_failed_update_has_not_made_are_not_removed(fleet) -> None:
+    found = report(fleet(JOIN, HOOK), fleet(), built(fleet()))
+    assert not {Verb.END_HOOK, Verb.LEAVE} & {action.verb for action in found.will}
+
+
+def test_a_change_of_roles_that_a_failed_update_has_not_made_is_named_again(fleet) -> None:
+    swapped = fleet({"clusters": {"blue": {"managers": ["n1", "n2", "n4"]}}})
+    assert {"n4: promote", "n3: demote"} <= texts(report(swapped, swapped, built(fleet())).will)
+
+
+def test_after_a_kill_the_same_steps_may_be_done_already_but_nothing_more_may_be_erased(fleet) -> None:
+    killed = replace(built(fleet()), killed=(Resource("n4", "DockerEngine", {}), Resource("n4", "Power", {})))
+    found = report(fleet(), fleet({"docker": {"daemon": {"mtu": 1400}}}), killed)
+    assert "n4: the last update did not finish, so the power may be switched; Docker Engine may restart" in found.lines
+    assert texts(found.will) == {f"n{number}: restart engine" for number in range(1, 4)}
+    assert differences(found, [Action(Verb.RESTART_ENGINE, "n4"), Action(Verb.INSTALL, "n4")], complete=False) == {
+        "not announced: n4: install"
+    }
+
+
+def test_services_of_a_failed_deployment_are_named_after_its_revert() -> None:
+    plan = plan_of("shop:1", "1")
+    (line,) = StacksUpdate(plan, plan, tried=("shop_migrate", "shop_web")).losses()
+    assert line == "service shop_migrate may be left from the last update, and will then be removed"
+    assert line.may == {Action(Verb.REMOVE_SERVICE, name="shop_migrate")}
+
+
+def test_an_update_differs_by_what_it_adds_and_by_what_it_leaves_out() -> None:
+    reboot, drain, web = Action(Verb.REBOOT, "n4"), Action(Verb.DRAIN, "n4"), Action(Verb.REBALANCE, "blue", "web")
+    foreseen = Report(will=(reboot,), may=(drain, replace(web, name="*")))
+    assert differences(foreseen, [reboot, web], complete=True) == set()
+    assert differences(foreseen, [drain], complete=False) == set()
+    assert differences(foreseen, [replace(reboot, subject="n3")], complete=True) == {
+        "not announced: n3: reboot",
+        "not done: n4: reboot",
+    }
+
+
+def test_the_log_of_an_update_has_its_actions(tmp_path) -> None:
+    log, actions = UpdateLog(), (Action(Verb.DRAIN, "n4"), Action(Verb.RUN_HOOK, "n4", "agent"))
+    with log.operation(tmp_path, "urn", "n4", "update"):
+        for action in actions:
+            log.record("urn", action)
+    ((operation,),) = read_logs(tmp_path)
+    assert operation.actions == actions
