@@ -203,9 +203,8 @@ class _Summary:
             for reason in (*disrupts, *([Line("reinstalls")] if change in again and len(again) > 1 else [])):
                 reasons.setdefault((reason, change.host in members), []).append(change.host)
         # Hooks run before the reboot.
-        for (reason, drained), hosts in sorted(
-            reasons.items(), key=lambda item: Action(Verb.REBOOT) in item[0][0].will
-        ):
+        for reason, drained in sorted(reasons, key=lambda key: Action(Verb.REBOOT) in key[0].will):
+            hosts = reasons[reason, drained]
             self._name(hosts)
             waves = plan_waves(slot for host in {*hosts} if (slot := slot_of(self._new, host)))
             text = f"{reason}{', drained' if drained else ', not drained (in no swarm)'}{_in_batches(waves)}"
