@@ -208,7 +208,7 @@ class RolloutSlots:
     All resources of a stack run as threads of one process, so no other process holds slots. A host has one slot,
     however many operations disrupt it. The slot is released after the last of them.
 
-    :ivar global_services: IDs of the global services that each host ran before its reinstallation.
+    :ivar global_services: IDs of the global services that a reinstalled or new host has to run.
     """
 
     trials: Trials = field(default_factory=Trials)

@@ -62,7 +62,7 @@ def under_way(props: dict[str, Any]) -> AbstractContextManager[None]:
 
 
 def note_made(link: str, props: dict[str, Any]) -> None:
-    """Check a reinstalled host when it is complete, and release its rollout slot when its last resource exists.
+    """Check a new or reinstalled host when it is complete, and release its rollout slot when its last resource exists.
 
     :raises ClusterError: the host is not healthy.
     """
@@ -71,13 +71,14 @@ def note_made(link: str, props: dict[str, Any]) -> None:
     host, ctx = str(props["host"]), process.ctx(str(props["owner"]))
     spec = ctx.fleet.hosts.get(host)
     is_last = spec is None or link == last_resource(ctx.fleet, spec)
-    if spec and ctx.slots.trials.is_unchecked(host, Layer.INSTALL):
+    if spec:
         # Its services may need what the hooks set up.
         hooks = [name for name, hook in spec.hooks.items() if hook.moment is Moment.JOIN and spec.purpose.has_docker]
         if props.get("hook") == hooks[-1] if hooks else is_last:
-            from metalswarm.rollout.rolling import check_reinstalled
+            from metalswarm.rollout.rolling import check_joined, check_reinstalled
 
-            check_reinstalled(ctx, host)
+            check = check_reinstalled if ctx.slots.trials.is_unchecked(host, Layer.INSTALL) else check_joined
+            check(ctx, host)
     if is_last and host in _begun:
         _begun.discard(host)
         ctx.slots.done(host)

@@ -24,7 +24,8 @@ def describe_end(name: str, hook: HookSpec, *, leaves: bool) -> Line:
     :param leaves: the host leaves or is reinstalled.
     """
     if leaves:
-        return _describe(name, hook.here, "before leave", Verb.END_HOOK) if hook.last else Line("")
+        line = _describe(name, hook.here, "before leave", Verb.END_HOOK) if hook.last else Line("")
+        return line if hook.here else line.doubting(line.will)
     if hook.delete:
         return _describe(name, hook.here, "its delete command", Verb.END_HOOK)
     return Line(f"hook {name} is removed")

@@ -37,7 +37,7 @@ from metalswarm.trials import Layer
 from metalswarm.volumes.binding import bind_before_drain
 from metalswarm.wait import Pending, wait_until
 
-__all__ = ["Layer", "await_host", "check_reinstalled", "rolling"]
+__all__ = ["Layer", "await_host", "check_joined", "check_reinstalled", "rolling"]
 
 # Time in which the operations on other managers of an update begin.
 _BEGIN_SECONDS = 5.0
@@ -93,6 +93,15 @@ def check_reinstalled(ctx: Context, host: str) -> None:
         with rolling(ctx, host, ctx.access(host), Layer.INSTALL):
             ctx.run.progress(f"{host}: checking the new system")
     ctx.slots.trials.end(host, list(Layer), proven=True)
+
+
+def check_joined(ctx: Context, host: str) -> None:
+    """Wait until a new node runs the global services that worked on other nodes when it joined.
+
+    :raises ClusterError: it does not.
+    """
+    if services := ctx.slots.global_services.get(host):
+        _Disruption(ctx, host, ctx.access(host), Layer.SWARM).await_first_tasks(services)
 
 
 @contextmanager
@@ -170,6 +179,12 @@ class _Disruption:
                 services = self.ctx.slots.global_services.get(self.host, ())
                 write_drain(self.health.ssh(), DrainNote(availability, self.layer.value, services))
             self._restore()
+
+    def await_first_tasks(self, services: tuple[str, ...]) -> None:
+        availability = self.ctx.fleet.hosts[self.host].availability.value
+        if availability == "active" and self.health.learn():
+            note = DrainNote(availability, self.layer.value, services)
+            self._ask_manager("runs its services", lambda manager, view: self._await_tasks(manager, note, ()))
 
     def finish(self) -> None:
         """Check and reactivate the host if an earlier run left it unchecked or drained."""

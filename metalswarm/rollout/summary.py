@@ -322,7 +322,8 @@ class _Summary:
             if command := describe_end(hook, spec, leaves=leaves):
                 found.setdefault(command, set()).add(name)
         for command, hosts in sorted(found.items()):
-            yield command.about(hosts, f"{command}: {names_in_short(self._name(hosts))}")
+            unsure = " (skipped if a host is unreachable)" if Verb.END_HOOK in {one.verb for one in command.may} else ""
+            yield command.about(hosts, f"{command}: {names_in_short(self._name(hosts))}{unsure}")
 
     def _drains(self, change: Change) -> bool:
         """Return True if a hook drains its host first, because the host is in a swarm and keeps its system."""

@@ -46,6 +46,7 @@ __all__ = [
     "drain_replaced",
     "read_replicas",
     "read_steady",
+    "read_steady_globals",
     "refuse_needed",
     "refuse_needed_host",
     "returns",
@@ -294,6 +295,18 @@ def read_steady(manager: DockerApi, node: str) -> frozenset[str]:
     """Read the IDs of the services that work on a node."""
     _, tasks = _running_on(manager, node)
     return steady_on(tasks, node, _clock(manager)) if tasks else frozenset()
+
+
+def read_steady_globals(manager: DockerApi) -> tuple[str, ...]:
+    """Read the IDs of the global services that work on some node."""
+    ids = [str(entry["ID"]) for entry in manager.services() if is_global(entry)]
+    if not ids:
+        return ()
+    tasks, now = read_tasks(manager, ids), _clock(manager)
+    by_node: dict[str | None, list[Task]] = {}
+    for task in tasks:
+        by_node.setdefault(task.node, []).append(task)
+    return tuple(sorted({id_ for node, own in by_node.items() if node for id_ in steady_on(own, node, now)}))
 
 
 def _running_on(manager: DockerApi, node: str) -> tuple[list[Mapping[str, Any]], tuple[Task, ...]]:

@@ -19,6 +19,7 @@ from metalswarm.errors import ClusterError, PlanRefused
 from metalswarm.locks import Disrupt, at_once, cluster_lock, timeout
 from metalswarm.settings.access import with_port
 from metalswarm.swarm.addresses import observe_move
+from metalswarm.swarm.drain import read_steady_globals
 from metalswarm.swarm.engine import await_local, initialise, join, join_addresses, leave
 from metalswarm.swarm.gates import before_demotion
 from metalswarm.swarm.images import copy_recorded
@@ -304,6 +305,7 @@ class _Member:
     def _join(self, manager: DockerApi, view: View, deadline: Deadline) -> Pending:
         cluster = self.ctx.fleet.clusters.get(self.spec.cluster)
         lasting = cluster.managers if cluster else ()
+        self.ctx.slots.global_services.setdefault(self.host, read_steady_globals(manager))
         self._record(Verb.JOIN)
         join(self.api, self.spec, manager, view, lasting=lasting)
         self.moved = ""

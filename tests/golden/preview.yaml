@@ -258,7 +258,7 @@ a host with hooks becomes a spare:
   - "blue: n4 leaves"
   - "n4: Docker Engine is stopped, its data stays"
   - "n4 is switched off"
-  - "hook agent runs before leave: n4"
+  - "hook agent runs before leave: n4 (skipped if a host is unreachable)"
   - "hook balancer runs on this machine before leave: n4"
   - "4 other hosts are not touched"
 
@@ -269,7 +269,7 @@ a host with hooks is reinstalled:
   - "n4: WILL BE REINSTALLED, all data is lost"
   - "blue: n4 is reinstalled and joins again"
   - "hook agent runs after join: n4"
-  - "hook agent runs before leave: n4"
+  - "hook agent runs before leave: n4 (skipped if a host is unreachable)"
   - "hook balancer runs on this machine before leave: n4"
   - "hook test runs after ready: n4"
   - "4 other hosts are not touched"

@@ -80,11 +80,12 @@ def test_a_removal_that_a_failed_update_has_put_off_still_counts_as_erasing(flee
     assert found.lines == (
         "n4: WILL BE REINSTALLED, all data is lost",
         "blue: n4 may still have to leave, because the last update did not finish",
-        "hook agent runs before leave: n4",
+        "hook agent runs before leave: n4 (skipped if a host is unreachable)",
         "4 other hosts are not touched",
     )
     assert found.erased == ("n4",)
-    assert texts(found.will) == {"n4: install", "n4: end hook agent"}
+    assert texts(found.will) == {"n4: install"}
+    assert "n4: end hook agent" in texts(found.may)
 
 
 def test_a_hook_and_a_member_that_a_failed_update_has_not_made_are_not_removed(fleet) -> None:

@@ -32,7 +32,7 @@ def test_a_destroy_names_what_is_lost_before_what_stays(tmp_path) -> None:
         "n1, n2, n3 leave this stack and are switched off",
         "n1, n2, n3, n4: Docker Engine is stopped, its data stays",
         "n4 may be switched off if unreachable, so that no task runs twice",
-        "hook bye runs before leave: n4",
+        "hook bye runs before leave: n4 (skipped if a host is unreachable)",
         "systems, volumes and images stay on the disks of n1, n2, n3, n4, n5",
     ]
 
