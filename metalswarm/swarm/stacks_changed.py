@@ -69,13 +69,20 @@ def service_actions(
     :param before, after: the services, as the API lists them.
     """
     names = [stack.name for stack in stacks]
-    was, now = (digest_services(services, names, seed) for services in (before, after))
+    was, now = (digest_services([*map(_without_platforms, services)], names, seed) for services in (before, after))
     jobs = {name_of(entry) for entry in after if "JobStatus" in entry}
     for name, digest in now.items():
         if name not in was:
             yield Action(Verb.CREATE_SERVICE, cluster, name)
         elif digest != was[name] or name in jobs:
             yield Action(Verb.UPDATE_SERVICE, cluster, name)
+
+
+def _without_platforms(entry: Entry) -> Entry:
+    """Docker drops the image's platforms when it deploys a service again. That restarts no task."""
+    template = entry["Spec"]["TaskTemplate"]
+    placement = {**(template.get("Placement") or {}), "Platforms": None}
+    return {"Spec": {**entry["Spec"], "TaskTemplate": {**template, "Placement": placement}}}
 
 
 def _constrained(service: Entry, volumes: Collection[str]) -> Entry:
