@@ -362,5 +362,5 @@ def _cause(found: Found, error: BmcError) -> str:
     if error.fault is not BmcFault.CERTIFICATE:
         return words
     # Without this the error would read as if the BMC had refused the login.
-    return f"{words} ({error.seen}); no password was sent. Use --ca FILE, --trust-shown, or a fingerprint in "
-    "--inventory"
+    trust = "Use --ca FILE, --trust-shown, or a fingerprint in --inventory"
+    return f"{words} ({error.seen}); no password was sent. {trust}"

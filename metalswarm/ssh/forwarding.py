@@ -40,8 +40,10 @@ class ForwardingForbidden(HostError):
 def _allowed(user: str, host: str, jump: str) -> str:
     """Return how to allow forwarding for a user, before all other settings of the server."""
     if jump:
-        return f"set `AllowTcpForwarding yes` for {user!r} in /etc/ssh/sshd_config on the {jump}, and reload its SSH "
-        "server"
+        return (
+            f"set `AllowTcpForwarding yes` for {user!r} in /etc/ssh/sshd_config on the {jump}, and reload its SSH "
+            "server"
+        )
     file = "/etc/ssh/sshd_config.d/00-metalswarm.conf"
     lines = f"printf 'Match User {user}\\nAllowTcpForwarding yes\\nMatch all\\n' >{file}"
     return f"run {on_host(host, f'{lines}; systemctl reload ssh || systemctl reload sshd')}"

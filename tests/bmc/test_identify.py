@@ -61,6 +61,7 @@ def test_no_password_goes_to_a_certificate_that_nobody_trusts(redfish: Callable[
     found = look(responder).matches[0].found
     assert "not trusted" in found.trouble
     assert "no password was sent" in found.trouble
+    assert found.trouble.endswith("or a fingerprint in --inventory")
     assert "sha256:" in found.trouble
     assert [who for _, _, who in responder.log] == [""], "more than the service root was asked for"
     other = (Known("n1", "a.yaml", bmc="127.0.0.1", bmc_addresses=("127.0.0.1",), fingerprint="sha256:" + "0a" * 32),)

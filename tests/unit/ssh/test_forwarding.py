@@ -95,3 +95,4 @@ def test_a_jump_host_that_forbids_forwarding_is_named_at_once(serving: Serving) 
         pool.connect(behind.access(jump=jump.jump()), deadline=Run().deadline(60))
     assert caught.value.fault is HostFault.SETUP, "nothing is known about the host"
     assert "sshd on jump host 127.0.0.1 forbids forwarding" in str(caught.value)
+    assert "and reload its SSH server. " in caught.value.next_step
