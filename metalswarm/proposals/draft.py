@@ -138,6 +138,10 @@ class Draft:
             if now and old in now:
                 self.more[path] = [new if name == old else name for name in now if name != new]
 
+    def named_hosts(self, cluster: ClusterSpec) -> set[str]:
+        """Return the hosts in those lists of a cluster that :meth:`replace_manager` has edited."""
+        return {name for path, names in self.more.items() if path[:2] == ("clusters", cluster.name) for name in names}
+
     def manager_racks(self, cluster: ClusterSpec, dead: HostSpec) -> dict[str | None, float]:
         """Return the number of managers in each rack, for the choice of a new one.
 

@@ -9,7 +9,7 @@ from math import ceil
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.proposals.draft import Draft
 from metalswarm.proposals.servers import describe_joining
-from metalswarm.settings.spec import ClusterSpec, Fleet, Purpose
+from metalswarm.settings.spec import ClusterSpec, Purpose
 from metalswarm.settings.validate import natural
 from metalswarm.status.report import FleetStatus, HostStatus
 from metalswarm.status.volumes import VolumeState
@@ -34,26 +34,31 @@ class Finding:
 def heal(draft: Draft, found: FleetStatus) -> list[Finding]:
     """Edit the draft, and return the reasons.
 
-    Nothing is proposed while an update runs, or if most hosts are silent: then the network is the fault.
+    Nothing is proposed while an update runs, or if most running hosts are unreachable: then the network is the fault.
     """
-    dead = [host for host in found.hosts.values() if _is_dead(host)]
-    if found.updating or found.lost or len(dead) * 2 > len(found.hosts):
+    running = [host for host in found.hosts.values() if _should_answer(host)]
+    dead = [host for host in running if host.ready.state == "unreachable"]
+    if found.updating or found.lost or len(dead) * 2 > len(running):
         return []
     dead.sort(key=lambda host: natural(host.host))
     draft.faulty = [name for name, host in found.hosts.items() if not host.good]
     return [*(_replaced(draft, found, host) for host in dead), *_enlarged(draft, found)]
 
 
-def _is_dead(host: HostStatus) -> bool:
-    """Return True if a host does not answer, and an update would not switch it on."""
-    return host.ready.state == "unreachable" and host.power.state != "off"
+def _should_answer(host: HostStatus) -> bool:
+    """Return True if a host was asked by SSH and is not known to be off. An update switches on a host that is off."""
+    return host.ready.good is not None and host.power.state != "off"
 
 
 def _replaced(draft: Draft, found: FleetStatus, dead: HostStatus) -> Finding:
-    name, spec = dead.host, draft.fleet.hosts[dead.host]
+    name, spec = dead.host, draft.fleet.hosts.get(dead.host)
     what = f"{name} does not answer, power: {dead.power.state}"
+    if spec is None:
+        return Finding(f"{what}. It is no longer in a pool, so `pulumi up` removes it")
     if spec.protected:
         return Finding(f"{what}. It is protected, so it stays")
+    if dead.swarm.state == "no answer":
+        return Finding(f"{what}. No Swarm manager reports which volumes it has, so it stays")
     if data := [one.name for one in found.volumes if name in one.hosts and one.state is not VolumeState.NOT_BOUND]:
         return Finding(f"{what}. It has the only current copy of {names_in_short(data)}, so it stays")
     hold = ("hosts", name)
@@ -65,7 +70,7 @@ def _replaced(draft: Draft, found: FleetStatus, dead: HostStatus) -> Finding:
     joining = draft.grow(spec.pool, 1, racks=racks)
     edits = describe_joining(joining, spec.pool, draft.pool(spec.pool).generation)
     if cluster and (spec.is_manager or spec.is_consul_server or spec.is_container_manager):
-        new = joining[0].host.name if joining else _promotable(found, cluster, racks or {}, draft.fleet)
+        new = joining[0].host.name if joining else _promotable(draft, found, cluster, racks or {})
         if not new:
             return Finding(f"{what}. No other host can become a manager of {cluster.name}")
         draft.replace_manager(cluster, name, new)
@@ -79,13 +84,14 @@ def _replaced(draft: Draft, found: FleetStatus, dead: HostStatus) -> Finding:
     return Finding(what, (*edits, f"{name}: is on hold{leaves}. Remove `hosts.{name}` after its repair"))
 
 
-def _promotable(found: FleetStatus, cluster: ClusterSpec, racks: Mapping[str | None, float], fleet: Fleet) -> str:
+def _promotable(draft: Draft, found: FleetStatus, cluster: ClusterSpec, racks: Mapping[str | None, float]) -> str:
     """Return the worker that should become a manager; empty if none is in order.
 
     :param racks: result of :meth:`Draft.manager_racks`.
     """
-    fit = [name for name in cluster.workers if (host := found.hosts.get(name)) and host.good and not host.hold]
-    return min(sorted(fit, key=natural), key=lambda name: racks.get(fleet.hosts[name].rack, 0), default="")
+    workers = set(cluster.workers) - draft.named_hosts(cluster)
+    fit = [name for name in workers if (host := found.hosts.get(name)) and host.good and not host.hold]
+    return min(sorted(fit, key=natural), key=lambda name: racks.get(draft.fleet.hosts[name].rack, 0), default="")
 
 
 def _enlarged(draft: Draft, found: FleetStatus) -> Iterator[Finding]:

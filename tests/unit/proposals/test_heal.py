@@ -8,7 +8,7 @@ from pathlib import Path
 from metalswarm.cluster.fleet_plan import FleetPlan, judge_clusters
 from metalswarm.proposals.draft import Draft
 from metalswarm.proposals.heal import heal
-from metalswarm.status.report import Check, FleetStatus
+from metalswarm.status.report import Check, FleetStatus, swarm_check
 from metalswarm.status.stacks import ServiceStatus, StackStatus
 from metalswarm.status.volumes import VolumeStatus
 from metalswarm.swarm.shortage import Shortage
@@ -131,3 +131,39 @@ def test_a_dead_host_with_data_is_not_replaced(tmp_path: Path) -> None:
     assert finding.what.endswith("It has the only current copy of shop_data, so it stays")
     assert not draft.changes
     assert heal(draft, status(draft, "n5", volumes=volumes))[0].edits
+
+
+def test_two_dead_managers_are_replaced_by_two_workers(tmp_path: Path) -> None:
+    wanted = settings()
+    wanted["clusters"]["blue"]["managers"] = wanted["pools"]["core"]["hosts"] = ["n1", "n2", "n3", "n4", "n5"]
+    wanted["pools"]["web"]["hosts"] = wanted["pools"].pop("spare")["hosts"]
+    draft = draft_of(tmp_path, wanted, **{f"n{number}": {"rack": "r1"} for number in range(1, 9)})
+    heal(draft, status(draft, "n1", "n2"))
+    assert draft.changes["clusters", "blue", "managers"] == ["n6", "n7", "n3", "n4", "n5"]
+
+
+def test_spares_that_are_off_do_not_hide_a_network_failure(tmp_path: Path) -> None:
+    wanted = settings()
+    wanted["pools"]["web"]["hosts"] = ["n4"]
+    wanted["pools"]["spare"]["hosts"].append("n5")
+    draft = draft_of(tmp_path, wanted)
+    assert heal(draft, status(draft, "n1", "n2", "n3", "n4")) == []
+
+
+def test_a_dead_host_that_was_removed_from_its_pool_is_left_to_the_update(tmp_path: Path) -> None:
+    last_update = status(draft_of(tmp_path), "n4")
+    wanted = settings()
+    wanted["pools"]["web"]["hosts"] = ["n5"]
+    draft = draft_of(tmp_path, wanted)
+    (finding,) = heal(draft, last_update)
+    assert finding.what.endswith("It is no longer in a pool, so `pulumi up` removes it")
+    assert not draft.changes
+
+
+def test_a_dead_host_whose_volumes_are_unknown_is_not_replaced(tmp_path: Path) -> None:
+    draft = draft_of(tmp_path)
+    found = status(draft, "n4")
+    unknown = replace(found.hosts["n4"], swarm=swarm_check(draft.fleet.hosts["n4"], None, "not examined within 30 s"))
+    (finding,) = heal(draft, replace(found, hosts={**found.hosts, "n4": unknown}))
+    assert finding.what.endswith("No Swarm manager reports which volumes it has, so it stays")
+    assert not draft.changes
