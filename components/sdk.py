@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import sys
 from collections.abc import Awaitable, Callable, Mapping
 from functools import cache
 from inspect import get_annotations
@@ -40,7 +41,7 @@ def trim(environment: Mapping[str, str]) -> None:
     :param environment: set `METALSWARM_SDK_TRACE=true` to keep everything.
     """
     if environment.get(VARIABLE, "").lower() not in ("1", "true"):
-        pulumi.log.debug = _dropped
+        _replace(pulumi.log, "debug", _without_sdk_lines)
         _replace(registration, "_get_stack_trace", lambda _: source_pb2.StackTrace)
         _replace(registration, "create_urn", lambda _: _NoUrn)
         _replace(getattr(pulumi, "_types", None), "resource_types", cache)
@@ -57,8 +58,14 @@ def _replace(module: object, name: str, change: Callable[[Any], Any]) -> None:
         setattr(module, name, change(getattr(module, name)))
 
 
-def _dropped(msg: str, *_: Any, **__: Any) -> None:
-    """Ignore a debug line."""
+def _without_sdk_lines(debug: Callable[..., None]) -> Callable[..., None]:
+    """Drop the debug lines of the SDK, and keep those of the user's program."""
+
+    def without_sdk_lines(*given: Any, **named: Any) -> None:
+        if not sys._getframe(1).f_globals.get("__name__", "").startswith("pulumi."):
+            debug(*given, **named)
+
+    return without_sdk_lines
 
 
 class _NoUrn:

@@ -30,9 +30,10 @@ def test_debug_lines_and_places_in_the_program_are_left_out(monkeypatch: pytest.
     monkeypatch.setattr(pulumi.log, "_log", lambda engine, severity, msg, *rest: told.append(msg))
     monkeypatch.setattr(pulumi.log, "get_engine", object)
     trim({})
-    pulumi.log.debug("beginning rpc register resource", None)
+    exec('log.debug("beginning rpc register resource", None)', dict(vars(registration)))
+    pulumi.log.debug("a line of the user's program")
     pulumi.log.info("a host joins")
-    assert told == ["a host joins"]
+    assert told == ["a line of the user's program", "a host joins"]
     trace = registration._get_stack_trace()
     assert not trace.frames
     assert registration._get_source_position(trace) is None
