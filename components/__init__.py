@@ -1,1 +1,7 @@
+"""Pulumi components: which resources a host and a cluster have."""
 
+from metalswarm.former_packages import redirect_package
+from metalswarm.workstation import refuse_windows
+
+refuse_windows()
+redirect_package(__name__)

@@ -45,7 +45,7 @@ def remove(owner: str, host: str) -> None:
     """
     for change in find(owner, host):
         module, _, name = change.provider.partition(":")
-        getattr(import_module(present_name(module)), name)().end(change.id, dict(change.props))
+        getattr(import_module(present_name(module, name)), name)().end(change.id, dict(change.props))
 
 
 def remove_others(owner: str) -> None:
