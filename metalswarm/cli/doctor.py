@@ -51,12 +51,12 @@ def _check_codes(codes: list[str]) -> None:
 
 
 def _examine(hosts: list[str], stack: str | None) -> Report:
-    from metalswarm.cli.stack import open_context, open_stack
+    from metalswarm.cli.stack import Stack, open_context, open_stack
     from metalswarm.doctor.examine import examine
 
     run = begin_run(tells=False)
     fleet, credentials = open_stack(stack)
-    with open_context(fleet, credentials, run) as ctx:
+    with open_context(fleet, credentials, run, Stack(stack)) as ctx:
         return examine(ctx, hosts)
 
 

@@ -71,11 +71,11 @@ def remove(
 
 def _on_stack(stack: str | None, act: Callable[[Context], Mapping[str, MetalError]]) -> None:
     """Call `act`, and print the failures that it returns."""
-    from metalswarm.cli.stack import open_context, open_stack
+    from metalswarm.cli.stack import Stack, open_context, open_stack
 
     run = begin_run()
     fleet, credentials = open_stack(stack)
-    with open_context(fleet, credentials, run) as ctx:
+    with open_context(fleet, credentials, run, Stack(stack)) as ctx:
         failures = act(ctx)
     for error in failures.values():
         typer.echo(str(error), err=True)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import sys
 from typing import Annotated
 
@@ -14,12 +13,11 @@ app = typer.Typer(help="Print the hosts' SSH keys for ~/.ssh/known_hosts.")
 @app.callback(invoke_without_command=True)
 def known_hosts(stack: Annotated[str | None, typer.Option(help="Stack; default: the selected one.")] = None) -> None:
     """Print one line for each host that the last update has reached."""
-    from metalswarm.cli.stack import ask_pulumi, open_stack, project_folder, selected_stack
+    from metalswarm.cli.stack import Stack, open_stack
 
-    folder = project_folder()
-    name = stack or selected_stack(folder)
-    state = json.loads(ask_pulumi(folder, "stack", "export", "--stack", name))
-    fleet, _ = open_stack(name)
+    found = Stack(stack)
+    state = found.state()
+    fleet, _ = open_stack(found.name)
     for resource in (state.get("deployment") or {}).get("resources") or []:
         outputs = resource.get("outputs") or {}
         facts = fleet.facts(str(outputs.get("host")))

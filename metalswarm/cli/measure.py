@@ -26,7 +26,7 @@ def measure(
 
     Loads each host for some seconds. Each host sends 1 GB to the next one, to TCP port 5201.
     """
-    from metalswarm.cli.stack import open_context, open_stack, project_folder
+    from metalswarm.cli.stack import Stack, open_context, open_stack, project_folder
     from metalswarm.host.measure import MEASURES, keep_speeds, kept_speeds, measure_hosts
     from metalswarm.settings.validate import known_names
 
@@ -34,7 +34,7 @@ def measure(
     fleet, credentials = open_stack(stack)
     ready = [name for name, host in fleet.hosts.items() if not host.hold]
     names = known_names("HOST", hosts, ready, "host in a pool")
-    with open_context(fleet, credentials, run) as ctx:
+    with open_context(fleet, credentials, run, Stack(stack)) as ctx:
         found = measure_hosts(ctx, names)
     path = fleet.data(project_folder()).records / "speeds.json"
     before = kept_speeds(path)

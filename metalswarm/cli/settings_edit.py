@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import sys
 from collections.abc import Mapping
 from contextlib import suppress
@@ -14,7 +13,7 @@ from typing import Any
 from rich.console import Console
 from rich.text import Text
 
-from metalswarm.cli.project import ask_pulumi, project_folder, project_name, selected_stack
+from metalswarm.cli.stack import Stack
 from metalswarm.errors import HostError, InputError, SettingsError
 from metalswarm.local_files import write_file
 from metalswarm.machine.records import HostRecords
@@ -52,9 +51,9 @@ class StackSettings:
 
         :raises SettingsError: the settings are invalid, or in the program.
         """
-        folder = project_folder()
-        name = stack or selected_stack(folder)
-        path = folder / f"Pulumi.{name.rpartition('/')[2]}.yaml"
+        found = Stack(stack)
+        folder = found.folder
+        path = folder / f"Pulumi.{found.short_name}.yaml"
         if not path.exists():
             files = ", ".join(sorted(file.name for file in folder.glob("Pulumi.*.yaml")))
             raise InputError([f"{path.name}: does not exist; allowed: a stack with settings, here {files or 'none'}"])
@@ -67,10 +66,9 @@ class StackSettings:
                 [f"{path.name}: has no hosts, because the program has them; allowed: hosts in settings files"],
                 next_step="change `pools` in the program",
             )
-        owner = f"{project_name(folder)}/{name.rpartition('/')[2]}"
-        fleet = load_stack(data, path.name, root=folder, owner=owner)
+        fleet = load_stack(data, path.name, root=folder, owner=found.owner)
         intent = read_intent(with_includes(document, folder, Problems()), Problems())
-        state = json.loads(ask_pulumi(folder, "stack", "export", "--stack", name))
+        state = found.state()
         records, known = HostRecords(fleet.data(folder).records), {}
         for host in fleet.hosts:
             with suppress(HostError):  # The update of this host names a damaged record.
@@ -79,7 +77,7 @@ class StackSettings:
         names = document.get("include") or []
         includes = tuple(folder / file for file in ([names] if isinstance(names, str) else names))
         return cls(
-            name,
+            found.name,
             path,
             includes,
             Draft(fleet, intent, known_servers(fleet, state, known), data=count_data(fleet, folder)),

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 import signal
 import subprocess
@@ -44,7 +43,7 @@ def ssh(
 
     OpenSSH connects with the stack's user, key, jump host and pinned host key. The exit code is that of the command.
     """
-    from metalswarm.cli.stack import open_context
+    from metalswarm.cli.stack import Stack, open_context
     from metalswarm.settings.access import with_port
     from metalswarm.settings.validate import known_names
     from metalswarm.ssh.openssh import openssh
@@ -57,7 +56,7 @@ def ssh(
         signal.signal(number, signal.getsignal(signal.SIGINT))
     fleet, credentials = _hosts(stack)
     (name,) = known_names("HOST", [host], {**fleet.hosts, **fleet.unmanaged}, "host in the inventory")
-    with open_context(fleet, credentials, run) as ctx:
+    with open_context(fleet, credentials, run, Stack(stack)) as ctx:
         session = ctx.ssh.connect(ctx.access(name), deadline=run.deadline(min(_CONNECT_SECONDS, fleet.deadlines.ssh)))
         with openssh(session.access, credentials, session.host_key) as client:
             if forward:
@@ -95,16 +94,15 @@ def _hosts(stack: str | None) -> tuple[Fleet, Credentials]:
 
     :raises SettingsError: the files are invalid, and there is no update or no access to the state.
     """
-    from metalswarm.cli.stack import ask_pulumi, open_secrets, open_stack, project_folder, selected_stack
+    from metalswarm.cli.stack import Stack, open_secrets, open_stack
     from metalswarm.settings.credentials import Credentials
     from metalswarm.status.last_update import applied_fleet
 
     try:
         return open_stack(stack)
     except SettingsError as error:
-        folder = project_folder()
         try:
-            state = json.loads(ask_pulumi(folder, "stack", "export", "--stack", stack or selected_stack(folder)))
+            state = Stack(stack).state()
         except SettingsError:
             raise error from None
         fleet = applied_fleet(state)

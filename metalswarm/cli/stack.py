@@ -9,6 +9,7 @@ import tempfile
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from functools import cached_property
 from pathlib import Path
 from typing import Any
 
@@ -24,9 +25,9 @@ from metalswarm.cli.project import (
     selected_stack,
 )
 from metalswarm.context import Context
-from metalswarm.errors import SettingsError
+from metalswarm.errors import HostError, HostFault, SettingsError
 from metalswarm.local_files import check_data, is_locked
-from metalswarm.machine.records import HostRecords
+from metalswarm.machine.records import HostKeys, HostRecords
 from metalswarm.machine.unsaved import find_erased, read_unsaved
 from metalswarm.settings.credentials import Credentials, secret_names
 from metalswarm.settings.in_code import gives_hosts
@@ -44,6 +45,7 @@ from metalswarm.wait import Run
 
 __all__ = [
     "LastUpdate",
+    "Stack",
     "ask_pulumi",
     "check_name",
     "check_stack_file",
@@ -69,6 +71,53 @@ def check_name(option: str, name: str) -> None:
         raise typer.BadParameter("letters, digits, '.', '-' and '_'", param_hint=option)
 
 
+class Stack:
+    """A stack, as the Pulumi CLI shows it. Everything that asks Pulumi raises SettingsError if that fails.
+
+    :param name: the value of `--stack`, with its organisation if it has one; None takes the selected stack.
+    :param folder: of the project; None takes the nearest one upwards with a Pulumi.yaml.
+    """
+
+    def __init__(self, name: str | None, folder: Path | None = None) -> None:
+        self._given = name
+        self.folder = folder or project_folder()
+
+    @cached_property
+    def name(self) -> str:
+        """Name by which Pulumi finds the stack."""
+        return self._given or selected_stack(self.folder)
+
+    @property
+    def short_name(self) -> str:
+        """Name without organisation and project, as in the name of the stack file."""
+        return self.name.rpartition("/")[2]
+
+    @property
+    def owner(self) -> str:
+        """`project/stack`, as in the ownership markers of hosts."""
+        return f"{project_name(self.folder)}/{self.short_name}"
+
+    def state(self) -> dict[str, Any]:
+        """Return the output of `pulumi stack export`."""
+        return dict(self._ask("stack", "export"))
+
+    def history(self) -> list[dict[str, Any]]:
+        """Return the last 100 operations on the stack, the newest first."""
+        return list(self._ask("stack", "history", "--json", "--page-size", "100"))
+
+    def config(self, **variables: str) -> dict[str, str]:
+        """Return the configuration with decrypted secrets.
+
+        :param variables: environment variables for Pulumi.
+        """
+        check_stack_file(self.folder, self.name)
+        answer = self._ask("config", "--json", "--show-secrets", **variables)
+        return {key: str(entry.get("value", "")) for key, entry in answer.items()}
+
+    def _ask(self, *arguments: str, **variables: str) -> Any:
+        return json.loads(ask_pulumi(self.folder, *arguments, "--stack", self.name, **variables))
+
+
 def open_stack(stack: str | None = None, *, root: Path | None = None) -> tuple[Fleet, Credentials]:
     """Return fleet and credentials of a stack.
 
@@ -76,8 +125,8 @@ def open_stack(stack: str | None = None, *, root: Path | None = None) -> tuple[F
     :param root: the project's folder; None takes the nearest folder upwards with a Pulumi.yaml.
     :raises SettingsError: no project, no stack, wrong passphrase, or invalid settings.
     """
-    folder = root or project_folder()
-    return _fleet(folder, *_config(folder, stack))
+    found = Stack(stack, root)
+    return _fleet(found, found.config())
 
 
 @dataclass(frozen=True)
@@ -115,15 +164,14 @@ def open_last_update(stack: str | None = None) -> LastUpdate:
     :param stack: as in :func:`open_stack`.
     :raises SettingsError: see :func:`open_stack`.
     """
-    folder = project_folder()
+    found = Stack(stack)
     try:
-        name = stack or selected_stack(folder)
-        state = json.loads(ask_pulumi(folder, "stack", "export", "--stack", name))
+        state = found.state()
     except SettingsError as error:
         note = f"{error.problems[0]}. The hosts are compared with the files"
-        return LastUpdate(*_without_state(folder, stack, error), note, unreadable=error.next_step)
-    files, credentials = open_stack(name)
-    data = files.data(folder)
+        return LastUpdate(*_without_state(found.folder, stack, error), note, unreadable=error.next_step)
+    files, credentials = open_stack(found.name)
+    data = files.data(found.folder)
     records = HostRecords(data.records)
     installing = records.installing(files.hosts, saved_host_keys(state))
     if is_locked(data.lock):
@@ -139,7 +187,7 @@ def open_last_update(stack: str | None = None) -> LastUpdate:
         note,
         deployed_services(state),
         installing=installing,
-        name=name,
+        name=found.name,
         killed=tuple(killed),
         erased=erased,
         state=state,
@@ -156,6 +204,7 @@ def _without_state(folder: Path, stack: str | None, cause: SettingsError) -> tup
     project = project_name(folder)
     if name not in files:
         raise cause
+    found = Stack(name, folder)
     # Pulumi decrypts a stack file only with a backend that has the stack. An empty one will do.
     with tempfile.TemporaryDirectory(prefix="metalswarm-") as backend:
         stacks = Path(backend, ".pulumi", "stacks", project)
@@ -164,10 +213,10 @@ def _without_state(folder: Path, stack: str | None, cause: SettingsError) -> tup
         checkpoint = {"stack": f"organization/{project}/{name}", "latest": None}
         (stacks / f"{name}.json").write_text(json.dumps({"version": 3, "checkpoint": checkpoint}))
         try:
-            config = _config(folder, name, PULUMI_BACKEND_URL=f"file://{backend}")
+            config = found.config(PULUMI_BACKEND_URL=f"file://{backend}")
         except SettingsError:
             raise cause from None
-    fleet, credentials = _fleet(folder, *config)
+    fleet, credentials = _fleet(found, config)
     try:
         credentials.check(secret_names(fleet, contacted=True))
     except SettingsError:
@@ -176,15 +225,12 @@ def _without_state(folder: Path, stack: str | None, cause: SettingsError) -> tup
     return fleet, credentials
 
 
-def _fleet(folder: Path, name: str, config: Mapping[str, str]) -> tuple[Fleet, Credentials]:
+def _fleet(stack: Stack, config: Mapping[str, str]) -> tuple[Fleet, Credentials]:
     credentials = Credentials.from_config(config, os.environ)
     document = json.loads(config.get("metalswarm:fleet") or "null")
-    if document and not gives_hosts(document, folder):
-        state = json.loads(ask_pulumi(folder, "stack", "export", "--stack", name))
-        if fleet := fleet_of_program(state):
-            return fleet, credentials
-    owner = f"{project_name(folder)}/{name.split('/')[-1]}"
-    return load_fleet(document, root=folder, owner=owner), credentials
+    if document and not gives_hosts(document, stack.folder) and (fleet := fleet_of_program(stack.state())):
+        return fleet, credentials
+    return load_fleet(document, root=stack.folder, owner=stack.owner), credentials
 
 
 @contextmanager
@@ -199,32 +245,40 @@ def context_of(stack: str | None, cluster: str) -> Iterator[tuple[Context, str]]
     run = begin_run()
     fleet, credentials = open_stack(stack)
     spec = named_cluster(fleet, cluster)
-    with open_context(fleet, credentials, run) as ctx:
+    with open_context(fleet, credentials, run, Stack(stack)) as ctx:
         yield ctx, spec.id
 
 
-def open_context(fleet: Fleet, credentials: Credentials, run: Run) -> Context:
-    """Open the context of a stack in the nearest project, with the known host keys.
+def open_context(fleet: Fleet, credentials: Credentials, run: Run, stack: Stack | None = None) -> Context:
+    """Open the context of a stack, with the known host keys.
 
+    :param stack: None takes the one that owns the fleet, in the nearest project and the default organisation.
     :raises SettingsError: the data folder cannot be used.
     """
-    folder = project_folder()
-    data = fleet.data(folder)
-    check_data(data, folder)
-    keys = HostRecords(data.records).host_keys(fleet.hosts, _saved_keys(folder, fleet))
-    return Context.open(fleet, credentials, run, folder=folder, pins=keys)
+    stack = stack or Stack(fleet.owner.rpartition("/")[2])
+    data = fleet.data(stack.folder)
+    check_data(data, stack.folder)
+    keys = _host_keys(stack, fleet, HostRecords(data.records))
+    return Context.open(fleet, credentials, run, folder=stack.folder, pins=keys)
 
 
-def _saved_keys(folder: Path, fleet: Fleet) -> Mapping[str, str]:
-    """Return the host keys in the stack's state. Without access to the state, the host records have to do."""
-    name = fleet.owner.rpartition("/")[2]
+def _host_keys(stack: Stack, fleet: Fleet, records: HostRecords) -> HostKeys:
+    """Return the pinned host keys. Without the state, a host without a local record cannot be contacted."""
     try:
-        # The selected stack may have the name of its organisation.
-        selected = selected_stack(folder)
-        name = selected if selected.rpartition("/")[2] == name else name
-        return saved_host_keys(json.loads(ask_pulumi(folder, "stack", "export", "--stack", name)))
-    except SettingsError:
-        return {}
+        saved = saved_host_keys(stack.state())
+    except SettingsError as error:
+        keys = records.host_keys(fleet.hosts)
+        for host in {*fleet.hosts, *fleet.unmanaged} - keys.keys():
+            keys.unread[host] = HostError(
+                "its SSH host key cannot be checked, because the stack's state cannot be read; nothing was sent",
+                fault=HostFault.HOST_KEY,
+                host=host,
+                seen=error.problems[0],
+                next_step=error.next_step,
+            )
+        return keys
+    # A host that has just been removed from its pool still has its key in the state.
+    return records.host_keys({*fleet.hosts, *saved}, saved)
 
 
 def open_secrets(stack: str | None = None) -> Credentials:
@@ -232,20 +286,7 @@ def open_secrets(stack: str | None = None) -> Credentials:
 
     :raises SettingsError: no project, no stack, or a wrong passphrase.
     """
-    _, config = _config(project_folder(), stack)
-    return Credentials.from_config(config, os.environ)
-
-
-def _config(folder: Path, stack: str | None, **variables: str) -> tuple[str, dict[str, str]]:
-    """Return a stack's name and its configuration with decrypted secrets.
-
-    :param variables: environment variables for Pulumi.
-    :raises SettingsError: no stack, or a wrong passphrase.
-    """
-    name = stack or selected_stack(folder)
-    check_stack_file(folder, name)
-    answer = json.loads(ask_pulumi(folder, "config", "--json", "--show-secrets", "--stack", name, **variables))
-    return name, {key: str(entry.get("value", "")) for key, entry in answer.items()}
+    return Credentials.from_config(Stack(stack).config(), os.environ)
 
 
 def named_cluster(fleet: Fleet, name: str) -> ClusterSpec:

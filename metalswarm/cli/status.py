@@ -66,13 +66,13 @@ def observe_stack(stack: str | None, hosts: Sequence[str] = ()) -> tuple[LastUpd
     :param hosts: names; default: every host in a pool.
     """
     from metalswarm.cli.locks import is_held_by_killed_run
-    from metalswarm.cli.stack import open_context, open_last_update, project_folder
+    from metalswarm.cli.stack import Stack, open_context, open_last_update, project_folder
     from metalswarm.status.observe import observe_fleet
 
     run = begin_run()
     last = open_last_update(stack)
     names = known_names("HOST", hosts, last.fleet.hosts, "host in a pool")
-    with open_context(last.fleet, last.credentials, run) as ctx:
+    with open_context(last.fleet, last.credentials, run, Stack(stack)) as ctx:
         seen = observe_fleet(ctx, names, services=last.services, updating=last.updating, installing=last.installing)
     found = replace(
         seen,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager, suppress
+from dataclasses import replace
 
 from metalswarm.advice import quorum_lost
 from metalswarm.consul import spec as paths
@@ -52,6 +53,9 @@ def member_api(
     :param explained: look for the reason why an agent does not answer.
     """
     access = spec.access if host == spec.host else ctx.access(host)
+    if not access.host_key and ctx.fleet.facts(host):
+        # A spec that is made from the settings has only the host key of the inventory.
+        access = replace(access, host_key=ctx.access(host).host_key)
     ssh = ctx.ssh.connect(access, deadline=deadline)
     with open_api(ssh, spec.keys(ctx), deadline=deadline) as api:
         try:

@@ -12,7 +12,7 @@ from metalswarm.context import Context
 from metalswarm.docker.config import observe_engine
 from metalswarm.docker.packet_filter import find_lost_rules
 from metalswarm.docker.spec import EngineStatus
-from metalswarm.errors import Cancelled, MetalError
+from metalswarm.errors import Cancelled, HostError, MetalError
 from metalswarm.host.plan import Shortfall
 from metalswarm.host.ready import observe_ready
 from metalswarm.host.service import UnitState, observe_unit
@@ -84,11 +84,15 @@ def ask_host(ctx: Context, host: HostSpec) -> HostAnswers:
         wait([power], timeout=_BMC_SECONDS)
         if host.power is PowerState.OFF or (power.done() and power.result().value == "off"):
             return HostAnswers(power.result())
+        try:
+            access = ctx.access(host.name)
+        except HostError as error:  # its host key is unknown
+            return HostAnswers(power.result(), ReadyStatus(None, "refused", error.what, error.next_step))
         wanted = ReadySpec.of(ctx.fleet, host.name)
-        ready = observe_ready(ctx, host.access, owner=ctx.fleet.owner, spec=wanted)
+        ready = observe_ready(ctx, access, owner=ctx.fleet.owner, spec=wanted)
         if ready.condition in SILENT and host.install:
             ready = _installation(ctx, host.access) or ready
-        engine = None if ready.condition in SILENT else try_ask(lambda: observe_engine(ctx, host.access))
+        engine = None if ready.condition in SILENT else try_ask(lambda: observe_engine(ctx, access))
         asks_consul = host.cluster and ready.condition not in SILENT
         consul = try_ask(lambda: observe_unit(_ssh(ctx, host), CONSUL)).value if asks_consul else None
         in_swarm = host.cluster and engine and engine.value and engine.value.swarm == "active"
@@ -122,7 +126,7 @@ def _lost_rules(ctx: Context, host: HostSpec) -> Shortfall | None:
 
 
 def _ssh(ctx: Context, host: HostSpec) -> Ssh:
-    return ctx.ssh.connect(host.access, deadline=ctx.run.deadline(LOOK_SECONDS), auth_grace=0)
+    return ctx.ssh.connect(ctx.access(host.name), deadline=ctx.run.deadline(LOOK_SECONDS), auth_grace=0)
 
 
 def _installation(ctx: Context, access: Access) -> ReadyStatus | None:

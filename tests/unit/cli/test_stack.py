@@ -7,12 +7,14 @@ from pathlib import Path
 
 import pytest
 
-from metalswarm.cli.stack import open_context, open_stack
-from metalswarm.errors import SettingsError
+from metalswarm.cli.stack import Stack, context_of, open_context, open_stack
+from metalswarm.errors import HostError, SettingsError
 from metalswarm.machine.records import Entry, HostRecords
 from metalswarm.settings.data_folder import DataFolder
 from metalswarm.wait import Run
 from tests.unit.small_fleet import document, write_inventory
+
+KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI" + "A" * 43
 
 
 @pytest.fixture
@@ -31,7 +33,7 @@ def project(tmp_path, monkeypatch):
             echo "$@" >> {tmp_path}/calls
             case "$1 $2" in
             "stack export") cat {tmp_path}/state ;;
-            stack*) echo acme/prod ;;
+            stack*) cat {tmp_path}/selected || exit 255 ;;
             *) cat {tmp_path}/config ;;
             esac
             exit $(cat {tmp_path}/code)
@@ -40,6 +42,7 @@ def project(tmp_path, monkeypatch):
     )
     cli.chmod(0o755)
     (tmp_path / "code").write_text("0")
+    (tmp_path / "selected").write_text("acme/prod")
     (tmp_path / "config").write_text(
         json.dumps(
             {
@@ -50,6 +53,7 @@ def project(tmp_path, monkeypatch):
     )
     monkeypatch.setenv("PATH", f"{cli.parent}:/usr/bin:/bin")
     monkeypatch.chdir(root / "deep")
+    monkeypatch.setattr("metalswarm.cli.stack.begin_run", Run)
     return tmp_path
 
 
@@ -122,9 +126,43 @@ def test_a_host_that_another_workstation_has_reinstalled_is_known_by_the_state(p
     ready = {"type": "x:HostReady", "outputs": {"host": "n1", "host_key": "ssh-ed25519 NEW"}}
     (project / "state").write_text(json.dumps({"deployment": {"resources": [ready]}}))
     fleet, credentials = open_stack()
-    with open_context(fleet, credentials, Run()) as ctx:
+    with open_context(fleet, credentials, Run(), Stack(None)) as ctx:
         assert ctx.access("n1").host_key == "ssh-ed25519 NEW"
     assert "stack export --stack acme/prod" in (project / "calls").read_text()
     (project / "code").write_text("255")
-    with open_context(fleet, credentials, Run()) as ctx:
+    with open_context(fleet, credentials, Run(), Stack(None)) as ctx:
         assert ctx.access("n1").host_key == "ssh-ed25519 OLD", "without the state, the record has to do"
+
+
+def save_key(project: Path, host: str) -> None:
+    ready = {"type": "x:HostReady", "outputs": {"host": host, "host_key": "ssh-ed25519 AAAA"}}
+    (project / "state").write_text(json.dumps({"deployment": {"resources": [ready]}}))
+
+
+@pytest.mark.parametrize("name", ["dev", "other/dev"])
+def test_host_keys_are_pinned_without_a_selected_stack(project: Path, name: str) -> None:
+    (project / "selected").unlink()
+    save_key(project, "n1")
+    with context_of(name, "blue") as (ctx, _):
+        assert ctx.access("n1").host_key == "ssh-ed25519 AAAA"
+        assert ctx.access("n2").host_key is None, "no update has contacted it yet"
+    assert f"stack export --stack {name} " in (project / "calls").read_text()
+
+
+def test_a_host_that_was_removed_from_its_pool_keeps_its_key_until_the_update(project: Path) -> None:
+    save_key(project, "n5")
+    with context_of(None, "blue") as (ctx, _):
+        assert "n5" in ctx.fleet.unmanaged
+        assert ctx.access("n5").host_key == "ssh-ed25519 AAAA"
+
+
+def test_without_the_state_a_host_with_no_known_key_is_refused(project: Path) -> None:
+    write_inventory(project / "checkout", n2={"host_key": KEY})
+    fleet, credentials = open_stack()
+    (project / "code").write_text("255")
+    with open_context(fleet, credentials, Run(), Stack("dev")) as ctx:
+        for host in ("n1", "n5"):
+            with pytest.raises(HostError, match="SSH host key cannot be checked") as refused:
+                ctx.access(host)
+            assert refused.value.seen.startswith("pulumi stack export: ")
+        assert ctx.access("n2").host_key == KEY

@@ -26,7 +26,9 @@ ON, OK, NONE = Check("on", True), Check("ready", True, "debian-12"), Check("-")
 N1 = HostStatus(
     "n1", "10.0.0.1", "swarm", "blue", ON, OK, Check("20.10.24", True), OK, Check("leader", True, "id"), NONE
 )
-FLEET = SimpleNamespace(owner="shop/dev", hosts=("n1", "n2", "n4"), data=lambda root: DataFolder.of(root, "shop/dev"))
+FLEET = SimpleNamespace(
+    owner="shop/dev", hosts=("n1", "n2", "n4"), unmanaged=(), data=lambda root: DataFolder.of(root, "shop/dev")
+)
 N4 = HostStatus("n4", "10.0.0.4", "free", None, Check("off", True), NONE, NONE, NONE, NONE, NONE)
 BAD = HostStatus("n2", "10.0.0.2", "swarm", "blue", Check("no answer", False, "n2 [reset]"), NONE, NONE, OK, OK, NONE)
 

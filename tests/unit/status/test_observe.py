@@ -15,6 +15,7 @@ from metalswarm.docker.spec import EngineStatus
 from metalswarm.errors import BmcError, BmcFault, Cancelled, ClusterError, HostError, HostFault, SettingsError
 from metalswarm.host.plan import Shortfall
 from metalswarm.host.spec import ReadyStatus
+from metalswarm.settings.access import Access
 from metalswarm.settings.spec import Fleet
 from metalswarm.stackengine.driver import RingNode
 from metalswarm.status import ask_host, observe, parallel
@@ -237,6 +238,9 @@ class Site:
 
     def with_run(self, run: Run) -> Site:
         return replace(self, run=run)
+
+    def access(self, host: str) -> Access:
+        return self.fleet.hosts[host].access
 
 
 def test_a_service_counts_hosts_that_are_off(tmp_path, monkeypatch) -> None:
