@@ -14,18 +14,25 @@ import typer
 
 from metalswarm.cli.git import git, worktree
 from metalswarm.cli.process import run
-from metalswarm.cli.stack import ask_pulumi, check_stack_file, project_folder, pulumi_path, selected_stack
+from metalswarm.cli.stack import Stack, check_stack_file, project_folder, pulumi_path, selected_stack
 from metalswarm.errors import InputError, MetalError, SettingsError
-from metalswarm.review.approval import LABEL, Loss, Verdict
+from metalswarm.review.approval import LABEL, Loss, Verdict, deployed_commits
 from metalswarm.review.comment import StackComment
 from metalswarm.review.events import Preview, read_preview, without
 from metalswarm.review.markdown import render, shorten
 from metalswarm.review.pull_request import Repository
 from metalswarm.settings.validate import natural
+from metalswarm.status.last_update import was_updated
 
 __all__ = ["app"]
 
 app = typer.Typer(help="Show what an update would do, without contacting a host.")
+
+_UNKNOWN_COMMIT = (
+    "approvals in pull requests do not count, because they may have been used already: the stack's history names no "
+    "commit of this clone for the last successful update. This happens after the state was moved or imported, after a "
+    "failed first update, and in a shallow clone"
+)
 
 
 @app.callback(invoke_without_command=True)
@@ -62,9 +69,9 @@ def plan(
     own = StackComment(repository, pull["number"], name) if repository else None
     if own:
         verdict = own.decide(loss)
-        refused = loss.hosts if verdict.missing else frozenset()
+        refused, why = loss.hosts if verdict.missing else frozenset(), ""
     else:
-        refused = _unapproved(folder, loss, erase or ()) if approved else loss.hosts
+        refused, why = _unapproved(folder, loss, erase or ()) if approved else (loss.hosts, "")
         verdict = Verdict(loss, _let_erase(refused) if refused else "")
     whole = render(found, verdict, merged.report.lines)
     if summary and (found.edited or found.report.lines):
@@ -81,17 +88,20 @@ def plan(
         sys.stdout.writelines(f"{line}\n" for line in _plain(found))
     if refused and (own or approved):
         names = ", ".join(sorted(refused, key=natural))
-        raise MetalError(f"the disks of {names} would be erased without approval", next_step=verdict.missing)
+        raise MetalError(f"the disks of {names} would be erased without approval", seen=why, next_step=verdict.missing)
     if found.refusals:
         raise typer.Exit(1)
 
 
-def _unapproved(folder: Path, loss: Loss, named: Collection[str]) -> frozenset[str]:
-    """Return the hosts that neither the operator nor a merged pull request lets erase."""
+def _unapproved(folder: Path, loss: Loss, named: Collection[str]) -> tuple[frozenset[str], str]:
+    """Return the hosts that neither the operator nor a merged pull request lets erase, and why if none can."""
     left = loss.hosts.difference(named)
-    if left and os.environ.get("GITHUB_API_URL"):
-        left -= Repository.of_run(os.environ).approved_hosts(loss.stack, _undeployed(folder, loss.stack))
-    return left
+    if not (left and os.environ.get("GITHUB_API_URL")):
+        return left, ""
+    commits = _undeployed(folder, loss.stack)
+    if commits is None:
+        return left, _UNKNOWN_COMMIT
+    return left - Repository.of_run(os.environ).approved_hosts(loss.stack, commits), ""
 
 
 def _let_erase(hosts: Collection[str]) -> str:
@@ -105,7 +115,7 @@ def _let_erase(hosts: Collection[str]) -> str:
 def _merged(folder: Path, stack: str, branch: str) -> Preview:
     """Preview the branch into which a pull request will be merged. Empty if it is deployed."""
     target = git(folder, "rev-parse", "--verify", "--quiet", f"origin/{branch}")
-    if not target or target == _deployed(folder, stack):
+    if not target or target in _deployed(folder, stack)[:1]:
         return Preview()
     with worktree(folder, target) as there:
         return _preview(there, stack)
@@ -129,7 +139,7 @@ def _preview(folder: Path, stack: str) -> Preview:
         events = map(json.loads, log.read_text(encoding="utf-8").splitlines()) if log.exists() else ()
         found = read_preview(events)
     if found is None:
-        ask_pulumi(folder, "stack", "export", "--stack", stack)  # if the state cannot be read, this error has the cure
+        Stack(stack, folder).state()  # if the state cannot be read, this error has the cure
     if found is None or (code and not found.refusals):
         raise MetalError(
             f"pulumi preview ended with exit code {code}",
@@ -160,18 +170,18 @@ def _pull_request() -> dict[str, Any]:
     return dict(pull)
 
 
-def _undeployed(folder: Path, stack: str) -> frozenset[str]:
-    """Return the commits since the last successful update."""
-    known = _deployed(folder, stack)
-    return frozenset(git(folder, "rev-list", "HEAD", *([f"^{known}"] if known else [])).split())
+def _undeployed(folder: Path, stack: str) -> frozenset[str] | None:
+    """Return the commits that no successful update has deployed; None if that cannot be told."""
+    if deployed := _deployed(folder, stack):
+        return frozenset(git(folder, "rev-list", "HEAD", "--not", *deployed).split())
+    if was_updated(Stack(stack, folder).state()):
+        return None
+    # The first deploy. Older commits may have been deployed with another state.
+    return frozenset(git(folder, "rev-parse", "HEAD").split())
 
 
-def _deployed(folder: Path, stack: str) -> str:
-    """Return the commit of the last successful update, which Pulumi has noted. Empty if this clone has none."""
-    history = json.loads(ask_pulumi(folder, "stack", "history", "--json", "--page-size", "100", "--stack", stack))
-    heads = (
-        one["environment"].get("git.head", "")
-        for one in history
-        if one["kind"] == "update" and one["result"] == "succeeded"
-    )
-    return next((head for head in heads if head and git(folder, "cat-file", "-t", head) == "commit"), "")
+def _deployed(folder: Path, stack: str) -> list[str]:
+    """Return the commits of successful updates, the newest first. Empty unless this clone has the newest one."""
+    commits = deployed_commits(Stack(stack, folder).history())
+    known = [commit for commit in commits if commit and git(folder, "cat-file", "-t", commit) == "commit"]
+    return known if known[:1] == commits[:1] else []

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
+from itertools import takewhile
+from typing import Any
 
-__all__ = ["LABEL", "Label", "Loss", "Verdict", "comment_mark", "decide"]
+__all__ = ["LABEL", "Label", "Loss", "Verdict", "comment_mark", "decide", "deployed_commits"]
 
 LABEL = "erases-disks"
 """Label of a pull request that approves the loss of the hosts' data."""
@@ -94,9 +96,21 @@ def decide(now: Loss, *, known: Loss | None, written: str, label: Label | None, 
         return Verdict(now, f"read the new plan, then add the label `{LABEL}` again", keeps_label=False)
     if known.approver and known.approver == label.by:
         return Verdict(known)
+    if not label.by:
+        return Verdict(now, f"add the label `{LABEL}` again, because it is unknown who added it", keeps_label=False)
     if label.by in authors:
         return Verdict(now, f"somebody else than {label.by} must add the label `{LABEL}`", keeps_label=False)
     # Nobody reads a plan in the second in which it is written.
     if datetime.fromisoformat(label.at) <= datetime.fromisoformat(written):
         return Verdict(now, f"read the new plan, then add the label `{LABEL}` again", keeps_label=False)
     return Verdict(replace(now, approver=label.by))
+
+
+def deployed_commits(history: Iterable[Mapping[str, Any]]) -> list[str]:
+    """Return the commit of each successful update, the newest first; an empty text for one outside a repository.
+
+    :param history: output of `pulumi stack history --json`. Entries before an import are about another state.
+    """
+    own = takewhile(lambda one: one["kind"] != "import", history)
+    updates = (one for one in own if (one["kind"], one["result"]) == ("update", "succeeded"))
+    return list(dict.fromkeys((one.get("environment") or {}).get("git.head", "") for one in updates))

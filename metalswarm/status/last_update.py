@@ -20,6 +20,7 @@ __all__ = [
     "fleet_of_program",
     "resource_outputs",
     "saved_host_keys",
+    "was_updated",
 ]
 
 
@@ -47,6 +48,14 @@ def fleet_of_program(state: Mapping[str, Any]) -> Fleet | None:
     :param state: output of `pulumi stack export`.
     """
     return applied_fleet(state) if any(_resources(state, "Swarm")) else None
+
+
+def was_updated(state: Mapping[str, Any]) -> bool:
+    """Return True if an update has begun to change hosts, and the stack was not destroyed since.
+
+    :param state: output of `pulumi stack export`.
+    """
+    return any(_resources(state, "FleetPlan"))
 
 
 def saved_host_keys(state: Mapping[str, Any]) -> dict[str, str]:

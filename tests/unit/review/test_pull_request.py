@@ -122,6 +122,12 @@ def test_the_author_of_a_change_cannot_approve_it(github: Github, by: str) -> No
     assert run(github, "n3").loss.approver == "carol"
 
 
+def test_a_label_of_an_unknown_account_approves_nothing(github: Github) -> None:
+    run(github, "n3")
+    github.label(7, by="")
+    assert "it is unknown who added it" in run(github, "n3").missing
+
+
 def test_a_workflow_that_sets_labels_approves_nothing(github: Github) -> None:
     run(github, "n3")
     github.label(7, by=github.bot)
