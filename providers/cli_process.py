@@ -1,33 +1,89 @@
-"""The process of the Pulumi CLI that runs the engine: its arguments, and the environment of its shell."""
+"""The process of the Pulumi CLI that runs the engine: its arguments, and the environment of its shell.
+
+The engine tells a plugin neither the command nor the stack's organisation.
+"""
 
 from __future__ import annotations
 
-import os
-from contextlib import suppress
-from pathlib import Path
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import cache
+from itertools import dropwhile, pairwise
 
-__all__ = ["is_update", "shell_variable"]
+__all__ = ["CliProcess", "find_cli"]
+
+# The engine passes its address to each plugin as the last argument, and launchers pass it on.
+_ADDRESS = re.compile(r"127\.0\.0\.1:\d+")
+_DESTROY = ("destroy", "down", "dn")
+# Before the command, every other flag without `=` takes the next argument as its value.
+_SWITCHES = (
+    "--disable-integrity-checking",
+    "--emoji",
+    "--fully-qualify-stack-names",
+    "--logflow",
+    "--logtostderr",
+    "--non-interactive",
+    "-Q",
+    "-e",
+)
 
 
-def is_update() -> bool:
-    """Return True if the user has typed `pulumi up`. False for other commands, and on systems without /proc."""
-    arguments = set(_read("cmdline"))
-    return bool(arguments & {"up", "update"}) and not arguments & {"destroy", "down", "dn"}
+@dataclass(frozen=True)
+class CliProcess:
+    """A running Pulumi CLI.
+
+    :ivar program: path of its executable.
+    :ivar arguments: those after the program's name.
+    :ivar path: PATH as the shell has it. The CLI changes it for its child processes.
+    """
+
+    program: str
+    arguments: Sequence[str]
+    path: str | None = None
+
+    @property
+    def command(self) -> str:
+        """The subcommand, such as `up`; empty without one."""
+        words = iter(self.arguments)
+        for word in words:
+            if not word.startswith("-"):
+                return word
+            if "=" not in word and word not in _SWITCHES and (word.startswith("--") or len(word) == 2):
+                next(words, "")
+        return ""
+
+    @property
+    def is_destroy(self) -> bool:
+        return self.command in _DESTROY
+
+    @property
+    def stack(self) -> str:
+        """The value of `--stack`; empty without one."""
+        found = ""
+        for before, word in pairwise(("", *self.arguments)):
+            if before == "--stack" or re.fullmatch(r"-[dfry]*s", before):
+                found = word
+            elif joined := re.fullmatch(r"(?:--stack=|-[dfry]*s=?)(.+)", word):
+                found = joined[1]
+        return found
 
 
-def shell_variable(name: str) -> str | None:
-    """Return a variable as the shell has it. The CLI changes PATH for its child processes."""
-    return next((each.partition("=")[2] for each in _read("environ") if each.startswith(f"{name}=")), None)
+@cache
+def find_cli() -> CliProcess | None:
+    """Return the process that has started this plugin, or the language host of this program. Its name is irrelevant.
 
+    None if it cannot be found or read.
+    """
+    import psutil
 
-def _read(file: str) -> list[str]:
-    """Return the parts of a file in /proc of the nearest parent process named `pulumi`."""
-    process = os.getppid()
-    with suppress(OSError):
-        while process > 1:
-            folder = Path("/proc", str(process))
-            name, _, rest = (folder / "stat").read_text().partition(" (")[2].rpartition(") ")
-            if name == "pulumi":
-                return (folder / file).read_text(errors="replace").split("\0")
-            process = int(rest.split()[1])
-    return []
+    def is_plugin(process: psutil.Process) -> bool:
+        return any(map(_ADDRESS.fullmatch, process.cmdline()[-1:]))
+
+    try:
+        own = psutil.Process()
+        from_plugin = dropwhile(lambda process: not is_plugin(process), (own, *own.parents()))
+        cli = next(dropwhile(is_plugin, from_plugin), None)
+        return cli and CliProcess(cli.exe(), tuple(cli.cmdline()[1:]), cli.environ().get("PATH"))
+    except (psutil.Error, OSError):
+        return None

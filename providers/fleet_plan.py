@@ -35,7 +35,7 @@ from metalswarm.cluster.released_plan import read_plan
 from metalswarm.policy import REINSTALLS
 from metalswarm.providers import preview, process
 from metalswarm.providers.resource import HostResource
-from metalswarm.providers.stack_state import find_empty
+from metalswarm.providers.stack_state import find_empty, has_swarm
 from metalswarm.rollout.disks import reinstalled_hosts
 from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.spec import Fleet
@@ -174,8 +174,9 @@ def _look_again(ctx: Context, before: dict[str, Any], old: Fleet, new: Fleet) ->
     """Compare the living swarms of clusters that are deleted with what the preview has named.
 
     :param before: outputs of the last update.
-    :raises PlanRefused: one has more.
+    :raises PlanRefused: one has more, or cannot be asked.
     """
+    from metalswarm.backup.plan import refuse_unseen
     from metalswarm.swarm.contents import observe_contents
 
     texts, observed = before.get("contents") or {}, _observed(before)
@@ -184,8 +185,9 @@ def _look_again(ctx: Context, before: dict[str, Any], old: Fleet, new: Fleet) ->
         living = observe_contents(replace(ctx, fleet=with_cluster(ctx.fleet, old, name))).get(name)
         if living:
             refuse_unnamed(cluster, new, observed.get(name), texts.get(name, ""), living)
-        else:
-            process.warn(f"{cluster.name}: no manager answers, so its services were not compared with the preview")
+        elif has_swarm(new.owner, name):
+            refuse_unseen(cluster, new)
+            process.warn(f"{cluster.name}: its managers are lost, so its services were not compared with the preview")
 
 
 class FleetPlan(Resource, module="metalswarm", name="FleetPlan"):

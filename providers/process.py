@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from metalswarm.machine.plan import DeleteReason
 from metalswarm.machine.spec import generation_of
-from metalswarm.providers.cli_process import is_update
+from metalswarm.providers import cli_process
 from metalswarm.providers.server import runtime
 from metalswarm.settings.data_folder import DataFolder
 from metalswarm.update_log import UpdateLog
@@ -72,6 +72,7 @@ _config: dict[str, str] = {}
 _settings = ""
 _ctx: Context | None = None
 _is_of_today = False
+_why_outdated = ""
 _asked: set[tuple[str, str]] = set()
 _pins: dict[str, str] = {}
 _contacts: dict[str, _Contact] = {}
@@ -94,7 +95,7 @@ def load_clients(module: str = "metalswarm.providers.acts") -> None:
 
 def _take_todays_config() -> None:
     """Replace the configuration of the last update, which the engine passes on if it runs no program."""
-    global _is_of_today
+    global _is_of_today, _why_outdated
     urn = runtime.current_urn()
     runs_program = os.environ.get("PULUMI_RUN_PROGRAM", "").lower() in ("1", "true")
     if _is_of_today or _settings or runs_program or has_registered() or not urn:
@@ -106,6 +107,7 @@ def _take_todays_config() -> None:
     try:
         found = read_config(urn.split(":")[2])
     except SettingsError as error:
+        _why_outdated = error.problems[0]
         runtime.warn(
             "the settings and passwords of the last update are used, because those of today cannot be read: "
             f"{error.problems[0]}\n  next: type `export PULUMI_RUN_PROGRAM=true` to use those of today"
@@ -331,7 +333,7 @@ def say_once(subject: str, line: str) -> None:
 
 
 def refuse_destroy(owner: str) -> None:
-    """Refuse to remove the whole stack by `pulumi up`, or by any command if `limits.destroy` forbids it.
+    """Refuse to remove the whole stack, unless the command is `pulumi destroy` and `limits.destroy` allows it.
 
     :raises PlanRefused: nothing was touched.
     """
@@ -340,11 +342,27 @@ def refuse_destroy(owner: str) -> None:
 
     if has_registered():
         return
-    if is_update():
+    cli = cli_process.find_cli()
+    if cli is None:
+        raise PlanRefused(
+            f"this run would delete all of {owner}, and it is unknown whether it is `pulumi destroy`; "
+            "nothing was touched",
+            seen="the process of the Pulumi CLI is not among the readable parents of Metalswarm's provider",
+            next_step="for an update, restore the program, which has called `metalswarm.run()` or `metalswarm.Swarm`. "
+            "To give all servers back, run `pulumi destroy` outside any sandbox that hides processes",
+        )
+    if not cli.is_destroy:
         raise PlanRefused(
             f"the program has no hosts any more, so this update would delete all of {owner}; nothing was touched",
             next_step="restore the program, which has called `metalswarm.run()` or `metalswarm.Swarm`. To give all "
             "servers back, then run `pulumi destroy`",
+        )
+    if _why_outdated:
+        raise PlanRefused(
+            f"it is unknown whether limits.destroy allows destroying {owner}, because the current configuration "
+            "cannot be read; nothing was touched",
+            seen=_why_outdated,
+            next_step="run `pulumi destroy --run-program`, which passes the current configuration on",
         )
     if ctx(owner).fleet.limits.destroy is DestroyRule.REFUSE:
         raise PlanRefused(

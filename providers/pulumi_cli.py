@@ -5,6 +5,8 @@ from __future__ import annotations
 import shutil
 import subprocess
 
+from metalswarm.providers import cli_process
+
 __all__ = ["ask_pulumi"]
 
 
@@ -14,5 +16,6 @@ def ask_pulumi(*arguments: str, seconds: float = 60) -> str:
     :raises OSError: there is no Pulumi CLI.
     :raises subprocess.SubprocessError: the command failed, or did not end in time.
     """
-    command = [shutil.which("pulumi") or "pulumi", *arguments, "--non-interactive"]
+    running = cli_process.find_cli()
+    command = [shutil.which("pulumi") or (running.program if running else "pulumi"), *arguments, "--non-interactive"]
     return subprocess.run(command, capture_output=True, text=True, timeout=seconds, check=True).stdout

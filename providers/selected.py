@@ -15,7 +15,8 @@ from functools import cache
 from pathlib import Path
 
 from metalswarm.advice import naming_program, naming_stack
-from metalswarm.providers.cli_process import shell_variable
+from metalswarm.errors import SettingsError
+from metalswarm.providers import cli_process
 from metalswarm.providers.pulumi_cli import ask_pulumi
 
 __all__ = ["for_stack", "full_name"]
@@ -28,22 +29,36 @@ def for_stack(text: str, stack: str) -> str:
 
     :param stack: name of the stack of this run.
     """
-    named = naming_stack(text, stack)
-    if named != text and _selected().rpartition("/")[2] not in ("", stack):
+    typed = _typed()
+    named = naming_stack(text, typed or stack)
+    if named != text and (_selected() if typed else _selected().rpartition("/")[2]) not in ("", typed or stack):
         text = named
     return naming_program(text, _program()) if "`" in text else text
 
 
 def full_name(stack: str) -> str:
-    """Return the name by which the Pulumi CLI finds a stack; the selected one may have an organisation."""
-    return _selected() if _selected().rpartition("/")[2] == stack else stack
+    """Return the name by which the Pulumi CLI finds the stack of this run, with its organisation.
+
+    :raises SettingsError: it is unknown. Another organisation may have a stack of the same name.
+    """
+    name = (_typed() or _selected()) if cli_process.find_cli() else ""
+    if name.rpartition("/")[2] != stack:
+        raise SettingsError([f"stack {stack}: its organisation is unknown, because the Pulumi command cannot be read"])
+    return name
+
+
+def _typed() -> str:
+    """Return the value of `--stack` in the Pulumi command; empty without one."""
+    cli = cli_process.find_cli()
+    return cli.stack if cli else ""
 
 
 @cache
 def _program() -> str:
     """Return what starts the command `metalswarm` in the shell that has started Pulumi."""
     own = Path(sys.prefix, "bin", "metalswarm")
-    if shutil.which("metalswarm", path=shell_variable("PATH")) or not own.exists():
+    cli = cli_process.find_cli()
+    if shutil.which("metalswarm", path=cli.path if cli else None) or not own.exists():
         return "metalswarm"
     return shlex.quote(str(own.relative_to(Path.cwd()) if own.is_relative_to(Path.cwd()) else own))
 

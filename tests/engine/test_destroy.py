@@ -68,6 +68,18 @@ def test_an_update_without_the_hosts_of_the_program_touches_none(stack: Project)
     assert set(stack.up().expect().changes) == {"same"}
 
 
+def test_an_empty_program_deletes_nothing_whatever_the_cli_is_called(stack: Project, tmp_path: Path) -> None:
+    (tmp_path / "pulumi-3.259").symlink_to(stack.pulumi)
+    stack.environment["PATH"] = stack.variables["PATH"]
+    stack.pulumi = tmp_path / "pulumi-3.259"
+    program = (stack.folder / "__main__.py").read_text()
+    stack.write("import pulumi\n")
+    assert "this update would delete all of metalswarm/dev" in stack.up().expect(ok=False).output
+    stack.write(program)
+    stack.destroy().expect()
+    assert stack.resources() == {}
+
+
 def test_services_deployed_by_hand_are_named_before_the_question(stack: Project) -> None:
     by_hand = stack.folder / "services"
     for services, run in (("cache web", stack.up), ("cache db web", stack.refresh)):

@@ -14,7 +14,7 @@ import pytest
 
 from metalswarm.locks import at_once
 from metalswarm.machine.lifecycle import find_end
-from metalswarm.providers import process, resource
+from metalswarm.providers import cli_process, process, resource
 from metalswarm.providers.server import runtime
 from metalswarm.providers.unsaved import Unsaved
 from metalswarm.rollout.reboot import ensure_rebooted
@@ -63,6 +63,8 @@ def begin(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, told: Told) -> Callab
 
     def begin(wanted: dict[str, Any] | None = None, **facts: dict[str, Any]) -> Fleet:
         monkeypatch.chdir(tmp_path)
+        monkeypatch.setattr(cli_process, "find_cli", lambda: cli_process.CliProcess("pulumi", ("destroy",)))
+        monkeypatch.setattr(process, "_why_outdated", "")
         monkeypatch.setattr(process, "_ctx", None)
         monkeypatch.setattr(process, "_asked", set())
         monkeypatch.setattr(process, "_config", {})

@@ -1,5 +1,7 @@
 from __future__ import annotations
 
+from contextlib import nullcontext
+
 import pytest
 
 from metalswarm.cluster.diff import plain
@@ -8,6 +10,7 @@ from metalswarm.cluster.fleet_plan import FleetPlan, last_resource
 from metalswarm.cluster.quorum import membership
 from metalswarm.components.inputs import fleet_plan_inputs
 from metalswarm.errors import PlanRefused
+from metalswarm.machine.unsaved import UnsavedChange
 from metalswarm.providers.fleet_plan import FleetPlanProvider
 from metalswarm.settings.codec import decode, encode
 from tests.unit.providers.wire import arriving
@@ -314,3 +317,29 @@ def test_registered_services_without_a_stack_are_removed(fleet, monkeypatch) -> 
     kept["stacks"] = {"blue": {"workloads": "digest"}}
     PROVIDER.update("shop/prod/plan", old, kept)
     assert removed == ["blue"], "the stack replaces them"
+
+
+@pytest.mark.parametrize(
+    ("members", "killed", "lost", "refused"),
+    [
+        pytest.param({"SwarmNode"}, "", False, True, id="its swarm may have more"),
+        pytest.param(None, "", False, True, id="the state cannot be read"),
+        pytest.param({"ConsulMember"}, "create", False, True, id="a killed run has formed the swarm"),
+        pytest.param({"ConsulMember"}, "", False, False, id="no swarm was formed"),
+        pytest.param({"SwarmNode"}, "delete", False, False, id="a killed run has begun the deletion"),
+        pytest.param({"SwarmNode"}, "", True, False, id="its managers are lost"),
+    ],
+)
+def test_a_cluster_whose_services_are_unknown_is_not_deleted(
+    fleet, begin, act, monkeypatch, members, killed, lost, refused
+) -> None:
+    before = checked({}, wanted(fleet))
+    act("metalswarm.swarm.contents.observe_contents", {})
+    act("metalswarm.backup.backup.back_up_at_risk", ())
+    act("metalswarm.providers.stack_state._members", members and {(kind, "blue") for kind in members})
+    node = UnsavedChange("n1/g1/node", "x:SwarmNodeProvider", killed, False, {"cluster": "blue"})
+    monkeypatch.setattr("metalswarm.providers.stack_state.unsaved.earlier", lambda _: {node.id: node} if killed else {})
+    news = checked(before, wanted(begin(without_blue("blue"), n1={"lost": lost})))
+    refusal = pytest.raises(PlanRefused, match=r"(?s)it is unknown which services.*set `hosts.n1.lost: true`")
+    with refusal if refused else nullcontext():
+        PROVIDER.update("x", last_update(before), news)

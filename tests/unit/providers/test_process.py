@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 
 from metalswarm.errors import PlanRefused, SettingsError
-from metalswarm.providers import process
+from metalswarm.providers import cli_process, process
 from metalswarm.providers.server import runtime
 from tests.unit.small_fleet import OWNER, document, write_inventory
 
@@ -88,3 +88,26 @@ def test_a_destroy_that_the_settings_forbid_is_refused_and_an_up_is_not(begin) -
         process.refuse_destroy(OWNER)
     process.remember("host", "n1")
     process.refuse_destroy(OWNER)
+
+
+def test_a_run_without_hosts_is_refused_unless_it_is_known_to_be_a_destroy(begin, monkeypatch) -> None:
+    begin()
+    process.refuse_destroy(OWNER)
+    monkeypatch.setattr(cli_process, "find_cli", lambda: cli_process.CliProcess("pulumi", ("up", "-m", "destroy")))
+    with pytest.raises(PlanRefused, match="the program has no hosts any more"):
+        process.refuse_destroy(OWNER)
+    monkeypatch.setattr(cli_process, "find_cli", lambda: None)
+    with pytest.raises(PlanRefused, match="it is unknown whether it is `pulumi destroy`"):
+        process.refuse_destroy(OWNER)
+
+
+def test_a_destroy_is_refused_if_the_current_limits_cannot_be_read(begin, act, monkeypatch) -> None:
+    begin()
+    act("metalswarm.providers.stack_config.read_config", SettingsError(["pulumi config: passphrase must be set"]))
+    monkeypatch.delenv("PULUMI_RUN_PROGRAM", raising=False)
+    monkeypatch.setattr(process, "_is_of_today", False)
+    monkeypatch.setattr(runtime, "current_urn", lambda: "urn:pulumi:dev::shop::x::n1")
+    process.load_clients()
+    with pytest.raises(PlanRefused, match=r"unknown whether limits\.destroy allows") as refused:
+        process.refuse_destroy(OWNER)
+    assert refused.value.seen == "pulumi config: passphrase must be set"

@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from metalswarm.providers import selected
+from metalswarm.errors import SettingsError
+from metalswarm.providers import cli_process, selected
 
 SEED = "next: `openssl rand -base64 32 | pulumi config set --secret metalswarm:seed`, then `metalswarm ssh n1 w`"
 
@@ -65,3 +66,23 @@ def test_a_shell_without_the_environment_gets_the_path_of_the_command(
     advice = "run `metalswarm status`, or `cd x && metalswarm ssh n1 w`; `pulumi config get metalswarm:seed`"
     told = advice.replace("metalswarm s", ".venv/bin/metalswarm s")
     assert selected.for_stack(advice, "prod") == told
+
+
+def type_command(monkeypatch: pytest.MonkeyPatch, *arguments: str) -> None:
+    monkeypatch.setattr(cli_process, "find_cli", lambda: cli_process.CliProcess("pulumi", arguments))
+
+
+def test_a_stack_keeps_its_organisation(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    select(tmp_path, monkeypatch, "echo other/prod")
+    type_command(monkeypatch, "up")
+    assert selected.full_name("prod") == "other/prod"
+    type_command(monkeypatch, "up", "--stack", "acme/prod")
+    assert selected.full_name("prod") == "acme/prod"
+    assert selected.for_stack("`metalswarm status`", "prod") == "`metalswarm status --stack acme/prod`"
+
+
+def test_an_unknown_organisation_is_not_guessed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    select(tmp_path, monkeypatch, "echo other/prod")
+    monkeypatch.setattr(cli_process, "find_cli", lambda: None)
+    with pytest.raises(SettingsError, match="its organisation is unknown"):
+        selected.full_name("prod")
