@@ -30,6 +30,10 @@ __all__ = [
 
 
 _EFFECTIVE = os.access in os.supports_effective_ids
+# Copies the arguments into the directory $0. The `cp` of macOS has neither `--update` nor `--parents`.
+_COPY_NEWER = (
+    'for f; do if [ ! -e "$0/$f" ] || [ "$f" -nt "$0/$f" ]; then mkdir -p "$0/${f%/*}"; cp -p "$f" "$0/$f"; fi; done'
+)
 
 
 def reason(error: OSError, path: Path) -> str:
@@ -117,13 +121,14 @@ def _move(before: DataFolder, after: DataFolder) -> str:
     steps = [f"cd {old}"]
     folders = [_below(path, before) for path in (before.records, before.backups) if path.exists()]
     if folders:
-        steps.append(f"cp -ru --preserve=timestamps --parents {' '.join(folders)} {new}")
+        steps.append(f"find {' '.join(folders)} -type f -exec sh -ec '{_COPY_NEWER}' {new} {{}} +")
     journals = [_below(before.journal, before)] if before.journal.exists() else []
     for journal in journals:
         if after.journal.exists():
             # The last line for a resource counts, and the journal in the new folder is younger.
             steps.append(f"(echo && cat {new}/{journal}) >>{journal}")
-        steps.append(f"cp --parents {journal} {new}")
+        folder = f"{new}/{_below(before.journal.parent, before)}"
+        steps.append(f"mkdir -p {folder} && cp {journal} {folder}")
     steps.append(f"rm -r {' '.join(folders + journals)}")
     return f"({' && '.join(steps)})"
 

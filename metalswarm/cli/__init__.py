@@ -2,12 +2,15 @@
 
 import signal
 
+from metalswarm.workstation import refuse_windows
+
 __all__ = ["start"]
 
 
 def start() -> None:
     """Run the command `metalswarm`. Ctrl-C during its imports ends it without a traceback."""
     signal.signal(signal.SIGINT, signal.SIG_DFL)
+    refuse_windows()
     from metalswarm.cli.main import main
 
     signal.signal(signal.SIGINT, signal.default_int_handler)

@@ -12,6 +12,7 @@ from enum import StrEnum
 from pathlib import Path
 from typing import Annotated
 
+import psutil
 import typer
 
 from metalswarm.cli.git import AS_CI, add_git_setting, git
@@ -79,8 +80,7 @@ def ci(
 
 def _seconds_since_start() -> float:
     """Return the age of this process. It includes the script that made the environment and became this program."""
-    started = Path("/proc/self/stat").read_text().rpartition(")")[2].split()[19]
-    return time.clock_gettime(time.CLOCK_BOOTTIME) - int(started) / os.sysconf("SC_CLK_TCK")
+    return max(time.time() - float(psutil.Process().create_time()), 0)
 
 
 def _trust_checkout() -> None:
@@ -150,7 +150,5 @@ class _Steps:
         return code or failed
 
     def _run(self, *command: str, capture: bool = False) -> tuple[int, str]:
-        # If the CI kills this process, the kernel interrupts the command.
-        guarded = ("setpriv", "--pdeathsig", "INT", *command)
         limit = max(self.end - time.monotonic(), 1)
-        return run(guarded, folder=self.folder, capture=capture, timeout=_END_SECONDS, limit=limit)
+        return run(command, folder=self.folder, capture=capture, timeout=_END_SECONDS, limit=limit, tethered=True)

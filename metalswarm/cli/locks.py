@@ -7,6 +7,8 @@ import socket
 from collections.abc import Iterator
 from pathlib import Path
 
+import psutil
+
 from metalswarm.cli.project import backend_folder
 
 __all__ = ["is_held_by_killed_run", "left_locks"]
@@ -21,7 +23,7 @@ def left_locks(state: Path, stack: str) -> Iterator[Path]:
     for lock in (state / ".pulumi" / "locks").rglob(f"{stack}/*.json"):
         try:
             owner = json.loads(lock.read_text(encoding="utf-8"))
-            if owner["hostname"] == socket.gethostname() and not Path(f"/proc/{int(owner['pid'])}").exists():
+            if owner["hostname"] == socket.gethostname() and not psutil.pid_exists(int(owner["pid"])):
                 yield lock
         except (OSError, ValueError, KeyError):
             continue

@@ -9,7 +9,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from pathlib import Path
 from types import FrameType
 
@@ -38,6 +38,7 @@ def run(
     follow: Callable[[Iterable[str]], None] | None = None,
     timeout: float = _END_SECONDS,
     limit: float = 0,
+    tethered: bool = False,
 ) -> tuple[int, str]:
     """Run a command to its end. Return its exit code and, with `capture`, its standard output.
 
@@ -47,6 +48,7 @@ def run(
     :param follow: reads the lines of standard output and standard error while the command runs.
     :param timeout: seconds from the first signal until the child is killed.
     :param limit: seconds after which the child gets SIGINT; 0 for no limit.
+    :param tethered: the child also gets SIGINT if this process is killed.
     :raises SystemExit: a signal came. After the child has ended, with 128 and the number of the first signal.
     """
     signals = _Signals(timeout)
@@ -63,6 +65,7 @@ def run(
             # A signal to the session or the group of this process must not come to the child twice.
             start_new_session=True,
         ) as child,
+        _tether(child) if tethered else nullcontext(),
     ):
         signals.pass_to(child)
         signal.setitimer(signal.ITIMER_REAL, limit)
@@ -74,6 +77,15 @@ def run(
         sys.stderr.write(f"\nended by {cause}; run it again, it resumes\n")
         raise SystemExit(128 + signals.first)
     return child.returncode, output or ""
+
+
+@contextmanager
+def _tether(child: subprocess.Popen[str]) -> Iterator[None]:
+    """Interrupt a child if this process dies in the block. Its death closes the pipe that a shell waits for."""
+    command = ["/bin/sh", "-c", 'read -r _ || kill -INT "$0"', str(child.pid)]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, start_new_session=True) as watcher:
+        yield
+        watcher.communicate(b"\n")
 
 
 class _Signals:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 import os
+import platform
 import subprocess
 import sys
 import threading
@@ -165,6 +166,13 @@ def _script(
     """Run a shell script as root on the boot host and return its output."""
     if ssh is not None:
         return ssh.script(text, *arguments, stdin=stdin, check=check, timeout=timeout).stdout
+    if platform.system() != "Linux":
+        raise HostError(
+            "the boot service cannot run on this workstation, because it needs Linux",
+            fault=HostFault.SETUP,
+            seen=f"the operating system is {platform.system()}",
+            next_step="set `boot.host` to a Linux host with SSH in the network of the servers",
+        )
     if os.geteuid() != 0:
         raise HostError(
             "the boot service needs root on this workstation",

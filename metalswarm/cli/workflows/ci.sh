@@ -19,12 +19,15 @@ print(os.path.abspath(os.path.expanduser(sys.argv[1])), name, sep="/python-")
 ' "${METALSWARM_CACHE:-${XDG_CACHE_HOME:-~/.cache}/metalswarm}")
 mkdir -p "$environment"
 # Another job may make the same one.
-flock "$environment" sh -euc '
-if ! [ -e "$0/complete" ]; then
-    python3 -m venv --clear "$0"
-    "$0/bin/python" -m pip install --quiet --disable-pip-version-check --requirement requirements.txt
-    touch "$0/complete"
-fi' "$environment"
+(
+    # The lock lasts until this subshell closes the directory. macOS has no command for it.
+    python3 -c 'import fcntl; fcntl.flock(9, fcntl.LOCK_EX)'
+    if ! [ -e "$environment/complete" ]; then
+        python3 -m venv --clear "$environment"
+        "$environment/bin/python" -m pip install --quiet --disable-pip-version-check --requirement requirements.txt
+        touch "$environment/complete"
+    fi
+) 9<"$environment"
 rm -rf .venv
 ln -s "$environment" .venv
 . ./.envrc

@@ -7,10 +7,12 @@ import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+import psutil
 import pytest
 
 from metalswarm.errors import MetalError
 from metalswarm.wait import Pending, Run, wait_until
+from tests.waiting import wait_for
 
 # Takes its time to end in order, and notes every signal that it got.
 CHILD = """
@@ -29,7 +31,7 @@ app = typer.Typer()
 
 @app.command()
 def act(script: str, folder: str, timeout: float, limit: float) -> None:
-    run(["sh", "-c", script, folder], timeout=timeout, limit=limit)
+    run(["sh", "-c", script, folder], timeout=timeout, limit=limit, tethered=True)
     print("went on")
 
 app()
@@ -143,3 +145,11 @@ def test_a_signal_that_the_caller_ignores_stays_ignored(start: Start, tmp_path: 
     parent.communicate(timeout=20)
     assert (tmp_path / "got").read_text() == "TERM\n"
     assert parent.returncode == 143
+
+
+def test_the_child_of_a_killed_parent_is_interrupted_once(start: Start, tmp_path: Path) -> None:
+    parent = start(CHILD)
+    wait_for("the child is watched", lambda: len(psutil.Process(parent.pid).children()) == 2)
+    parent.kill()
+    parent.communicate(timeout=20)  # the child holds the pipes until it ends
+    assert [(tmp_path / name).read_text() for name in ("got", "ended")] == ["INT\n", "orderly\n"]
