@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 
 from metalswarm.cluster.quorum import majority
@@ -11,7 +11,15 @@ from metalswarm.errors import PlanRefused
 from metalswarm.manual import manual
 from metalswarm.settings.spec import ClusterSpec, Fleet
 
-__all__ = ["Recovery", "RecoveryState", "Voter", "decide_recovery", "edits_after", "refuse_unseen"]
+__all__ = [
+    "Recovery",
+    "RecoveryState",
+    "Voter",
+    "decide_recovery",
+    "edits_after",
+    "refuse_second_swarm",
+    "refuse_unseen",
+]
 
 
 @dataclass(frozen=True)
@@ -190,4 +198,21 @@ def refuse_unseen(cluster: ClusterSpec, new: Fleet) -> None:
             seen=f"none of its Swarm managers is reachable and knows a leader: {', '.join(cluster.managers)}",
             next_step=f"put `clusters.{cluster.name}` back into the stack file, with the same pools as before, and run "
             f"`pulumi up --refresh`, which starts its hosts. To give up its data instead, set {lost} in the inventory",
+        )
+
+
+def refuse_second_swarm(others: Iterable[Voter]) -> None:
+    """Refuse a restore while managers that cannot be asked may still run the swarm.
+
+    :param others: the managers besides the host that gets the backup.
+    :raises PlanRefused: naming them.
+    """
+    if unknown := [voter.host for voter in others if not voter.answers and voter.power != "off"]:
+        names = ", ".join(unknown)
+        lost = " and ".join(f"`hosts.{name}.lost: true`" for name in unknown)
+        raise PlanRefused(
+            "it is unknown whether the swarm still has a leader, so a restore could create a second swarm",
+            seen=f"{names}: not reachable by SSH, and no BMC reports that the power is off",
+            next_step=f"switch off {names}. If no BMC can confirm that, give up the data there: set {lost} in the "
+            "inventory",
         )

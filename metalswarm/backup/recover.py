@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from metalswarm.advice import continue_or_read_log
 from metalswarm.backup.backup import BackupKind, put_raft, put_snapshot, raft_age, unseal
-from metalswarm.backup.plan import Recovery, RecoveryState, Voter
+from metalswarm.backup.plan import Recovery, RecoveryState, Voter, refuse_second_swarm
 from metalswarm.consul import spec as paths
 from metalswarm.consul.api import ConsulRefused, ConsulSilent
 from metalswarm.consul.connect import find_leader, member_api
@@ -301,7 +301,7 @@ def restore_swarm(ctx: Context, cluster: str, host: str, sealed: bytes) -> str:
     Docker Engine is stopped for this. The host's old swarm data is kept beside the new one.
 
     :param host: host on which the backup was taken, or its successor with the same name and address.
-    :raises PlanRefused: the backup is of another cluster or host, or the swarm still has a leader.
+    :raises PlanRefused: the backup is of another cluster or host, or the swarm may still have a leader.
     """
     content = _open(ctx, cluster, sealed, BackupKind.SWARM, host=host)
     with ReachableManagers(ctx, cluster).open(None) as found:
@@ -311,6 +311,9 @@ def restore_swarm(ctx: Context, cluster: str, host: str, sealed: bytes) -> str:
                 host=found[0].host,
                 next_step=f"keep this swarm: a restore replaces only an empty swarm whose one node is {host}",
             )
+    if found is None:
+        others = [name for name in ctx.fleet.clusters[cluster].managers if name != host]
+        refuse_second_swarm(_voter(ctx, cluster, name) for name in others)
     limits = ctx.fleet.deadlines
     deadline = ctx.run.deadline(limits.engine)
     ssh = ctx.ssh.connect(ctx.access(host), deadline=deadline)
