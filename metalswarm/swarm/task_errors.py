@@ -80,8 +80,7 @@ class TaskErrors:
         if facts is None or facts.hold:
             return ""
         try:
-            access = self._ctx.access(host)
-            ssh = self._ctx.ssh.connect(access, deadline=self._ctx.run.deadline(_SECONDS).look(_SECONDS))
+            ssh = self._ctx.ssh.connect(facts.access, deadline=self._ctx.run.deadline(_SECONDS).look(_SECONDS))
             said = ssh.script(_SCRIPT, kind, task, port, timeout=_SECONDS, check=False).stdout.strip()
         except Cancelled:
             raise
