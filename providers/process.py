@@ -73,7 +73,7 @@ _config: dict[str, str] = {}
 _settings = ""
 _ctx: Context | None = None
 _is_of_today = False
-_why_outdated = ""
+_is_outdated = False
 _asked: set[tuple[str, str]] = set()
 _pins: dict[str, str] = {}
 _contacts: dict[str, _Contact] = {}
@@ -96,7 +96,7 @@ def load_clients(module: str = "metalswarm.providers.acts") -> None:
 
 def _take_todays_config() -> None:
     """Replace the configuration of the last update, which the engine passes on if it runs no program."""
-    global _is_of_today, _why_outdated
+    global _is_of_today, _is_outdated
     urn = runtime.current_urn()
     runs_program = os.environ.get("PULUMI_RUN_PROGRAM", "").lower() in ("1", "true")
     if _is_of_today or _settings or runs_program or has_registered() or not urn:
@@ -108,7 +108,7 @@ def _take_todays_config() -> None:
     try:
         found = read_config(urn.split(":")[2])
     except SettingsError as error:
-        _why_outdated = error.problems[0]
+        _is_outdated = True
         runtime.warn(
             "the settings and passwords of the last update are used, because those of today cannot be read: "
             f"{error.problems[0]}\n  next: type `export PULUMI_RUN_PROGRAM=true` to use those of today"
@@ -342,7 +342,8 @@ def refuse_destroy(owner: str) -> None:
 
     :raises PlanRefused: nothing was touched.
     """
-    from metalswarm.errors import PlanRefused
+    from metalswarm.errors import PlanRefused, SettingsError
+    from metalswarm.providers.stack_config import read_destroy_rule
     from metalswarm.settings.spec import DestroyRule
 
     if has_registered():
@@ -362,14 +363,16 @@ def refuse_destroy(owner: str) -> None:
             next_step="restore the program, which has called `metalswarm.run()` or `metalswarm.Swarm`. To give all "
             "servers back, then run `pulumi destroy`",
         )
-    if _why_outdated:
+    try:
+        today = read_destroy_rule(owner.rpartition("/")[2]) if _is_outdated else ""
+    except SettingsError as error:
         raise PlanRefused(
             f"it is unknown whether limits.destroy allows destroying {owner}, because the current configuration "
             "cannot be read; nothing was touched",
-            seen=_why_outdated,
+            seen=error.problems[0],
             next_step="run `pulumi destroy --run-program`, which passes the current configuration on",
-        )
-    if ctx(owner).fleet.limits.destroy is DestroyRule.REFUSE:
+        ) from None
+    if (today or ctx(owner).fleet.limits.destroy) == DestroyRule.REFUSE:
         raise PlanRefused(
             f"limits.destroy: refuse forbids destroying {owner}; nothing was touched",
             next_step="keep the stack, or set `limits.destroy: allow` in the stack file to delete it with all services",

@@ -7,13 +7,19 @@ import subprocess
 from collections.abc import Iterable
 from contextlib import suppress
 from functools import cache
+from typing import Any
 
 from metalswarm.errors import SettingsError
 from metalswarm.providers.pulumi_cli import ask_pulumi
 from metalswarm.providers.selected import full_name
+from metalswarm.providers.server import runtime
 from metalswarm.providers.unsaved import unsaved
+from metalswarm.rollout.unfinished import Built, Resource
 
-__all__ = ["find_empty", "has_swarm"]
+__all__ = ["find_empty", "has_swarm", "read_built"]
+
+_OURS = "pulumi-python:dynamic/metalswarm:"
+_MEMBERS = ("ConsulMember", "SwarmNode")
 
 
 def find_empty(owner: str, clusters: Iterable[str]) -> frozenset[str]:
@@ -39,13 +45,28 @@ def has_swarm(owner: str, cluster: str) -> bool:
     return members is None or ("SwarmNode", cluster) in members
 
 
-@cache
+def read_built(owner: str) -> Built:
+    """Return the resources of all hosts. In a preview, the engine does not mention those that it will delete."""
+    killed = tuple(Resource(one.host, one.kind, one.props) for one in unsaved.earlier(owner).values() if one.host)
+    if (resources := _resources(owner)) is None:
+        runtime.warn("the state cannot be read, so this preview may omit removals that an earlier update has left")
+        return Built(None, killed)
+    outputs = ((kind, one.get("outputs") or {}) for kind, one in resources)
+    return Built(tuple(Resource(str(props["host"]), kind, props) for kind, props in outputs if "host" in props), killed)
+
+
 def _members(owner: str) -> frozenset[tuple[str, str]] | None:
     """Return type and cluster id of the resources that make hosts members. None if the state cannot be read."""
+    if (resources := _resources(owner)) is None:
+        return None
+    return frozenset((kind, str(one["inputs"].get("cluster"))) for kind, one in resources if kind in _MEMBERS)
+
+
+@cache
+def _resources(owner: str) -> list[tuple[str, dict[str, Any]]] | None:
+    """Return type and entry of each of our resources. None if the state cannot be read."""
     with suppress(OSError, subprocess.SubprocessError, ValueError, SettingsError):
         state = json.loads(ask_pulumi("stack", "export", "--stack", full_name(owner.rpartition("/")[2])))
-        kinds = ((one["type"].rpartition(":")[2], one) for one in state["deployment"].get("resources") or ())
-        return frozenset(
-            (kind, str(one["inputs"].get("cluster"))) for kind, one in kinds if kind in ("ConsulMember", "SwarmNode")
-        )
+        resources = (state["deployment"] or {}).get("resources") or ()
+        return [(one["type"].rpartition(":")[2], one) for one in resources if one["type"].startswith(_OURS)]
     return None

@@ -80,7 +80,8 @@ class TaskErrors:
         if facts is None or facts.hold:
             return ""
         try:
-            ssh = self._ctx.ssh.connect(facts.access, deadline=self._ctx.run.deadline(_SECONDS).look(_SECONDS))
+            access = self._ctx.access(host)
+            ssh = self._ctx.ssh.connect(access, deadline=self._ctx.run.deadline(_SECONDS).look(_SECONDS))
             said = ssh.script(_SCRIPT, kind, task, port, timeout=_SECONDS, check=False).stdout.strip()
         except Cancelled:
             raise

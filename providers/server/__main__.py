@@ -39,7 +39,7 @@ def workers(environment: str | None) -> int:
 
 def _summary(log: EngineLog, owner: str) -> dict[str, Any]:
     from metalswarm.providers import preview
-    from metalswarm.providers.built import read_built
+    from metalswarm.providers.stack_state import read_built
 
     report = preview.report(read_built(owner))
     log.debug(None, report.message())  # `metalswarm plan` reads it in the events of the engine

@@ -167,6 +167,10 @@ def test_a_swarm_of_which_nothing_is_left_comes_back_from_its_backup(
         lab.host(name).kill()
         members.ctx.ssh.forget(name)
     reinstall_all(lab, [label.host])
+    # These hosts have no BMC that could show them to be off.
+    with pytest.raises(MetalError, match="could create a second swarm"):
+        restore_swarm(members.ctx, CLUSTER, label.host, sealed)
+    members.want([label.host])
     ctx = members.ctx
     ensure_engine(ctx, EngineSpec(host=label.host, access=ctx.access(label.host), authority=CLUSTER))
     assert restore_swarm(ctx, CLUSTER, label.host, sealed) == label.swarm

@@ -64,7 +64,7 @@ def begin(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, told: Told) -> Callab
     def begin(wanted: dict[str, Any] | None = None, **facts: dict[str, Any]) -> Fleet:
         monkeypatch.chdir(tmp_path)
         monkeypatch.setattr(cli_process, "find_cli", lambda: cli_process.CliProcess("pulumi", ("destroy",)))
-        monkeypatch.setattr(process, "_why_outdated", "")
+        monkeypatch.setattr(process, "_is_outdated", False)
         monkeypatch.setattr(process, "_ctx", None)
         monkeypatch.setattr(process, "_asked", set())
         monkeypatch.setattr(process, "_config", {})

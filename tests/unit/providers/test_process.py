@@ -1,5 +1,7 @@
 from __future__ import annotations
 
+from contextlib import nullcontext
+
 import pytest
 
 from metalswarm.errors import PlanRefused, SettingsError
@@ -111,3 +113,20 @@ def test_a_destroy_is_refused_if_the_current_limits_cannot_be_read(begin, act, m
     with pytest.raises(PlanRefused, match=r"unknown whether limits\.destroy allows") as refused:
         process.refuse_destroy(OWNER)
     assert refused.value.seen == "pulumi config: passphrase must be set"
+
+
+@pytest.mark.parametrize("rule", ["allow", "refuse"])
+def test_a_destroy_with_a_typed_passphrase_follows_the_current_limits(begin, monkeypatch, rule) -> None:
+    def read(stack, *, secrets=True):
+        if secrets:
+            raise SettingsError(["pulumi config: passphrase must be set"])
+        return {"metalswarm:fleet": f'{{"limits": {{"destroy": "{rule}"}}}}', "metalswarm:seed": ""}
+
+    begin()
+    monkeypatch.setattr("metalswarm.providers.stack_config.read_config", read)
+    monkeypatch.delenv("PULUMI_RUN_PROGRAM", raising=False)
+    monkeypatch.setattr(process, "_is_of_today", False)
+    monkeypatch.setattr(runtime, "current_urn", lambda: "urn:pulumi:dev::shop::x::n1")
+    process.load_clients()
+    with pytest.raises(PlanRefused, match="refuse forbids") if rule == "refuse" else nullcontext():
+        process.refuse_destroy(OWNER)

@@ -47,8 +47,9 @@ def ask(tmp_path: Path) -> Callable[..., tuple[str, int]]:
             return SimpleNamespace(stdout=subprocess.run(command, env=path, capture_output=True, text=True).stdout)
 
         ssh = SimpleNamespace(script=script)
-        fleet = SimpleNamespace(facts=lambda _: SimpleNamespace(hold=None, access=None))
+        fleet = SimpleNamespace(facts=lambda _: SimpleNamespace(hold=None))
         ctx: Any = SimpleNamespace(run=Run(), fleet=fleet, ssh=SimpleNamespace(connect=lambda *_, **__: ssh))
+        ctx.access = lambda _: None
         found = TaskErrors(ctx).explain({"web": tasks}, NODES)["web"]
         return found[0].message, len(asked)
 
