@@ -27,7 +27,7 @@ class ConsulMemberProvider(HostResource):
     quiet = ("engine", "host_key")
     evicts = True
     # New secrets and certificates need only a reload.
-    disruptive = frozenset({"access", "artifact", "server"})
+    disruptive = frozenset({"access", "artifact"})
 
     def identity(self, props: dict[str, Any]) -> str:
         return f"{props['parent_id']}/consul/{props['cluster']}"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
+from metalswarm.actions import Action, Verb
 from metalswarm.advice import continue_or_read_log
 from metalswarm.cluster.quorum import Rule, waives
 from metalswarm.cluster.verdict import Refuse, Wait
@@ -74,6 +75,7 @@ def step_down(ctx: Context, spec: MemberSpec, ssh: Ssh) -> None:
     """Remove a server from Raft if the host should be a client. Do nothing if it has no Raft data."""
     if not observe_files(ssh).raft:
         return
+    ctx.run.record(Action(Verb.RESTART_CONSUL, spec.host))
     remove_member(ctx, replace(spec, server=True), destroying_cluster=False)
 
 

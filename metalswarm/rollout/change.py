@@ -107,10 +107,7 @@ def disruptions(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection
         engine.append("certificate for its new address")
     if engine:
         found.append(Line(f"Docker Engine restarts ({'; '.join(engine)})", [Action(Verb.RESTART_ENGINE)]))
-    # A client that becomes a server is not drained.
-    consul = ["as client"] if "server" in keys and not new["server"] else []
-    if "access" in keys and "artifact" in old and _new_address(old, new):
-        consul.append("new address")
+    consul = ["new address"] if "access" in keys and "artifact" in old and _new_address(old, new) else []
     if "artifact" in keys:
         versions = dict.fromkeys(str((one.get("artifact") or {}).get("version", "none")) for one in (old, new))
         consul.append(" to ".join(versions))

@@ -11,6 +11,7 @@ from metalswarm.compose.deployment import Deployment
 from metalswarm.compose.volumes import bound_volumes, with_volumes
 from metalswarm.swarm.listing import service_of
 from metalswarm.swarm.objects import Entry, name_of
+from metalswarm.swarm.spec import OWNER_LABEL
 from metalswarm.swarm.stacks_drift import digest_services
 
 __all__ = ["Bound", "LastDeployment", "service_actions", "stacks_to_deploy"]
@@ -71,8 +72,10 @@ def service_actions(
     names = [stack.name for stack in stacks]
     was, now = (digest_services([*map(_without_platforms, services)], names, seed) for services in (before, after))
     jobs = {name_of(entry) for entry in after if "JobStatus" in entry}
+    # A service that is taken over is new to this Pulumi stack.
+    ours = {name_of(entry) for entry in before if OWNER_LABEL in (entry["Spec"].get("Labels") or {})}
     for name, digest in now.items():
-        if name not in was:
+        if name not in was or name not in ours:
             yield Action(Verb.CREATE_SERVICE, cluster, name)
         elif digest != was[name] or name in jobs:
             yield Action(Verb.UPDATE_SERVICE, cluster, name)

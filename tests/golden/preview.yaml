@@ -298,7 +298,6 @@ a promotion and another label:
   - "blue: 2. n3 is demoted to worker (3 voters, 2 needed, 1 may fail)"
   - "blue: n4 becomes container manager"
   - "blue: n3 is no longer container manager"
-  - "the Consul agent restarts (as client), drained: n3"
   - "n1, n2 are updated in place (servers)"
   - "n4 is updated in place (labels, by which services may move)"
   - "1 other host is not touched"
