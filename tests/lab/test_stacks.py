@@ -326,7 +326,8 @@ def test_data_of_services_of_release_4067d1b_stays(stack: LabStack) -> None:
         "secrets": ["db-password"],
         "services": {"web": web},
     }
-    stack.up().expect()
+    # The state of that release would name the service.
+    stack.up(unforeseen=["not announced: blue: remove service web"]).expect()
     assert "web" not in services(stack)
     assert set(tasks(stack, "workloads_web")) == {"n1", "n2", "n3"}
     assert networks(stack)["app"]["Id"] == ids["networks"]
