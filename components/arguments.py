@@ -37,6 +37,7 @@ class BmcArgs(TypedDict, total=False):
     address: Required[Input[str | None]]
     ca: Input[str | int | None]
     credentials: Input[str | None]
+    driver: Input[Literal["builtin", "pyghmi"] | None]
     fingerprint: Input[str | None]
     plain_http: Input[bool | None]
     port: Input[int | None]

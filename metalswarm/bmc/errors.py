@@ -7,11 +7,22 @@ import re
 from collections.abc import Sequence
 
 from metalswarm.errors import BUSY_CODES, BmcError, BmcFault
-from metalswarm.settings.access import BmcAddress, BmcProtocol, bracketed
+from metalswarm.settings.access import BmcAddress, BmcProtocol, IpmiDriver, bracketed
 from metalswarm.settings.spec import PowerRestore
 from metalswarm.wait import Deadline
 
-__all__ = ["AGAIN", "RESTART", "SET_BY_HAND", "advice", "failure", "more_time", "other_login", "other_policy", "usual"]
+__all__ = [
+    "AGAIN",
+    "RESTART",
+    "SET_BY_HAND",
+    "advice",
+    "failure",
+    "more_time",
+    "other_login",
+    "other_policy",
+    "suggest_pyghmi",
+    "usual",
+]
 
 
 AGAIN = "run the same command again"
@@ -95,6 +106,23 @@ def advice(text: str, address: BmcAddress) -> str:
 def usual(fault: BmcFault, address: BmcAddress) -> str:
     """Return the next step of a fault over IPMI."""
     return advice(_NEXT_STEPS[fault], address)
+
+
+_PYGHMI = (
+    ". If other IPMI clients can log in to this BMC, set `hosts.{host}.bmc.driver: pyghmi` in the inventory to use "
+    "pyghmi instead of the built-in client"
+)
+
+
+def suggest_pyghmi(error: BmcError, address: BmcAddress) -> None:
+    """Add the other IPMI driver to the next step of a failed login, if our own client may be the cause.
+
+    It is not the cause of a closed port, of wrong credentials, or of a BMC that is busy or slow.
+    """
+    ours = address.protocol is BmcProtocol.IPMI and address.driver is IpmiDriver.BUILTIN
+    unexplained = (BmcFault.TIMEOUT, BmcFault.SUITE, BmcFault.PROTOCOL)
+    if ours and error.fault in unexplained and error.next_step == usual(error.fault, address):
+        error.next_step = advice(_NEXT_STEPS[error.fault].removesuffix(_SKIP) + _PYGHMI + _SKIP, address)
 
 
 def other_login(address: BmcAddress) -> str:

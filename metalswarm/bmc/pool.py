@@ -11,10 +11,11 @@ from pathlib import Path
 from typing import Protocol
 
 from metalswarm.bmc.detect import ProtocolChoice
-from metalswarm.bmc.errors import failure, other_login, usual
+from metalswarm.bmc.errors import failure, other_login, suggest_pyghmi, usual
 from metalswarm.bmc.interface import Bmc, PasswordLogin
 from metalswarm.bmc.ipmi.client import IpmiBmc
-from metalswarm.bmc.ipmi.connection import IpmiConnection
+from metalswarm.bmc.ipmi.connection import IpmiConnection, IpmiSession
+from metalswarm.bmc.ipmi.pyghmi_session import PyghmiSession
 from metalswarm.bmc.ipmi.users import IpmiPasswordLogin
 from metalswarm.bmc.limits import FailedLogins, RateLimit, SessionLimits
 from metalswarm.bmc.password_journal import NotedProfile, Records, finish, is_exhausted, profile_now, tried_so_far
@@ -26,7 +27,7 @@ from metalswarm.bmc.rmcp.packets import SUITE_3, SUITE_17, CipherSuite
 from metalswarm.bmc.rmcp.session import Session
 from metalswarm.bmc.rmcp.udp import Endpoint, Unreachable, resolve
 from metalswarm.errors import BmcError, BmcFault
-from metalswarm.settings.access import BmcAddress, BmcProtocol
+from metalswarm.settings.access import BmcAddress, BmcProtocol, IpmiDriver
 from metalswarm.settings.credentials import BmcLogin
 from metalswarm.wait import Deadline, Run
 
@@ -152,7 +153,11 @@ class BmcPool:
             bmc: IpmiBmc | RedfishBmc | None = None
             try:
                 bmc = self._connect(spoken, login, deadline)
-                bmc.open()
+                try:
+                    bmc.open()
+                except BmcError as error:
+                    suggest_pyghmi(error, spoken)
+                    raise
                 self._failed_logins.forget(endpoint)
                 yield bmc
             except BmcError as error:
@@ -171,7 +176,7 @@ class BmcPool:
             return IpmiBmc(
                 IpmiConnection(
                     address,
-                    lambda: Session(address, login, endpoint, deadline, suites=self._suites),
+                    lambda: self._session(address, login, endpoint, deadline),
                     deadline,
                     timeout=self._timeout,
                     pace=pace,
@@ -180,6 +185,11 @@ class BmcPool:
         http = self._http(address, endpoint, deadline)
         connection = RedfishConnection(address, login, http, deadline, timeout=self._timeout, pace=pace)
         return RedfishBmc(connection, self._service(endpoint))
+
+    def _session(self, address: BmcAddress, login: BmcLogin, endpoint: Endpoint, deadline: Deadline) -> IpmiSession:
+        if address.driver is IpmiDriver.PYGHMI:
+            return PyghmiSession(address, login, endpoint, deadline)
+        return Session(address, login, endpoint, deadline, suites=self._suites)
 
     def _http(self, address: BmcAddress, endpoint: Endpoint, deadline: Deadline) -> Http:
         trust = Trust(address.fingerprint, self._root / address.ca if address.ca else None)

@@ -10,6 +10,7 @@ __all__ = [
     "Access",
     "BmcAddress",
     "BmcProtocol",
+    "IpmiDriver",
     "Jump",
     "bracketed",
     "every_address",
@@ -22,6 +23,11 @@ class BmcProtocol(StrEnum):
     IPMI = "ipmi"
     REDFISH = "redfish"
     AUTO = "auto"
+
+
+class IpmiDriver(StrEnum):
+    BUILTIN = "builtin"
+    PYGHMI = "pyghmi"
 
 
 @dataclass(frozen=True)
@@ -71,6 +77,7 @@ class BmcAddress:
     :ivar ca: PEM file of that CA, relative to the project's folder; empty for the system's CAs.
     :ivar plain_http: Redfish without TLS.
     :ivar system: Redfish id of the host's system, if one BMC has several and `serial` or `uuid` do not identify it.
+    :ivar driver: client for IPMI sessions.
     """
 
     host: str
@@ -85,6 +92,7 @@ class BmcAddress:
     system: str = ""
     serial: str = ""
     uuid: str = ""
+    driver: IpmiDriver = IpmiDriver.BUILTIN
 
     @property
     def place(self) -> tuple[str, int, str]:

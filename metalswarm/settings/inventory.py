@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, TypeVar
 
-from metalswarm.settings.access import Access, BmcAddress, BmcProtocol, Jump
+from metalswarm.settings.access import Access, BmcAddress, BmcProtocol, IpmiDriver, Jump
 from metalswarm.settings.identifiers import serial_key, uuid_key
 from metalswarm.settings.inventory_model import (
     BmcDefaults,
@@ -57,8 +57,9 @@ def read_bmc(
         )
     if credentials is None or len(problems.lines) > before:
         return None
+    driver = own.driver or common.driver or IpmiDriver.BUILTIN
     if protocol is BmcProtocol.IPMI:
-        return BmcAddress(name, own.address, _port(own, common, protocol), protocol, credentials)
+        return BmcAddress(name, own.address, _port(own, common, protocol), protocol, credentials, driver=driver)
     plain = bool(common.plain_http if own.plain_http is None else own.plain_http)
     usual = _HTTP_PORT if plain else _REDFISH_PORT
     return BmcAddress(
@@ -75,6 +76,7 @@ def read_bmc(
         # A BMC with several systems finds the host's by serial number or UUID.
         serial="" if own.system else host.serial or "",
         uuid="" if own.system else host.uuid or "",
+        driver=driver if protocol is BmcProtocol.AUTO else IpmiDriver.BUILTIN,
     )
 
 
@@ -106,6 +108,8 @@ def _check(
                 problems.add(
                     (*path, key), "applies to Redfish only", "protocol: redfish or auto in the same entry", file=file
                 )
+    if own.driver and protocol is BmcProtocol.REDFISH:
+        problems.add((*path, "driver"), "applies to IPMI only", "protocol: ipmi or auto", file=file, edit=REMOVE)
     if own.redfish_port and protocol is not BmcProtocol.AUTO:
         problems.add(
             (*path, "redfish_port"),

@@ -8,7 +8,7 @@ from pydantic import BaseModel, ConfigDict, Field, GetJsonSchemaHandler, model_v
 from pydantic.json_schema import JsonSchemaValue
 from pydantic_core import CoreSchema
 
-from metalswarm.settings.access import BmcProtocol
+from metalswarm.settings.access import BmcProtocol, IpmiDriver
 from metalswarm.settings.fields import (
     Address,
     Endpoint,
@@ -67,6 +67,7 @@ class BmcDefaults(Model):
     redfish_port: Port | None = None
     ca: Line | None = None
     plain_http: Flag | None = None
+    driver: IpmiDriver | None = None
 
 
 class BmcModel(BmcDefaults):

@@ -12,6 +12,7 @@ import pytest
 from lab.bmc.service import ensure_modules
 from lab.install import missing
 from metalswarm.bmc.pool import BmcPool
+from metalswarm.settings.access import IpmiDriver
 from metalswarm.settings.credentials import BmcLogin
 from tests.bmc.ipmi.conftest import OneLogin
 from tests.bmc.simulator import PASSWORD, USER, SimulatedBmc
@@ -26,6 +27,13 @@ def ipmi_sim() -> None:
         pytest.skip("simulated BMCs need root")
     if lacking := missing():
         pytest.skip(f"simulated BMCs need the Debian packages {' '.join(lacking)}: metalswarm lab install")
+
+
+# Each session of pyghmi starts a process, which is too slow for `make test`.
+@pytest.fixture(params=[IpmiDriver.BUILTIN, pytest.param(IpmiDriver.PYGHMI, marks=pytest.mark.integration)])
+def driver(request: pytest.FixtureRequest) -> IpmiDriver:
+    """Run a test with each IPMI driver."""
+    return request.param
 
 
 def make_pool(user: str = USER, password: str = PASSWORD, **how: object) -> BmcPool:

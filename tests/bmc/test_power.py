@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import subprocess
 import time
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -31,11 +32,15 @@ def ipmitool(ip: str, *words: str, port: int = PORT, suite: int = 3) -> str:
     return done.stdout
 
 
-def opened(bmc: SimulatedBmc, seconds: float = 20):
-    return make_pool().open(bmc.address, deadline=Run().deadline(seconds))
+@pytest.fixture
+def opened(driver):
+    def _opened(bmc: SimulatedBmc, seconds: float = 20):
+        return make_pool().open(replace(bmc.address, driver=driver), deadline=Run().deadline(seconds))
+
+    return _opened
 
 
-def test_on_off_cycle_as_ipmitool_sees_it(start_bmc):
+def test_on_off_cycle_as_ipmitool_sees_it(start_bmc, opened):
     bmc = start_bmc()
     with opened(bmc) as b:
         b.power_on()
@@ -49,14 +54,14 @@ def test_on_off_cycle_as_ipmitool_sees_it(start_bmc):
     assert bmc.executed == ["power 1", "power 0", "power 1", "power 0", "power 1"]
 
 
-def test_what_ipmitool_switches_we_see(start_bmc):
+def test_what_ipmitool_switches_we_see(start_bmc, opened):
     bmc = start_bmc()
     ipmitool(bmc.ip, "chassis", "power", "on")
     with opened(bmc) as b:
         assert b.power() is Power.ON
 
 
-def test_soft_then_hard_off(start_bmc):
+def test_soft_then_hard_off(start_bmc, opened):
     bmc = start_bmc()
     bmc.power(1)
     with opened(bmc) as b:
@@ -68,7 +73,7 @@ def test_soft_then_hard_off(start_bmc):
     assert bmc.executed[1:] == ["shutdown 1", "power 0"]
 
 
-def test_a_chassis_that_refuses_is_named_with_its_code(start_bmc):
+def test_a_chassis_that_refuses_is_named_with_its_code(start_bmc, opened):
     bmc = start_bmc()
     (bmc.folder / "refuse-power").touch()
     with pytest.raises(BmcError) as caught, opened(bmc) as b:
@@ -78,7 +83,7 @@ def test_a_chassis_that_refuses_is_named_with_its_code(start_bmc):
     assert bmc.executed == []
 
 
-def test_off_that_never_happens_is_bounded_and_named(start_bmc):
+def test_off_that_never_happens_is_bounded_and_named(start_bmc, opened):
     bmc = start_bmc()
     bmc.power(1)
     (bmc.folder / "ignore-power-0").touch()
@@ -90,7 +95,7 @@ def test_off_that_never_happens_is_bounded_and_named(start_bmc):
     assert "power 1" not in bmc.executed
 
 
-def test_boot_flags_round_trip_and_ipmitool_agrees(start_bmc):
+def test_boot_flags_round_trip_and_ipmitool_agrees(start_bmc, opened):
     bmc = start_bmc(boot_flags=True)
     with opened(bmc, 30) as b:
         for target in (BootTarget.PXE, BootTarget.DISK, BootTarget.OPTICAL, BootTarget.SETUP, BootTarget.USB):
@@ -109,7 +114,7 @@ def test_boot_flags_round_trip_and_ipmitool_agrees(start_bmc):
         assert b.boot_device() == BootDevice(BootTarget.DEFAULT)
 
 
-def test_flags_do_not_run_out(start_bmc):
+def test_flags_do_not_run_out(start_bmc, opened):
     """The module writes an expiry of 60 s beside the flags unless the time-out was cleared before."""
     bmc = start_bmc(boot_flags=True)
     kept = Path(bmc.folder / "bootflags")
@@ -118,7 +123,7 @@ def test_flags_do_not_run_out(start_bmc):
     assert kept.read_text().split() == ["8004000000", "0"]
 
 
-def test_a_restore_policy_is_one_for_us_ipmitool_and_redfish(start_bmc):
+def test_a_restore_policy_is_one_for_us_ipmitool_and_redfish(start_bmc, opened):
     """ipmi_sim with the lab's module, whose file is what the lab's Redfish shows; it outlasts a restart of the BMC."""
     bmc = start_bmc(boot_flags=True)
     machine = RedfishLabMachine(bmc.folder, bmc.folder / "bootflags", bmc.folder / "restore")
@@ -146,7 +151,7 @@ def test_a_restore_policy_is_one_for_us_ipmitool_and_redfish(start_bmc):
     assert shown() == "always-on"
 
 
-def test_a_bmc_without_a_restore_policy_is_told_what_to_do(start_bmc):
+def test_a_bmc_without_a_restore_policy_is_told_what_to_do(start_bmc, opened):
     """ipmi_sim as it comes knows no such command."""
     bmc = start_bmc()
     with pytest.raises(BmcError, match="does not support setting the power restore policy") as caught, opened(bmc) as b:
@@ -155,7 +160,7 @@ def test_a_bmc_without_a_restore_policy_is_told_what_to_do(start_bmc):
     assert "protocol: redfish" in str(caught.value)
 
 
-def test_a_bmc_that_drops_the_flags_is_found_out(start_bmc):
+def test_a_bmc_that_drops_the_flags_is_found_out(start_bmc, opened):
     """ipmi_sim without the module answers success and forgets the valid bit."""
     bmc = start_bmc()
     with pytest.raises(BmcError) as caught, opened(bmc) as b:

@@ -3,18 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Set
+from typing import Protocol
 
 from metalswarm.bmc.errors import AGAIN, RESTART, advice, failure
 from metalswarm.bmc.ipmi.commands import BUSY, NOT_NOW, describe, require
 from metalswarm.bmc.limits import RateLimit
 from metalswarm.bmc.rmcp.packets import Reply, Request
-from metalswarm.bmc.rmcp.session import FormerSession, NoReply, Session
+from metalswarm.bmc.rmcp.session import FormerSession, NoReply
 from metalswarm.bmc.rmcp.udp import Unreachable
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress
 from metalswarm.wait import Deadline, Limit, Progress
 
-__all__ = ["IpmiConnection"]
+__all__ = ["IpmiConnection", "IpmiSession"]
 
 
 # Seconds without an answer until a new session is opened: the BMC may have forgotten the old one.
@@ -28,6 +29,25 @@ _RESTART_PAUSE = 0.5
 _LOST = f"{AGAIN}, because the BMC has stopped answering for a moment. If it does so again, {RESTART}"
 
 
+class IpmiSession(Protocol):
+    """Session of an IPMI driver. :class:`metalswarm.bmc.rmcp.session.Session` describes the members."""
+
+    former: list[FormerSession]
+
+    @property
+    def guid(self) -> bytes: ...
+
+    def login(self, *, timeout: float) -> None: ...
+
+    def request(self, request: Request, limit: Deadline) -> Reply: ...
+
+    def patience(self, least: float) -> float: ...
+
+    def more_time(self, limit: Deadline) -> str | None: ...
+
+    def close(self) -> None: ...
+
+
 class IpmiConnection:
     """Connection with at most one session at a time.
 
@@ -39,7 +59,7 @@ class IpmiConnection:
     def __init__(
         self,
         address: BmcAddress,
-        session: Callable[[], Session],
+        session: Callable[[], IpmiSession],
         deadline: Deadline,
         *,
         timeout: float,
@@ -50,7 +70,7 @@ class IpmiConnection:
         self._new_session = session
         self._timeout = timeout
         self._pace = pace
-        self._session: Session | None = None
+        self._session: IpmiSession | None = None
         self._former: list[FormerSession] = []
 
     def open(self) -> None:
@@ -126,13 +146,13 @@ class IpmiConnection:
             next_step=(session and session.more_time(limit)) or advice(_LOST, self.address),
         )
 
-    def _login(self, limit: Deadline) -> Session:
+    def _login(self, limit: Deadline) -> IpmiSession:
         session = self._new_session()
         session.former.extend(self._former)
         session.login(timeout=Limit(max(0.0, limit.remaining), limit.setting))
         return session
 
-    def _relogin(self, limit: Deadline, tried: list[str]) -> Session:
+    def _relogin(self, limit: Deadline, tried: list[str]) -> IpmiSession:
         """Log in again. A closed port means that the BMC restarts, so wait for it."""
         while True:
             try:

@@ -29,7 +29,7 @@ from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.credentials import BmcLogin
 from metalswarm.wait import Deadline
 
-__all__ = ["FormerSession", "NoReply", "Session", "refusal"]
+__all__ = ["FormerSession", "NoReply", "Session", "check_lengths", "refusal"]
 
 
 _FAULTS: dict[int, tuple[BmcFault, str]] = {
@@ -62,6 +62,21 @@ def refusal(address: BmcAddress, refused: LoginRefused, tried: Sequence[str]) ->
     if refused.status == Status.UNAUTHORIZED_NAME:
         error.next_step = f"{advice(_LOCKED, address)}{error.next_step}"
     return error
+
+
+def check_lengths(address: BmcAddress, name: bytes, password: bytes) -> None:
+    """Refuse credentials that are too long for IPMI 2.0.
+
+    :raises BmcError: AUTH.
+    """
+    for field, value, most in (("user name", name, rakp.NAME_BYTES), ("password", password, rakp.PASSWORD_BYTES)):
+        if len(value) > most:
+            raise failure(
+                address,
+                BmcFault.AUTH,
+                f"{field} of credential profile '{address.credentials}' is {len(value)} bytes long; IPMI 2.0 allows at "
+                f"most {most}",
+            )
 
 
 # Seconds to wait for a RAKP answer before the login starts over; BMCs handle repeated RAKP messages badly. The short
@@ -181,7 +196,7 @@ class Session:
             NO_SLOT and TIMEOUT at the timeout or the deadline.
         :raises Cancelled: the run was cancelled.
         """
-        self._check_lengths()
+        check_lengths(self._address, self._name, self._password)
         limit = self._deadline.within(timeout)
         try:
             self._wire = UdpWire(self._endpoint, self._run, self._address.host)
@@ -195,19 +210,6 @@ class Session:
         except BaseException:
             self.close()
             raise
-
-    def _check_lengths(self) -> None:
-        for field, value, most in (
-            ("user name", self._name, rakp.NAME_BYTES),
-            ("password", self._password, rakp.PASSWORD_BYTES),
-        ):
-            if len(value) > most:
-                raise failure(
-                    self._address,
-                    BmcFault.AUTH,
-                    f"{field} of credential profile '{self._address.credentials}' is {len(value)} bytes long; IPMI 2.0 "
-                    f"allows at most {most}",
-                )
 
     def _login(self, limit: Deadline) -> None:
         refused_slot: LoginRefused | None = None

@@ -7,7 +7,7 @@ import pytest
 
 from lab.bmc.responder import Behaviour, Responder
 from metalswarm.bmc.pool import BmcPool
-from metalswarm.settings.access import BmcAddress, BmcProtocol
+from metalswarm.settings.access import BmcAddress, BmcProtocol, IpmiDriver
 from metalswarm.settings.credentials import BmcLogin
 
 USER, PASSWORD = "admin", "s3cret-of-test"
@@ -21,8 +21,8 @@ class OneLogin:
         return self.login
 
 
-def address_of(responder: Responder) -> BmcAddress:
-    return BmcAddress("n1", responder.address, responder.port, BmcProtocol.IPMI, "rack")
+def address_of(responder: Responder, driver: IpmiDriver = IpmiDriver.BUILTIN) -> BmcAddress:
+    return BmcAddress("n1", responder.address, responder.port, BmcProtocol.IPMI, "rack", driver=driver)
 
 
 @pytest.fixture

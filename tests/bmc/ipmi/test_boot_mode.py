@@ -21,10 +21,10 @@ SHOWN = {"BootSourceOverrideMode": "Legacy"}
 
 
 @pytest.mark.parametrize(("efi", "first"), [(True, "a0"), (False, "80"), (None, "80")])
-def test_the_flag_over_ipmi_byte_for_byte(start, pool, efi, first) -> None:
+def test_the_flag_over_ipmi_byte_for_byte(start, pool, driver, efi, first) -> None:
     """IPMI 2.0, table 28-14, parameter 5: bit 5 of the first byte is the mode, and there is none for "either"."""
     responder = start()
-    with pool.open(address_of(responder), deadline=Run().deadline(20)) as bmc:
+    with pool.open(address_of(responder, driver), deadline=Run().deadline(20)) as bmc:
         bmc.set_boot_device(BootTarget.PXE, once=True, efi=efi)
         assert responder.flags.hex() == f"{first}04000000"
         assert bmc.boot_device() == BootDevice(BootTarget.PXE, once=True, efi=bool(efi))
@@ -34,10 +34,10 @@ def test_the_flag_over_ipmi_byte_for_byte(start, pool, efi, first) -> None:
     ("last", "sent"),
     [("e008000000", "a0"), ("2004000000", "a0"), ("0004000000", "80"), ("0000000000", "80")],
 )
-def test_without_a_mode_ipmi_repeats_that_of_the_last_boot_flags(start, pool, last, sent) -> None:
+def test_without_a_mode_ipmi_repeats_that_of_the_last_boot_flags(start, pool, driver, last, sent) -> None:
     responder = start()
     responder.flags = bytes.fromhex(last)
-    with pool.open(address_of(responder), deadline=Run().deadline(20)) as bmc:
+    with pool.open(address_of(responder, driver), deadline=Run().deadline(20)) as bmc:
         bmc.set_boot_device(BootTarget.PXE, once=True, efi=None)
     assert responder.flags.hex() == f"{sent}04000000"
 
@@ -54,7 +54,9 @@ def test_without_a_mode_ipmi_repeats_that_of_the_last_boot_flags(start, pool, la
         ),
     ],
 )
-def test_a_mode_that_is_not_kept_over_ipmi_is_found_out_and_its_cure_named(start, pool, efi, change, next_step) -> None:
+def test_a_mode_that_is_not_kept_over_ipmi_is_found_out_and_its_cure_named(
+    start, pool, driver, efi, change, next_step
+) -> None:
     responder = start()
     kept = responder.memory.set_flags
 
@@ -62,7 +64,7 @@ def test_a_mode_that_is_not_kept_over_ipmi_is_found_out_and_its_cure_named(start
         kept(bytes((change(flags[0]), *flags[1:])), lasting=lasting)
 
     responder.memory.set_flags = keep
-    with pool.open(address_of(responder), deadline=hurried().deadline(600)) as bmc:
+    with pool.open(address_of(responder, driver), deadline=hurried().deadline(600)) as bmc:
         with pytest.raises(BmcError) as caught:
             bmc.set_boot_device(BootTarget.PXE, once=True, efi=efi)
         bmc.set_boot_device(BootTarget.DEFAULT, once=False, efi=efi)

@@ -21,13 +21,13 @@ OFF, ON, SOFT = 0, 1, 5
 
 
 @pytest.fixture
-def opened(start, pool):
+def opened(start, pool, driver):
     """(responder, bmc) with the given behaviour, for one block."""
 
     @contextmanager
     def _opened(seconds=20.0, run=None, **behaviour):
         responder = start(**behaviour)
-        with pool.open(address_of(responder), deadline=(run or Run()).deadline(seconds)) as bmc:
+        with pool.open(address_of(responder, driver), deadline=(run or Run()).deadline(seconds)) as bmc:
             yield responder, bmc
 
     return _opened
@@ -142,12 +142,12 @@ def test_power_that_never_comes_is_an_error_with_the_attempts(opened):
         assert responder.executed == []
 
 
-def test_a_lost_answer_to_off_is_settled_by_reading_the_state(start, pool):
+def test_a_lost_answer_to_off_is_settled_by_reading_the_state(start, pool, driver):
     """The control arrives, its answer does not: it must not be sent again."""
     responder = start()
     responder.power = 1
     responder.faults.set(Rule("ask:control:*", Action.RESTART))
-    with pool.open(address_of(responder), deadline=hurried().deadline(100)) as bmc:
+    with pool.open(address_of(responder, driver), deadline=hurried().deadline(100)) as bmc:
         bmc.power_off(soft=0)
         assert bmc.power() is Power.OFF
     assert responder.executed == [OFF]
@@ -158,10 +158,10 @@ def test_a_busy_bmc_is_asked_again(opened):
         assert bmc.power() is Power.OFF
 
 
-def test_a_bmc_that_forgot_the_session_gets_a_new_one(start):
+def test_a_bmc_that_forgot_the_session_gets_a_new_one(start, driver):
     run, responder = hurried(), start()
     pool = BmcPool(OneLogin(BmcLogin(USER, PASSWORD)), sessions=1, per_subnet=1, interval=0, timeout=300)
-    with pool.open(address_of(responder), deadline=run.deadline(600)) as bmc:
+    with pool.open(address_of(responder, driver), deadline=run.deadline(600)) as bmc:
         assert bmc.power() is Power.OFF
         responder.forget_sessions()
         responder.power = 1
@@ -231,12 +231,12 @@ def test_cancel_ends_a_wait_for_power(opened):
         assert time.monotonic() - began < 25
 
 
-def test_commands_keep_their_distance(start):
+def test_commands_keep_their_distance(start, driver):
     pool = BmcPool(OneLogin(BmcLogin(USER, PASSWORD)), sessions=1, per_subnet=1, interval=0.2)
     responder = start()
     began = time.monotonic()
     for _ in range(2):  # the distance is the BMC's, not the session's
-        with pool.open(address_of(responder), deadline=Run().deadline(10)) as bmc:
+        with pool.open(address_of(responder, driver), deadline=Run().deadline(10)) as bmc:
             bmc.power()
             bmc.power()
     assert time.monotonic() - began >= 0.6

@@ -17,11 +17,11 @@ SET = (0, 0x06)
 
 
 @pytest.fixture
-def opened(start, pool):
+def opened(start, pool, driver):
     @contextmanager
     def _opened(**behaviour):
         responder = start(**behaviour)
-        address = address_of(responder)
+        address = address_of(responder, driver)
         with pool.open(address, deadline=Run().deadline(20)) as bmc:
             yield responder, restoring(bmc, address)
 

@@ -40,3 +40,22 @@ def test_a_default_port_is_that_of_its_protocol(defaults, own, ports, by_rack) -
     assert found is not None
     assert found.protocol is BmcProtocol(own.get("protocol") or defaults.get("protocol") or "ipmi")
     assert (found.port, found.redfish_port) == ports
+
+
+@pytest.mark.parametrize(
+    ("defaults", "own", "driver"),
+    [
+        ({}, {}, "builtin"),
+        ({}, {"driver": "pyghmi"}, "pyghmi"),
+        ({"driver": "pyghmi"}, {"protocol": "auto"}, "pyghmi"),
+        ({"driver": "pyghmi"}, {"driver": "builtin"}, "builtin"),
+        ({"driver": "pyghmi"}, {"protocol": "redfish"}, "builtin"),
+        ({}, {"driver": "pyghmi", "protocol": "redfish"}, None),
+    ],
+)
+def test_the_ipmi_driver_is_that_of_the_host_or_the_default(defaults, own, driver) -> None:
+    host = HostModel.model_validate({"address": "10.0.0.1", "bmc": {"address": "10.9.0.1", **own}})
+    problems = Problems()
+    bmc = read_bmc("n1", host, BmcDefaults(credentials="default", **defaults), Path(), problems, "inventory.yaml")
+    assert (bmc and bmc.driver) == driver
+    assert ("applies to IPMI only" in str(problems.lines)) == (driver is None)
