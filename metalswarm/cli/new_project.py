@@ -79,12 +79,16 @@ def complete_project(folder: Path) -> tuple[dict[Path, str], list[str]]:
             next_step="run the same command in an empty folder outside this project, which gets a project of its own",
         )
     plugins = project.get("plugins") or {}
-    if any(one.get("name") == "pulumi-python" for one in plugins.get("providers") or ()):
-        return {}, []
+    into = [f"cd {shlex.quote(str(folder))}"] if folder != Path() else []
+    if named := [one for one in plugins.get("providers") or () if one.get("name") == "pulumi-python"]:
+        # A copy of an example names the plugin, but does not have it.
+        if Path(str(named[0].get("path"))) != Path("plugin") or (folder / "plugin" / _LAUNCHER).exists():
+            return {}, []
+        texts, commands = _environment(folder)
+        return texts, [*into, *commands]
     texts, commands = _environment(folder)
     # A comment does no harm when it is pasted with the commands.
     add = f"# In Pulumi.yaml, add {_PLUGIN[-1].strip()[2:]} to plugins.providers" if plugins else _append(file, _PLUGIN)
-    into = [f"cd {shlex.quote(str(folder))}"] if folder != Path() else []
     return texts, [*into, add, *commands]
 
 

@@ -15,6 +15,7 @@ from typer.testing import CliRunner
 
 from metalswarm.cli.ci_files import ci_files
 from metalswarm.cli.init import app
+from metalswarm.cli.new_project import complete_project
 from metalswarm.cli.validate import app as validate
 from metalswarm.discover.write import write_down
 from metalswarm.errors import SettingsError
@@ -37,6 +38,8 @@ plugins:
 @pytest.fixture
 def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     (tmp_path / "Pulumi.yaml").write_text(PROJECT)
+    (tmp_path / "plugin").mkdir()
+    (tmp_path / "plugin" / "pulumi-resource-pulumi-python").touch()
     (tmp_path / "inventory").mkdir()
     (tmp_path / "schema").symlink_to(CHECKOUT / "schema")
     monkeypatch.chdir(tmp_path / "inventory")
@@ -256,6 +259,15 @@ def test_a_program_of_its_own_needs_no_host(tmp_path: Path, monkeypatch: pytest.
     done = CliRunner().invoke(app, [], catch_exceptions=False)
     assert done.output.startswith("wrote plugin/pulumi-resource-pulumi-python\n")
     assert "\nNext:\n  printf " in done.output
+
+
+def test_a_project_that_names_the_plugin_gets_it_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "Pulumi.yaml").write_text(PROJECT)
+    monkeypatch.chdir(tmp_path)
+    done = CliRunner().invoke(app, [], catch_exceptions=False)
+    assert done.output.startswith("wrote plugin/pulumi-resource-pulumi-python\n")
+    assert "Pulumi.yaml" not in done.output
+    assert complete_project(tmp_path) == ({}, [])
 
 
 def test_a_project_in_another_language_is_refused_unchanged(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
