@@ -13,6 +13,7 @@ __all__ = [
     "ClusterArgs",
     "ConsulArgs",
     "DiskArgs",
+    "DockerHostArgs",
     "DockerStackArgs",
     "HookArgs",
     "HostArgs",
@@ -23,7 +24,9 @@ __all__ = [
     "PoolArgs",
     "ReadyArgs",
     "SshArgs",
+    "StackEngineArgs",
     "SwarmArgs",
+    "SwarmClusterArgs",
 ]
 
 
@@ -71,6 +74,43 @@ class DiskArgs(TypedDict, total=False):
     kind: Input[Literal["hdd", "ssd", "nvme"] | None]
     model: Input[str]
     size: Input[int | str | Mapping[str, Any] | None]
+
+
+class DockerHostArgs(TypedDict, total=False):
+    address: Required[Input[Any]]
+    availability: Input[Literal["active", "pause", "drain"]]
+    blank: Input[bool | None]
+    bmc: Required[Input[str | BmcArgs]]
+    boot_device: Input[Literal["default", "disk", "pxe"]]
+    boot_mode: Input[Literal["uefi", "legacy"] | None]
+    disk: Input[DiskArgs | None]
+    engine: Input[Literal["managed", "keep"]]
+    evict: Input[bool]
+    generation: Input[int]
+    hold: Input[str | None]
+    hooks: Input[Mapping[str, HookArgs | Literal["none"]]]
+    host_key: Input[str | None]
+    labels: Input[Mapping[str, str | int]]
+    lost: Input[bool]
+    macs: Input[Sequence[str]]
+    max_unavailable: Input[int | None]
+    on_destroy: Input[Literal["keep", "off", "reinstall"]]
+    on_leave: Input[Literal["keep", "off", "reinstall"]]
+    on_stuck: Input[Literal["wait", "force", "stop"]]
+    power: Input[Literal["on", "off"]]
+    power_restore: Input[Literal["off", "previous", "on"] | None]
+    protected: Input[bool]
+    rack: Input[str | int | None]
+    ready: Input[ReadyArgs | None]
+    reboot: Input[str | int | None]
+    serial: Input[str | int | None]
+    settings: Input[HostSettingsArgs]
+    ssh: Input[SshArgs]
+    system: Input[str | None]
+    tuning: Input[str | None]
+    user_data: Input[str | None]
+    uuid: Input[str | None]
+    wipe: Input[Literal["system", "all"] | Sequence[DiskArgs] | None]
 
 
 class DockerStackArgs(TypedDict, total=False):
@@ -184,10 +224,34 @@ class SshArgs(TypedDict, total=False):
     user: Input[str | int | None]
 
 
+class StackEngineArgs(TypedDict, total=False):
+    sha256: Input[str | None]
+    sha256_url: Input[str | None]
+    url: Input[str | None]
+    version: Input[str | None]
+
+
 class SwarmArgs(TypedDict, total=False):
     address_pool: Input[str]
     data_path_port: Input[int]
     interface: Input[str | None]
     port: Input[int]
     rebalance: Input[bool]
+    subnet_size: Input[int]
+
+
+class SwarmClusterArgs(TypedDict, total=False):
+    address_pool: Input[str]
+    backup: Input[BackupArgs]
+    data_path_port: Input[int]
+    id: Input[str | None]
+    identity: Input[IdentityArgs]
+    interface: Input[str | None]
+    manager: Input[ManagerArgs]
+    override: Input[
+        Sequence[Literal["address", "birth", "identity", "last", "needed", "networks", "quorum", "tolerance", "voters"]]
+    ]
+    port: Input[int]
+    rebalance: Input[bool]
+    stacks: Input[Mapping[str, str | Sequence[str] | DockerStackArgs]]
     subnet_size: Input[int]

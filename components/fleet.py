@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 import pulumi
@@ -26,12 +26,16 @@ from metalswarm.providers.fleet_plan import FleetPlan
 from metalswarm.providers.hook import Hook
 from metalswarm.providers.host_ready import HostReady
 from metalswarm.providers.selected import for_stack
-from metalswarm.settings.spec import Fleet, HostSpec, Moment
+from metalswarm.settings.in_components import Kind
+from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec, Moment
 
-__all__ = ["SWARM", "BuiltFleet", "build_fleet"]
+__all__ = ["SWARM", "BuiltFleet", "Waits", "build_fleet"]
 
 SWARM = "metalswarm:index:Swarm"
 """Type of the component that holds those of a cluster if the program describes it."""
+
+Waits = Mapping[tuple[Kind, str], pulumi.Input[Sequence[pulumi.Input[pulumi.Resource]]] | None]
+"""Resources of the program that a host or a layer of a cluster waits for, by the name of the host or cluster."""
 
 
 @dataclass
@@ -51,16 +55,26 @@ class BuiltFleet:
     managers: dict[str, StackEngine] = field(default_factory=dict)
     workloads: dict[str, Workloads] = field(default_factory=dict)
 
+    def cluster(self, name: str) -> ClusterSpec:
+        """Return the cluster with this name. A renamed one has another id."""
+        return next(cluster for cluster in self.fleet.clusters.values() if cluster.name == name)
+
+    def swarm(self, name: str) -> SwarmCluster:
+        """Return the swarm of the cluster with this name."""
+        return self.swarms[self.cluster(name).id]
+
 
 async def build_fleet(
     fleet: Fleet,
     secrets: Mapping[str, Secrets] | None = None,
     options: Mapping[str, pulumi.ResourceOptions] | None = None,
+    waits: Waits | None = None,
 ) -> BuiltFleet:
     """Register every resource that the settings ask for.
 
     :param secrets: result of :func:`metalswarm.components.inputs.read_secrets`; None reads them here.
     :param options: for the components of a cluster, by its name. Its hosts wait for the same resources.
+    :param waits: further dependencies of single components.
     """
     try:
         secrets = read_secrets(fleet) if secrets is None else secrets
@@ -75,9 +89,17 @@ async def build_fleet(
     ready: dict[str, HostReady] = {}
     engines: dict[str, DockerEngine] = {}
     hooks: dict[str, list[Hook]] = {}
+
+    def waiting(opts: pulumi.ResourceOptions, kind: Kind, *names: str) -> pulumi.ResourceOptions:
+        """Add the dependencies that the program gives for components."""
+        for name in names:
+            if (first := (waits or {}).get((kind, name))) is not None:
+                opts = pulumi.ResourceOptions.merge(opts, pulumi.ResourceOptions(depends_on=first))
+        return opts
+
     # A boot host of this stack is ready before it serves, and is released after its service.
     for name in sorted({boot.place for boot in fleet.boot} & set(fleet.hosts)):
-        built.hosts[name] = ReadyHost(fleet.hosts[name], fleet, after)
+        built.hosts[name] = ReadyHost(fleet.hosts[name], fleet, waiting(after, Kind.DOCKER_HOST, name))
     services = {}
     for boot in fleet.boot:
         server = built.hosts[boot.place].ready if boot.place in built.hosts else None
@@ -104,7 +126,7 @@ async def build_fleet(
     for name, host in fleet.hosts.items():
         await asyncio.sleep(0)  # the engine works on the first hosts while the others are built
         if name not in built.hosts:
-            needed = of_cluster(host.cluster, after_boot(host)).depends_on
+            needed = waiting(of_cluster(host.cluster, after_boot(host)), Kind.DOCKER_HOST, name).depends_on
             built.hosts[name] = ReadyHost(host, fleet, pulumi.ResourceOptions(depends_on=needed))
         host_ready = built.hosts[name].ready
         if host_ready is None:
@@ -118,10 +140,15 @@ async def build_fleet(
         # It waits for its servers, which never come without their boot service.
         opts = of_cluster(name, after)
         consul_opts = of_cluster(name, after_boot(*fleet.members(name)))
+        # The barriers would time out while a voter waits for a resource of the program.
+        voters = sorted({*cluster.consul_servers, *cluster.managers, *cluster.container_managers})
+        consul_opts = waiting(waiting(consul_opts, Kind.DOCKER_HOST, *voters), Kind.CONSUL_CLUSTER, cluster.name)
         consul = built.consul[name] = ConsulCluster(cluster, fleet, ready, hooks, consul_opts, engines)
-        swarm = built.swarms[name] = SwarmCluster(cluster, fleet, ready, engines, consul, opts)
+        swarm_opts = waiting(opts, Kind.SWARM_CLUSTER, cluster.name)
+        swarm = built.swarms[name] = SwarmCluster(cluster, fleet, ready, engines, consul, swarm_opts)
         if cluster.manager.driver.on_hosts:
-            built.managers[name] = StackEngine(cluster, fleet, ready, swarm, opts)
+            manager_opts = waiting(opts, Kind.STACKENGINE, cluster.name)
+            built.managers[name] = StackEngine(cluster, fleet, ready, swarm, manager_opts)
         if cluster.has_stacks:
             built.workloads[name] = Workloads(cluster, fleet, swarm, secrets.get(name, {}), opts)
     for name, host_ready in ready.items():

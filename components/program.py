@@ -14,7 +14,7 @@ from pulumi.runtime.settings import SETTINGS
 from metalswarm.cluster.parallel import advice
 from metalswarm.components.contents import update_contents
 from metalswarm.components.destroying import describe_destroy
-from metalswarm.components.fleet import BuiltFleet, build_fleet
+from metalswarm.components.fleet import BuiltFleet, Waits, build_fleet
 from metalswarm.components.inputs import Secrets, read_secrets
 from metalswarm.components.outputs import fleet_outputs
 from metalswarm.components.sdk import trim
@@ -73,14 +73,16 @@ async def register(
     secrets: Mapping[str, Secrets],
     more: Callable[[BuiltFleet], None] | None = None,
     options: Mapping[str, pulumi.ResourceOptions] | None = None,
+    waits: Waits | None = None,
 ) -> None:
     """Register all resources, wait for them, and report failed hosts.
 
     :param more: registers further resources.
     :param options: as in :func:`metalswarm.components.fleet.build_fleet`.
+    :param waits: as there.
     :raises pulumi.RunError: a resource has failed.
     """
-    built = await build_fleet(fleet, secrets, options)
+    built = await build_fleet(fleet, secrets, options, waits)
     # After the plan: a refused update changes nothing.
     AppliedSettings(fleet, pulumi.ResourceOptions(depends_on=[built.plan]))
     if more is not None:

@@ -103,6 +103,11 @@ class SwarmCluster(pulumi.ComponentResource):
         return docker_access(self._cluster, self._fleet, self.formed)
 
     @property
+    def node_ids(self) -> dict[str, Output[str]]:
+        """Ids of the swarm's nodes, by host."""
+        return {host: node.node_id for host, node in self.nodes.items()}
+
+    @property
     def endpoints(self) -> Output[list[str]]:
         """Addresses of the Docker API, one for each manager, when the swarm runs."""
         listed = fleet_outputs(self._fleet)[self._cluster.name].split()

@@ -7,11 +7,12 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from metalswarm.components.program import run
+    from metalswarm.components.public import ConsulCluster, DockerHost, StackEngine, SwarmCluster
     from metalswarm.components.swarm import Swarm
 
-__all__ = ["Swarm", "run"]
+__all__ = ["ConsulCluster", "DockerHost", "StackEngine", "Swarm", "SwarmCluster", "run"]
 
-_MODULES = {"Swarm": "swarm", "run": "program"}
+_MODULES = {**dict.fromkeys(__all__, "public"), "Swarm": "swarm", "run": "program"}
 
 
 def __getattr__(name: str) -> Any:
@@ -19,4 +20,6 @@ def __getattr__(name: str) -> Any:
     if name not in _MODULES:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     import_module("metalswarm.components.provider_start").start_provider()
-    return getattr(import_module(f"metalswarm.components.{_MODULES[name]}"), name)
+    # Stored, because a program may ask for `DockerHost` hundreds of times.
+    globals()[name] = getattr(import_module(f"metalswarm.components.{_MODULES[name]}"), name)
+    return globals()[name]

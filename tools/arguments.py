@@ -6,7 +6,7 @@ import json
 import re
 import subprocess
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -31,6 +31,12 @@ _PLAIN = {"string": "str", "integer": "int", "number": "float", "boolean": "bool
 _FIRST = ("HostModel", "PoolModel", "ClusterModel")
 # `Swarm` sets the first two. The last one is the older way to `stacks`.
 _LEFT_OUT = ("cluster", "purpose", "workloads")
+# Keyword arguments of the four components: the definitions that they come from, and keys that are given otherwise.
+_COMPONENTS = {
+    "DockerHost": (("HostModel", "PoolModel"), ("hosts",)),
+    "SwarmCluster": (("ClusterModel", "SwarmSpec"), ("consul", "managers", "swarm")),
+    "StackEngine": (("ManagerModel",), ("driver", "key", "nodes", "password", "registry")),
+}
 
 
 def write_arguments() -> Path:
@@ -45,6 +51,8 @@ def arguments() -> str:
     types = _Types({name: one for schema in schemas for name, one in schema["$defs"].items()})
     for name in _FIRST:
         types.of({"$ref": name})
+    for name, (sources, left_out) in _COMPONENTS.items():
+        types.combine(name, sources, left_out)
     names = sorted(name for name in types.texts if name.endswith("Args"))
     text = f"{_HEAD}__all__ = {json.dumps(names)}\n\n" + "\n\n".join(types.texts[name] for name in names)
     formatter = [sys.executable, "-m", "ruff", "format", "--stdin-filename", str(FILE), "-"]
@@ -75,6 +83,13 @@ class _Types:
         kinds = schema.get("type", [])
         kinds = [kinds] if isinstance(kinds, str) else kinds
         return " | ".join(dict.fromkeys(self._one(kind, schema) for kind in kinds)) or "Any"
+
+    def combine(self, title: str, sources: Sequence[str], left_out: Sequence[str]) -> None:
+        """Add a class with the keys of several definitions."""
+        parts = [self._definitions[name] for name in sources]
+        keys = {key: value for part in parts for key, value in part["properties"].items() if key not in left_out}
+        required = [key for part in parts for key in part.get("required", ())]
+        self._class({"title": title, "properties": dict(sorted(keys.items())), "required": required})
 
     def _one(self, kind: str, schema: Mapping[str, Any]) -> str:
         if kind == "array":

@@ -7,12 +7,15 @@ import binascii
 import json
 import os
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, NoReturn
 
 from metalswarm.errors import SettingsError
+from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import Fleet
+from metalswarm.settings.yaml_files import read_yaml
 
 __all__ = ["SEED_BYTES", "BmcLogin", "Credentials", "correction", "secret_names", "setup_commands"]
 
@@ -84,16 +87,22 @@ class Credentials:
         self._env = env
 
     @classmethod
-    def from_config(cls, config: Mapping[str, str], env: Mapping[str, str] = os.environ) -> Credentials:
+    def from_config(
+        cls, config: Mapping[str, str], env: Mapping[str, str] = os.environ, project: str = ""
+    ) -> Credentials:
         """Select the project's keys from a stack's configuration and an environment.
 
         :param config: configuration as in a dynamic provider's `configure`: `metalswarm:bmc-default` -> value.
         :param env: variables `METALSWARM_BMC_<PROFILE>`, `_SSH_<PROFILE>`, `_MANAGER_<PROFILE>`, `_HOOK_<PROFILE>`,
             `_SECRET_<PROFILE>`, `_REGISTRY_<PROFILE>` and `_SEED`. With `_FILE` appended, each names a file that holds
             the value.
+        :param project: the keys of this Pulumi project are kept too, because a program can name one as the key of
+            StackEngine; default: the project of the current directory.
         """
+        if not project and any(not key.startswith(f"{_PROJECT}:") for key in config):
+            project = _nearest_project()
         return cls(
-            {key: value for key, value in config.items() if key.startswith(f"{_PROJECT}:")},
+            {key: value for key, value in config.items() if key.startswith((f"{_PROJECT}:", f"{project}:"))},
             {key: value for key, value in env.items() if key.startswith(f"{_PROJECT.upper()}_")},
         )
 
@@ -147,12 +156,33 @@ class Credentials:
     def manager_key(self, profile: str) -> str:
         """Return the customer key of the container manager.
 
+        :param profile: or a configuration key of the Pulumi project, like `shop:key`.
         :raises SettingsError: missing or empty.
         """
+        if ":" in profile:
+            if key := self._config.get(profile, "").strip():
+                return key
+            raise SettingsError(
+                [f"{profile}: is missing; allowed: a secret of this Pulumi project with the vendor's key"],
+                next_step=f"`pulumi config set --secret {profile}` (asks for the key)",
+            )
         text, source = self._find("manager", profile)
         if not text.strip():
             _refuse(source, "is empty; allowed: the key as the vendor gave it")
         return text.strip()
+
+    def source_of_manager_key(self, key: str) -> str | None:
+        """Return the argument for which :meth:`manager_key` returns this key; None if no secret has it.
+
+        A profile is preferred, so that hosts that already use it show no change.
+        """
+        prefix = f"{_PROJECT}:manager-"
+        profiles = sorted(name.removeprefix(prefix) for name in self._config if name.startswith(prefix))
+        for source in ("default", *profiles, *sorted(self._config)):
+            with suppress(SettingsError):
+                if self.manager_key(source) == key.strip():
+                    return source
+        return None
 
     def secret(self, profile: str) -> str:
         """Return the value of a secret for services, exactly as given.
@@ -224,6 +254,8 @@ class Credentials:
 
     def command(self, kind: str, profile: str) -> str:
         """Return the command that prints a secret for the user."""
+        if ":" in profile:
+            return f"pulumi config get {profile}"
         key, variable = _names(kind, profile)
         if key not in self._config and f"{variable}_FILE" in self._env:
             return f'cat "${variable}_FILE"'
@@ -237,6 +269,13 @@ class Credentials:
     def __reduce_ex__(self, protocol: Any) -> NoReturn:
         # A pickled provider is stored in the stack's state, which must not contain secrets.
         raise TypeError("Credentials are never pickled or copied; read them where they are used")
+
+
+def _nearest_project() -> str:
+    """Return the name of the Pulumi project in or above the current directory; empty without one."""
+    files = (folder / "Pulumi.yaml" for folder in (Path.cwd(), *Path.cwd().parents))
+    file = next((file for file in files if file.is_file()), None)
+    return str((read_yaml(file, file.name, Problems()) or {}).get("name", "")) if file else ""
 
 
 def _names(kind: str, profile: str | None) -> tuple[str, str]:

@@ -23,6 +23,7 @@ __all__ = [
     "Folder",
     "HostKey",
     "Interface",
+    "KeySource",
     "LabelKey",
     "LabelValue",
     "Line",
@@ -49,6 +50,7 @@ __all__ = [
 RESERVED_LABELS = "metalswarm."
 """Prefix of the node labels that Metalswarm sets for itself."""
 
+_CONFIG_KEY = r"[A-Za-z0-9_.-]+:[A-Za-z0-9_.-]+"
 _LABEL = r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?"
 _DURATION = r"(\d+h)?(\d+m)?(\d+(\.\d+)?s)?"
 _FINGERPRINT = r"[Ss][Hh][Aa]256(?:: ?| [Ff]ingerprint=)([0-9A-Fa-f:]{64,95})"
@@ -107,6 +109,10 @@ def _name(value: str) -> str:
     if not is_name(value):
         raise problem("is not a name", "lower-case letters, digits and inner hyphens, at most 63 (RFC 1123 label)")
     return value
+
+
+def _key_source(value: str) -> str:
+    return value if re.fullmatch(_CONFIG_KEY, value) else _profile(value)
 
 
 def _profile(value: str) -> str:
@@ -280,6 +286,7 @@ Profile = Annotated[
     str,
     Rules(_profile, schema={"type": "string", "pattern": f"^{_LABEL}$", "description": "name of a secret's profile"}),
 ]
+KeySource = Annotated[str, Rules(_key_source, schema={"type": "string", "pattern": f"^({_LABEL}|{_CONFIG_KEY})$"})]
 Reason = Annotated[str, Rules(_reason, schema={"type": "string", "minLength": 1})]
 Address = Annotated[str, Rules(_address, schema={"type": "string", "anyOf": [{"format": "ipv4"}, {"format": "ipv6"}]})]
 Endpoint = Annotated[str, Rules(_endpoint)]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
@@ -10,7 +11,10 @@ from metalswarm.errors import SettingsError
 from metalswarm.settings.parse import merge, with_includes
 from metalswarm.settings.problems import Problems
 
-__all__ = ["gives_hosts", "swarm_document", "whole_document"]
+__all__ = ["COMPONENT_TYPE", "gives_hosts", "swarm_document", "whole_document"]
+
+COMPONENT_TYPE = "metalswarm:program:"
+"""Beginning of the type of a DockerHost, ConsulCluster, SwarmCluster or StackEngine that a program creates."""
 
 
 def gives_hosts(document: Any, root: Path) -> bool:
@@ -54,9 +58,13 @@ def whole_document(stack: Mapping[str, Any] | None, swarms: Iterable[Mapping[str
     """Return the fleet document of a program.
 
     :param stack: the value of `metalswarm:fleet`, for what concerns all swarms.
-    :raises SettingsError: two swarms have a pool of the same name.
+    :raises SettingsError: two swarms have the same name, or a pool of the same name.
     """
     whole: dict[str, Any] = {"inventory": []}
+    swarms = list(swarms)
+    names = Counter(name for one in swarms for name in one["clusters"])
+    if twice := [name for name, times in names.items() if times > 1]:
+        raise SettingsError([f"clusters.{name}: is defined twice; allowed: each swarm once" for name in twice])
     for one in (stack or {}, *swarms):
         if twice := sorted(whole.get("pools", {}).keys() & one.get("pools", {}).keys()):
             raise SettingsError([f"pools.{name}: is in two swarms; allowed: each pool once" for name in twice])

@@ -18,6 +18,7 @@ from metalswarm.settings.fields import (
     Duration,
     Flag,
     Folder,
+    KeySource,
     LabelKey,
     LabelValue,
     Line,
@@ -304,7 +305,11 @@ class ManagerModel(Model):
     nodes: list[Name] | None = Field(
         default=None, description="hosts that manage; for Portainer one host, which holds its data"
     )
-    key: Profile = Field(default="default", description="profile of the licence key; optional for Portainer")
+    key: KeySource = Field(
+        default="default",
+        description="profile of the licence key; optional for Portainer. StackEngine also takes the name of a "
+        "secret of the Pulumi project, like shop:key",
+    )
     password: Profile = Field(default="portainer", description="profile of the password of Portainer's user admin")
     registry: Line | None = Field(
         default=None, description="registry with Portainer's images, with a path; default: Docker Hub"
@@ -321,6 +326,8 @@ class ManagerModel(Model):
             raise problem(f"driver {self.driver} needs its binary", "url and sha256")
         if self.driver is ManagerDriver.PORTAINER and self.url is not None:
             raise problem("driver portainer runs images, no binary from a url", "registry")
+        if self.driver is ManagerDriver.PORTAINER and ":" in self.key:
+            raise problem("driver portainer needs a profile as its key", "a name like default")
         return self
 
 

@@ -180,9 +180,14 @@ def _leaves_hosts_to_program(data: Mapping[str, Any], root: Path) -> bool:
         return False
     problems = Problems()
     merged = with_includes(given, root, problems)
-    if not merged or {"clusters", "hosts", "pools"} & merged.keys():
+    clusters = merged.get("clusters", {})
+    # Such a file may name StackEngine's binary. The program has the rest of the cluster.
+    binaries = isinstance(clusters, Mapping) and all(
+        isinstance(one, Mapping) and one.keys() == {"manager"} for one in clusters.values()
+    )
+    if not merged or not binaries or {"hosts", "pools"} & merged.keys():
         return False
-    read_intent(merged, problems)
+    read_intent({**merged, "clusters": {name: {**one, "managers": []} for name, one in clusters.items()}}, problems)
     problems.raise_if_any()
     return True
 

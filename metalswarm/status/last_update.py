@@ -9,6 +9,7 @@ from typing import Any
 
 from metalswarm.cluster.released_plan import stack_digests
 from metalswarm.settings.codec import plain_values, unpack
+from metalswarm.settings.in_code import COMPONENT_TYPE
 from metalswarm.settings.spec import Fleet, HostFacts, HostSpec
 from metalswarm.settings.validate import natural
 
@@ -46,7 +47,9 @@ def fleet_of_program(state: Mapping[str, Any]) -> Fleet | None:
 
     :param state: output of `pulumi stack export`.
     """
-    return applied_fleet(state) if any(_resources(state, "Swarm")) else None
+    types = (one["type"] for one in (state.get("deployment") or {}).get("resources") or [])
+    in_program = any(kind.endswith(":Swarm") or kind.startswith(COMPONENT_TYPE) for kind in types)
+    return applied_fleet(state) if in_program else None
 
 
 def saved_host_keys(state: Mapping[str, Any]) -> dict[str, str]:

@@ -185,3 +185,18 @@ def test_the_printed_commands_store_a_key_that_can_be_used(tmp_path: Path, monke
         subprocess.run(command, shell=True, check=True, stdin=subprocess.DEVNULL)
     stored = (tmp_path / "stored").read_text()
     assert Credentials.from_config({"metalswarm:ssh-default": stored}, {}).ssh_key("default") == stored
+
+
+def test_the_key_of_the_container_manager_can_be_a_secret_of_the_project(tmp_path: Path, monkeypatch) -> None:
+    (tmp_path / "Pulumi.yaml").write_text("name: my-shop\n")
+    (tmp_path / "stacks").mkdir()
+    monkeypatch.chdir(tmp_path / "stacks")
+    given = Credentials.from_config({"my-shop:key": f"{SECRET}\n", "other:key": SECRET}, {})
+    with pytest.raises(SettingsError, match="other:key: is missing"):
+        given.manager_key("other:key")
+    given.check(["manager-my-shop:key"])
+    assert given.manager_key("my-shop:key") == SECRET
+    assert given.command("manager", "my-shop:key") == "pulumi config get my-shop:key"
+    with pytest.raises(SettingsError, match="my-shop:other: is missing") as caught:
+        given.check(["manager-my-shop:other"])
+    assert "`pulumi config set --secret my-shop:other`" in caught.value.next_step

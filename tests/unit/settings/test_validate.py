@@ -280,3 +280,15 @@ def test_the_stack_file_of_a_program_with_swarms_needs_no_hosts(folder: Path) ->
     assert run(str(path))[0] == 1
     path.write_text(yaml.safe_dump({"config": {"metalswarm:fleet": {"pools": {}}}}))
     assert "inventory: is missing" in run(str(path))[1]
+
+
+def test_the_stack_file_of_a_program_can_name_the_binary_of_stackengine(folder: Path) -> None:
+    example = (ROOT / "examples" / "components" / "Pulumi.prod.yaml").read_text()
+    path = folder / "Pulumi.prod.yaml"
+    path.write_text(example)
+    code, said = run(str(path))
+    assert (code, "valid, without hosts" in said) == (0, True), said
+    path.write_text(example.replace("sha256: 6d3e", "sha256: x"))
+    assert "clusters.blue.manager.sha256" in run(str(path))[1]
+    path.write_text(example.replace("      blue:\n", "      blue:\n        managers: [n1]\n"))
+    assert "inventory: is missing" in run(str(path))[1]

@@ -1,0 +1,9 @@
+name: components
+description: A swarm made of DockerHost, ConsulCluster, SwarmCluster and StackEngine
+runtime:
+  name: python
+  options: {virtualenv: .venv}
+plugins:
+  providers:
+    # `metalswarm init` writes this folder.
+    - {name: pulumi-python, path: ./plugin}

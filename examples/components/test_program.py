@@ -1,0 +1,32 @@
+"""A unit test of the program. It needs neither the Pulumi CLI nor a server: run `pytest` in this directory."""
+
+import json
+import runpy
+from pathlib import Path
+
+import pulumi
+import yaml
+
+HERE = Path(__file__).parent
+
+
+class Mocks(pulumi.runtime.Mocks):
+    def new_resource(self, args):
+        return f"{args.name}-id", args.inputs
+
+    def call(self, args):
+        return {}, []
+
+
+pulumi.runtime.set_mocks(Mocks(), project="components", stack="prod")
+fleet = yaml.safe_load((HERE / "Pulumi.prod.yaml").read_text())["config"]["metalswarm:fleet"]
+pulumi.runtime.set_all_config({"metalswarm:fleet": json.dumps(fleet), "components:key": "for tests"})
+program = runpy.run_path(str(HERE / "__main__.py"))
+
+
+@pulumi.runtime.test
+def test_the_swarm_has_three_managers():
+    def check(endpoints):
+        assert len(endpoints) == 3
+
+    return program["swarm"].endpoints.apply(check)
