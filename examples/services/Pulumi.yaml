@@ -3,4 +3,4 @@ description: Services of one team on a swarm that another stack manages
 runtime:
   name: python
   options:
-    virtualenv: ../../.venv
+    virtualenv: .venv

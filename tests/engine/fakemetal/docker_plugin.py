@@ -95,6 +95,9 @@ class Plugin(provider_pb2_grpc.ResourceProviderServicer):
 
 def _client(config: Mapping[str, str]) -> httpx.Client:
     """Return a client for the address and the certificates in the provider's configuration."""
+    if "certPath" in config:
+        files = {f"{name}Material": Path(config["certPath"], f"{name}.pem") for name in ("ca", "cert", "key")}
+        config = {**config, **{key: path.read_text() for key, path in files.items()}}
     trusted = ssl.create_default_context(cadata=config["caMaterial"])
     with tempfile.NamedTemporaryFile("w") as file:
         file.write(config["certMaterial"] + config["keyMaterial"])

@@ -1,0 +1,66 @@
+"""Copies of the example projects, outside the checkout."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+import sys
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from tests.engine.project import CHECKOUT, Project
+from tests.engine.test_docker_provider import Manager
+from tests.engine.test_docker_provider import manager as manager  # the fixture
+from tests.engine.test_docker_provider import stack as stack  # the fixture
+
+pytestmark = pytest.mark.engine
+
+
+def copy_of(example: str, folder: Path) -> Path:
+    """Copy an example, and give it the Python environment of the tests."""
+    shutil.copytree(CHECKOUT / "examples" / example, folder / example)
+    (folder / example / ".venv").symlink_to(sys.prefix)
+    return folder / example
+
+
+def python(project: Project, *arguments: str) -> str:
+    done = subprocess.run(
+        [sys.executable, *arguments], cwd=project.folder, env=project.variables, capture_output=True, text=True
+    )
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+@pytest.mark.parametrize(
+    ("example", "lines"),
+    [
+        ("in-code", ["web: 1. n1 joins as manager", "web: n2 joins as worker", "data: 1. n3 joins as manager"]),
+        ("components", ["blue: 1. n1, n2, n3 join as manager", "ManagerNode n5", "DockerEngine builder"]),
+    ],
+)
+def test_a_copy_with_servers_has_a_preview_after_init(tmp_path: Path, pulumi_bin: Path, example, lines) -> None:
+    project = Project(copy_of(example, tmp_path), pulumi_bin, example, stack="prod")
+    project.state.mkdir()
+    python(project, "-m", "metalswarm.cli.main", "init")
+    project.run("stack", "init", "prod").expect()
+    project.run("config", "set", "--secret", "key", "licence-4711").expect()
+    shown = project.preview().expect().output
+    assert [line for line in lines if line not in shown] == [], shown
+
+
+def test_the_unit_test_of_a_copy_passes(tmp_path: Path, pulumi_bin: Path) -> None:
+    assert "1 passed" in python(Project(copy_of("components", tmp_path), pulumi_bin), "-m", "pytest")
+
+
+def test_a_copy_adds_a_service_to_the_swarm_of_another_stack(stack: Project, manager: Manager, tmp_path: Path) -> None:
+    stack.up().expect()
+    backend = {"PULUMI_BACKEND_URL": stack.variables["PULUMI_BACKEND_URL"]}
+    team = replace(stack, folder=copy_of("services", tmp_path), environment=stack.environment | backend, stack="shop")
+    python(stack, "-m", "metalswarm.cli.main", "context", "blue", "--stack", "dev", "--certs", f"{team.folder}/certs")
+    team.run("stack", "init", "shop").expect()
+    settings = ("servers=organization/metalswarm/dev", "cluster=blue", "image=nginx:1.27")
+    team.run("config", "set-all", *(f"--plaintext={one}" for one in settings)).expect()
+    team.up().expect()
+    assert manager.asked[-1] == "POST /services/create"
