@@ -142,3 +142,12 @@ def test_a_killed_process_of_pyghmi_is_replaced(start, pool, workers) -> None:
         workers[0].kill()
         assert bmc.power() is Power.OFF
     assert len(workers) == 2
+
+
+@pytest.mark.integration
+def test_a_change_of_the_driver_does_not_look_like_another_machine(start, pool) -> None:
+    responder, seen = start(), set()
+    for driver in IpmiDriver:
+        with pool.open(address_of(responder, driver), deadline=Run().deadline(60)) as bmc:
+            seen.add((bmc.guid(), bmc.identity()))
+    assert len(seen) == 1
