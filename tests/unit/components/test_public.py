@@ -278,3 +278,10 @@ def test_each_test_of_a_module_can_create_components_of_its_own(run) -> None:
 
     assert run(program) == "tcp://10.0.0.2:2376"
     assert run.fleet.hosts.keys() == {"n2"}
+
+
+@pytest.mark.integration
+def test_a_swarm_has_a_provider_for_docker_objects(run) -> None:
+    run.config["metalswarm:seed"] = "QUJD" * 10 + "QUI="
+    assert run(lambda: blue(host(1)).docker.host) == "tcp://10.0.0.1:2475"
+    assert "SwarmNode n1" in run.told["docker blue"].after
