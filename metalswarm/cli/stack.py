@@ -228,7 +228,7 @@ def _without_state(folder: Path, stack: str | None, cause: SettingsError) -> tup
 def _fleet(stack: Stack, config: Mapping[str, str]) -> tuple[Fleet, Credentials]:
     credentials = Credentials.from_config(config, os.environ)
     document = json.loads(config.get("metalswarm:fleet") or "null")
-    if document and not gives_hosts(document, stack.folder) and (fleet := fleet_of_program(stack.state())):
+    if not gives_hosts(document, stack.folder) and (fleet := fleet_of_program(stack.state())):
         return fleet, credentials
     return load_fleet(document, root=stack.folder, owner=stack.owner), credentials
 
