@@ -12,6 +12,7 @@ from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
 from metalswarm.errors import Cancelled, ClusterError, MetalError
 from metalswarm.locks import DRAINED_NOTE, Disrupt
 from metalswarm.rollout.check import Unhealthy, await_container, await_tasks, may_collect_logs
+from metalswarm.rollout.handover import hand_over
 from metalswarm.rollout.health import NodeHealth
 from metalswarm.rollout.note import DrainNote, read_drain, write_drain
 from metalswarm.rollout.plan import edits_of
@@ -268,6 +269,8 @@ class _Disruption:
             self.ctx.run.progress(f"{self.host}: draining: {why}")
             self.ctx.run.record(Action(Verb.DRAIN, self.host))
             self._ask_manager("is drained", self._drain_by)
+            if self.health.is_manager and self.layer in (Layer.ENGINE, Layer.SYSTEM):
+                self._ask_manager("does not lead the swarm", lambda _, view: hand_over(self.ctx, self.health, view))
 
     def _drain_by(self, manager: DockerApi, view: View) -> None:
         ssh, node = self.health.ssh(), self.health.node or ""

@@ -1,0 +1,58 @@
+"""Election of another swarm leader before the leader's engine restarts.
+
+Managers forward requests to their leader. If that engine is back before they have elected another one, it forwards
+their requests again, under their identity. A node then receives the tasks of another node, and may start a database
+without its volume. Seen with Docker 26.1. Source: swarmkit, ca/forward.go (WithMetadataForwardTLSInfo).
+"""
+
+from __future__ import annotations
+
+from metalswarm.cluster.quorum import may_restart
+from metalswarm.context import Context
+from metalswarm.docker.api import EngineSilent, EngineUnready
+from metalswarm.docker.spec import SOCKET, UNIT
+from metalswarm.host.service import forget_failure, stop
+from metalswarm.rollout.health import NodeHealth
+from metalswarm.swarm.state import View
+from metalswarm.wait import Pending, wait_until
+
+__all__ = ["hand_over"]
+
+_TIMER = "metalswarm-engine-start"
+# The host starts its engine by itself after this time, in case that the update is killed.
+_STOPPED_SECONDS = 90
+
+
+def hand_over(ctx: Context, health: NodeHealth, view: View) -> None:
+    """If the drained host leads its swarm and others can, stop its engine until one of them does.
+
+    :raises ClusterError: no other manager was elected in time.
+    """
+    own = view.node(health.node)
+    if not (own and own.leader and len(view.managers) > 2 and may_restart(view.managers, view.reachable, own.id)):
+        return
+    ssh, limits = health.ssh(), ctx.fleet.deadlines
+    host, start = ssh.access.host, ["systemctl", "start", SOCKET, UNIT]
+
+    def elected() -> bool | Pending:
+        with health.manager() as found:
+            leaders = [node for node in found[1].nodes if node.leader] if found else []
+        return any(node.id != own.id for node in leaders) or Pending("the election is under way")
+
+    ctx.run.progress(f"{host}: stopping its engine until another manager leads the swarm")
+    ssh.run(["systemctl", "stop", f"{_TIMER}.timer"], check=False)
+    ssh.run(["systemd-run", "--collect", f"--unit={_TIMER}", f"--on-active={_STOPPED_SECONDS}", *start])
+    for unit in (SOCKET, UNIT):
+        stop(ssh, unit, deadline=ctx.run.deadline(limits.engine), disable=False)
+    wait_until(
+        "another manager leads the swarm",
+        elected,
+        deadline=ctx.run.deadline(limits.swarm),
+        next_step="run `metalswarm status`, which shows the state of the managers",
+        host=host,
+        passing=(EngineSilent, EngineUnready),
+    )
+    ssh.run(["systemctl", "stop", f"{_TIMER}.timer"], check=False)
+    # The change may be the repair of a configuration with which the engine does not start. Its health check follows.
+    if ssh.run(start, check=False, timeout=limits.engine).rc:
+        forget_failure(ssh, UNIT, SOCKET)
