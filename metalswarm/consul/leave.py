@@ -164,6 +164,9 @@ def _leave(ctx: Context, ssh: Ssh, spec: MemberSpec) -> None:
         return
     # The timer would write the node list entry again.
     ssh.run(["systemctl", "stop", "--", paths.ENTRY_TIMER], check=False)
+    # Before it leaves, because other operations start an enabled agent that has exited. It would get its vote back,
+    # and then be stopped with it.
+    ssh.run(["systemctl", "disable", "--", paths.UNIT], check=False)
     if spec.server:
         try:
             with open_api(ssh, spec.keys(ctx)) as api:
@@ -171,7 +174,7 @@ def _leave(ctx: Context, ssh: Ssh, spec: MemberSpec) -> None:
         except (ConsulSilent, ConsulRefused) as error:
             ctx.run.progress(f"{spec.host}: the agent refused to leave, so the other servers remove it ({error.seen})")
     # A client leaves when it is stopped. systemd would start an agent that only left.
-    ssh.run(["systemctl", "disable", "--now", "--", paths.UNIT], check=False)
+    ssh.run(["systemctl", "stop", "--", paths.UNIT], check=False)
 
 
 def await_gone(spec: MemberSpec, api: ConsulApi, *, dead: bool, deadline: Deadline) -> None:
