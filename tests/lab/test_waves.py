@@ -173,7 +173,7 @@ def test_engines_restart_drained_one_manager_and_one_worker_at_a_time(rack: Rack
     assert all(before[name] != after[name] for name in HOSTS)
     assert all(rack.ssh(name).read(DRAINED_NOTE) is None for name in HOSTS)
     # A worker does this when it is taken for a manager, whose tasks it then gets too.
-    mistaken = "journalctl --quiet --unit docker.service --grep 'forced certificate renewal'; true"
+    mistaken = "journalctl --quiet --unit docker.service | grep 'forced certificate renewal' || true"
     assert {rack.ssh(name).script(mistaken).stdout for name in WORKERS} == {""}
     with run_of(rack) as ctx, sampled(rack) as samples:
         assert set(roll(ctx, rack, "5m").values()) == {None}
