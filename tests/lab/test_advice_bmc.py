@@ -106,12 +106,12 @@ WITHOUT_ADVICE = (
     Case("power-lag", start),
     Case("boot-device-expires", reinstall),
 )
-IN_CI = ("silent", "power-refused")
 
 
 def cases(*found: Case) -> list[object]:
-    """Mark the cases that only a full test runs."""
-    return [pytest.param(each, id=each.kind, marks=() if each.kind in IN_CI else pytest.mark.full) for each in found]
+    """Divide the cases into jobs. Those that start a host take longest."""
+    jobs = {each.kind: "visits" if each.need is visit else "repairs" if each.look else "starts" for each in found}
+    return [pytest.param(each, id=each.kind, marks=pytest.mark.job(jobs[each.kind])) for each in found]
 
 
 def arm(stack: LabStack, case: Case) -> str:
