@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import Any
 
 from metalswarm.actions import Action, Line, Verb, on_hosts
+from metalswarm.cluster.diff import BEGUN
 from metalswarm.cluster.fleet_plan import FleetPlan, dissolved, last_resource
 from metalswarm.cluster.hooks import describe_end
 from metalswarm.cluster.preview import leaving, names_in_short, sentence, summarise
@@ -32,6 +33,8 @@ __all__ = ["IMPLIED", "summarise_fleet"]
 
 # Of updates that change no host by themselves.
 _EFFECTS = {"labels": "labels, by which services may move"}
+# The state keeps a hook with `drain` whose command has failed, but there is nothing to undo.
+_IF_SUCCEEDED = ", if it has ever succeeded"
 
 
 # Types of a last resource that stand on a Docker Engine, from the bottom up.
@@ -314,15 +317,19 @@ class _Summary:
             for command in () if self._drains(change) else change.hooks:
                 found.setdefault(command, set()).add(change.host)
         replaced = {change.host for change in self._changes if change.operation is Operation.REPLACE}
+        failed = {(one.host, one.props["hook"]) for one in self._built.of("Hook") if one.props.get(BEGUN)}
         for (name, hook), spec in self._built.hooks(self._old).items():
             was, now, facts = self._old.hosts.get(name), self._new.hosts.get(name), self._new.facts(name)
             if (now and hook in now.hooks) or (facts and facts.hold):
                 continue
             leaves = now is None or was is None or now.assignment != was.assignment or name in replaced
             if command := describe_end(hook, spec, leaves=leaves):
+                if command.will and (name, hook) in failed:
+                    command = Line(f"{command}{_IF_SUCCEEDED}", may=command.will)
                 found.setdefault(command, set()).add(name)
         for command, hosts in sorted(found.items()):
-            unsure = " (skipped if a host is unreachable)" if Verb.END_HOOK in {one.verb for one in command.may} else ""
+            skips = Verb.END_HOOK in {one.verb for one in command.may} and not command.endswith(_IF_SUCCEEDED)
+            unsure = " (skipped if a host is unreachable)" if skips else ""
             yield command.about(hosts, f"{command}: {names_in_short(self._name(hosts))}{unsure}")
 
     def _drains(self, change: Change) -> bool:

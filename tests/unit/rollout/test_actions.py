@@ -133,3 +133,12 @@ def test_the_log_of_an_update_has_its_actions(tmp_path) -> None:
             log.record("urn", action)
     ((operation,),) = read_logs(tmp_path)
     assert operation.actions == actions
+
+
+def test_the_revert_of_a_failed_hook_with_drain_does_not_promise_its_delete_command(fleet) -> None:
+    tried = fleet(HOOK, {"pools": {"web": {"hooks": {"agent": {"drain": True}}}}})
+    assert texts(report(tried, fleet()).will) == {"n4: end hook agent"}
+    failed = [replace(one, props={**one.props, "begun": one.kind == "Hook"}) for one in built(tried).stored]
+    found = report(tried, fleet(), Built(tuple(failed)))
+    assert found.lines[0] == "hook agent runs its delete command, if it has ever succeeded: n4"
+    assert (texts(found.will), texts(found.may)) == (set(), {"n4: end hook agent"})
