@@ -81,9 +81,11 @@ class DockerStacksProvider(HostResource):
         killed = unsaved.earlier(str(news["owner"])).get(self.identity(news))
         unfinished = dict(killed.props) if killed else olds if olds.get(BEGUN) else None
         tried = None if unfinished is None else self.attempt(unfinished, unfinished)["tried"]
-        preview.note_deployed(
-            str(news["cluster"]), [name for name in deployed if found.get(name) != deployed[name]], tried
-        )
+        drifted = [name for name in deployed if found.get(name) != deployed[name]]
+        # The removal of the last login starts no update by itself.
+        updates = bool("logins" in news or drifted or olds.get("stacks") != news["stacks"])
+        logins = updates and olds.get("logins") != news.get("logins")
+        preview.note_deployed(str(news["cluster"]), drifted, tried, logins=logins)
         lines = [Line(f"volume {name} is bound to its current copy again") for name in olds.get("unsettled") or ()]
         if deployed != found:
             from metalswarm.swarm.stacks_drift import describe_drift

@@ -106,12 +106,12 @@ def is_destroy() -> bool:
     return not (_reads or process.has_registered())
 
 
-def note_deployed(cluster: str, drifted: Collection[str], tried: Collection[str] | None) -> None:
+def note_deployed(cluster: str, drifted: Collection[str], tried: Collection[str] | None, *, logins: bool) -> None:
     """Add the fields of :class:`StacksUpdate` that only the outputs of the last update show."""
     with _lock:
         if cluster in _stacks:
             unfinished = None if tried is None else tuple(tried)
-            _stacks[cluster] = replace(_stacks[cluster], drifted=tuple(drifted), tried=unfinished)
+            _stacks[cluster] = replace(_stacks[cluster], drifted=tuple(drifted), tried=unfinished, logins=logins)
 
 
 def note_line(line: str) -> None:

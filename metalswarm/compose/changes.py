@@ -34,6 +34,7 @@ class StacksUpdate:
     :ivar registered: services that release 4067d1b created, if no stack was deployed since then.
     :ivar drifted: services that were changed or removed by hand.
     :ivar tried: services of deployments that did not finish; None if the last one did.
+    :ivar logins: the logins of registries have changed, so all stacks are deployed.
     """
 
     last: Plans
@@ -42,6 +43,7 @@ class StacksUpdate:
     registered: tuple[str, ...] = ()
     drifted: tuple[str, ...] = ()
     tried: tuple[str, ...] | None = None
+    logins: bool = False
 
     def losses(self) -> Iterator[Line]:
         """Describe what is removed or interrupted."""
@@ -78,7 +80,8 @@ class StacksUpdate:
     def additions(self) -> Iterator[Line]:
         """Describe rolling updates, new services, and stacks of which only the files are known."""
         repaired = [stack for stack, plan in self.now.items() if {*plan.get("services", ())} & {*self.drifted}]
-        deployed = {name for stack in (*self.changed, *repaired) for name in self.now[stack].get("services", ())}
+        stacks = self.now if self.logins else (*self.changed, *repaired)
+        deployed = {name for stack in stacks for name in self.now[stack].get("services", ())}
         for service in self._kept_services:
             deploys = service.name in deployed
             if not service.ends and not service.interrupted and (line := service.describe(deploys=deploys)):

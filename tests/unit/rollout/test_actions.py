@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import replace
 from typing import Any
 
@@ -10,6 +11,7 @@ import pytest
 from metalswarm.actions import Action, Verb
 from metalswarm.compose.changes import StacksUpdate
 from metalswarm.providers import preview
+from metalswarm.providers.docker_stacks import DockerStacksProvider
 from metalswarm.review.report import Report
 from metalswarm.rollout.unfinished import Built, Resource
 from metalswarm.settings.spec import Fleet
@@ -142,3 +144,14 @@ def test_the_revert_of_a_failed_hook_with_drain_does_not_promise_its_delete_comm
     found = report(tried, fleet(), Built(tuple(failed)))
     assert found.lines[0] == "hook agent runs its delete command, if it has ever succeeded: n4"
     assert (texts(found.will), texts(found.may)) == (set(), {"n4: end hook agent"})
+
+
+@pytest.mark.parametrize(("logins", "runs"), [({"logins": "old"}, False), ({}, False), ({"logins": "new"}, True)])
+def test_a_new_login_of_a_registry_names_the_jobs_that_run_again(fleet, logins, runs) -> None:
+    plan, now = plan_of("shop:1", "1"), fleet()
+    plan["shop"]["services"]["shop_web"]["deploy.mode"] = "replicated-job"
+    inputs = {"owner": now.owner, "cluster": "blue", "stacks": {"shop": "1"}, "plan": json.dumps(plan), "notes": []}
+    preview_of(now, now)
+    DockerStacksProvider().check({**inputs, "logins": "old"}, {**inputs, **logins})
+    DockerStacksProvider().diff("id", {**inputs, "logins": "old"}, {**inputs, **logins})
+    assert texts(preview.report().will) == ({"blue: update service shop_web"} if runs else set())
