@@ -51,8 +51,10 @@ def read_built(owner: str) -> Built:
     if (resources := _resources(owner)) is None:
         runtime.warn("the state cannot be read, so this preview may omit removals that an earlier update has left")
         return Built(None, killed)
-    outputs = ((kind, one.get("outputs") or {}) for kind, one in resources)
-    return Built(tuple(Resource(str(props["host"]), kind, props) for kind, props in outputs if "host" in props), killed)
+    outputs = [(kind, one.get("outputs") or {}) for kind, one in resources]
+    stored = tuple(Resource(str(props["host"]), kind, props) for kind, props in outputs if "host" in props)
+    stacks = {str(props["cluster"]): tuple(props["stacks"]) for kind, props in outputs if kind == "DockerStacks"}
+    return Built(stored, killed, stacks)
 
 
 def _members(owner: str) -> frozenset[tuple[str, str]] | None:

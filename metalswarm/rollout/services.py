@@ -9,6 +9,7 @@ from metalswarm.actions import Action, Line, Verb
 from metalswarm.cluster.fleet_plan import FleetPlan, is_same_plan
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.changes import StacksUpdate
+from metalswarm.rollout.unfinished import Built
 
 __all__ = ["describe_additions", "describe_clusters", "describe_losses", "with_registered"]
 
@@ -24,9 +25,11 @@ def with_registered(
         yield name, update
 
 
-def describe_losses(old: FleetPlan, new: FleetPlan, updates: Mapping[str, StacksUpdate]) -> Iterator[Line]:
+def describe_losses(
+    old: FleetPlan, new: FleetPlan, updates: Mapping[str, StacksUpdate], built: Built
+) -> Iterator[Line]:
     """Describe stacks and services that are removed or interrupted."""
-    yield from _without_stacks(old, new)
+    yield from _without_stacks(old, new, built)
     yield from _of_each(new, updates, StacksUpdate.losses)
     yield from _repeated(old, new, updates)
 
@@ -68,15 +71,19 @@ def _of_each(
         yield from (line.about([name], f"{cluster.name}: {line}") for line in describe(updates[name]))
 
 
-def _without_stacks(old: FleetPlan, new: FleetPlan) -> Iterator[Line]:
+def _without_stacks(old: FleetPlan, new: FleetPlan, built: Built) -> Iterator[Line]:
     """Name the Docker stacks of clusters that keep none. Their resource goes, so it notes no plan."""
     for name, cluster in new.fleet.clusters.items():
-        gone = sorted(old.stacks.get(name, ()))
+        stored = built.stacks.get(name, ())
+        gone = sorted({*old.stacks.get(name, ()), *stored})
         if gone and name not in new.stacks:
             what = "stacks {} are removed with their" if len(gone) > 1 else "stack {} is removed with its"
             shown = what.format(names_in_short(gone))
             removed = [Action(Verb.REMOVE_SERVICE, name, f"{stack}_*") for stack in gone]
-            yield Line(f"{cluster.name}: {shown} services; the hosts keep the volumes", removed)
+            line = Line(f"{cluster.name}: {shown} services; the hosts keep the volumes", removed)
+            # An update that did not finish may have deployed or removed the others.
+            certain = old.stacks.get(name, {}).keys() & (gone if built.stored is None else stored)
+            yield line.doubting([one for one, stack in zip(removed, gone, strict=True) if stack not in certain])
 
 
 def _repeated(old: FleetPlan, new: FleetPlan, updates: Mapping[str, StacksUpdate]) -> Iterator[Line]:

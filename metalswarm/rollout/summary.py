@@ -113,7 +113,7 @@ class _Summary:
             if known := self._contents.get(cluster.id):
                 yield Line(known)
         yield from self._volumes({host for hosts in erased for host in hosts})
-        yield from describe_losses(*self._plans, self._stacks)
+        yield from describe_losses(*self._plans, self._stacks, self._built)
         for name, cluster in self._new.clusters.items():
             yield from (line.about([name], f"{cluster.name}: {line}") for line in self._members(name))
         yield from self._leavers()

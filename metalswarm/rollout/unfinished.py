@@ -6,7 +6,7 @@ The stored settings are those of the last update that began. Only the resources 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from metalswarm.actions import Action, Line, Verb, on_hosts
@@ -40,10 +40,12 @@ class Built:
 
     :ivar stored: those in the state; None if it cannot be read.
     :ivar killed: those that a killed run has changed, which the state does not show.
+    :ivar stacks: the stored Docker stacks, by the id of their cluster.
     """
 
     stored: tuple[Resource, ...] | None = None
     killed: tuple[Resource, ...] = ()
+    stacks: Mapping[str, Collection[str]] = field(default_factory=dict)
 
     def of(self, kind: str) -> list[Resource]:
         """Return the stored resources of a type that exist on their hosts."""
@@ -76,6 +78,9 @@ def describe_due(last: Fleet, now: Fleet, built: Built) -> Iterator[Line]:
             leavers.setdefault(cluster, []).append(node.host)
     for cluster, hosts in sorted(leavers.items()):
         name = now.clusters[cluster].name if cluster in now.clusters else cluster
+        if cluster not in {*last.clusters, *now.clusters}:
+            ends = [Action(verb, cluster, "*") for verb in (Verb.REMOVE_SERVICE, Verb.OUTAGE)]
+            yield Line(f"{name}: WILL BE DELETED with its services, secrets and configs, {why}", may=ends)
         line = leaving(hosts, f"{name}: {sentence(sorted(hosts), 'may still have to leave')}, {why}")
         yield line.doubting(line.will)
     if hosts := built.dropped(last, now, OnLeave.OFF):

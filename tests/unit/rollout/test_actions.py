@@ -10,7 +10,7 @@ import pytest
 
 from metalswarm.actions import Action, Verb
 from metalswarm.compose.changes import StacksUpdate
-from metalswarm.providers import preview
+from metalswarm.providers import preview, stack_state
 from metalswarm.providers.docker_stacks import DockerStacksProvider
 from metalswarm.review.report import Report
 from metalswarm.rollout.unfinished import Built, Resource
@@ -155,3 +155,19 @@ def test_a_new_login_of_a_registry_names_the_jobs_that_run_again(fleet, logins, 
     DockerStacksProvider().check({**inputs, "logins": "old"}, {**inputs, **logins})
     DockerStacksProvider().diff("id", {**inputs, "logins": "old"}, {**inputs, **logins})
     assert texts(preview.report().will) == ({"blue: update service shop_web"} if runs else set())
+
+
+def test_the_last_stack_that_a_failed_update_has_not_removed_is_named_again(fleet, monkeypatch) -> None:
+    state = [("DockerStacks", {"outputs": {"cluster": "blue", "stacks": {"shop": "1"}}})]
+    monkeypatch.setattr(stack_state, "_resources", lambda owner: state)
+    now = fleet()
+    found = report(now, now, replace(stack_state.read_built(now.owner), stored=built(now).stored))
+    assert found.lines == ("blue: stack shop is removed with its services; the hosts keep the volumes",)
+    assert texts(found.may) == {"blue: remove service shop_*"}
+
+
+def test_a_cluster_that_a_failed_update_has_not_deleted_is_named_again(fleet) -> None:
+    without = fleet({"clusters": {"blue": None}, "pools": {"core": None, "web": None}})
+    found = report(without, without, built(fleet()))
+    assert found.lines[0].startswith("blue: WILL BE DELETED with its services")
+    assert "blue: outage *" in texts(found.may)
