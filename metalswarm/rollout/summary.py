@@ -138,7 +138,10 @@ class _Summary:
         for name, cluster in self._new.clusters.items():
             if name in self._old.clusters:
                 known = self._known.get(name, Known())
-                update = VolumesUpdate(self._old, self._new, name, self._stacks[name], known, gone, drained, repaired)
+                overdue = sorted(self._built.overdue(self._old, self._new).get(name, ()))
+                update = VolumesUpdate(
+                    self._old, self._new, name, self._stacks[name], known, gone, drained, repaired, overdue
+                )
                 yield from (line.about([name], f"{cluster.name}: {line}") for line in update.lines())
 
     def _members(self, name: str) -> tuple[Line, ...]:

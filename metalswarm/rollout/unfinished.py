@@ -66,16 +66,21 @@ class Built:
         found = (one.host for one in self.of("Power") if one.props.get("on_leave", OnLeave.KEEP) == on_leave)
         return sorted({*found} - others)
 
+    def overdue(self, last: Fleet, now: Fleet) -> dict[str, list[str]]:
+        """Return the hosts that an earlier update has failed to remove from their swarm, by its id."""
+        leavers: dict[str, list[str]] = {}
+        for node in self.of("SwarmNode"):
+            cluster, specs = str(node.props["cluster"]), [fleet.hosts.get(node.host) for fleet in (last, now)]
+            facts = now.facts(node.host)
+            if not (any(spec and spec.cluster == cluster for spec in specs) or (facts and facts.hold)):
+                leavers.setdefault(cluster, []).append(node.host)
+        return leavers
+
 
 def describe_due(last: Fleet, now: Fleet, built: Built) -> Iterator[Line]:
     """Describe the removals that the settings of the last update asked for already."""
     why = "because the last update did not finish"
-    leavers: dict[str, list[str]] = {}
-    for node in built.of("SwarmNode"):
-        cluster, specs = str(node.props["cluster"]), [fleet.hosts.get(node.host) for fleet in (last, now)]
-        facts = now.facts(node.host)
-        if not (any(spec and spec.cluster == cluster for spec in specs) or (facts and facts.hold)):
-            leavers.setdefault(cluster, []).append(node.host)
+    leavers = built.overdue(last, now)
     for cluster, hosts in sorted(leavers.items()):
         name = now.clusters[cluster].name if cluster in now.clusters else cluster
         if cluster not in {*last.clusters, *now.clusters}:

@@ -27,6 +27,7 @@ class VolumesUpdate:
     :ivar erased: hosts that are reinstalled.
     :ivar drained: hosts that are drained for a restart.
     :ivar repaired: hosts that may be drained, because the last update did not finish there.
+    :ivar overdue: hosts that an earlier update has failed to remove from the cluster.
     """
 
     old: Fleet
@@ -37,6 +38,7 @@ class VolumesUpdate:
     erased: Collection[str] = ()
     drained: Collection[str] = ()
     repaired: Collection[str] = ()
+    overdue: Collection[str] = ()
 
     def lines(self) -> Iterator[Line]:
         """Describe the update. Lines say "may" if the host of a volume is not known."""
@@ -129,6 +131,7 @@ class VolumesUpdate:
         members = self.old.members(self.cluster) if was else ()
         active = (host for host in members if not host.given_up and host.availability is not Availability.DRAIN)
         hosts = [host.name for host in active if Host(host.name, facts=facts_of(host)).fits(was)]
+        hosts += self.overdue if was else ()
         if losing := [host for host in hosts if self._loses(host, group)]:
             text = f"{group.describe()} may move from {names_in_short(losing)}; down for the last part of the copy"
             yield Line(text, may=[*named(group.volumes, Verb.MOVE_VOLUME), *_outage(group)])
@@ -141,9 +144,8 @@ class VolumesUpdate:
             yield Line(text, may=_outage(group))
 
     def _unbound(self, bindable: Collection[str]) -> Iterator[Line]:
-        leaving = [
-            host for host in self.old.clusters[self.cluster].hosts if host in self.erased or host not in self._hosts
-        ]
+        members = (*self.old.clusters[self.cluster].hosts, *self.overdue)
+        leaving = [host for host in members if host in self.erased or host not in self._hosts]
         declared = (what for one in self._consumers for what in unbound_data(one, bindable, self.known.remote))
         for what in sorted({*self.known.unbound, *declared}) if leaving else ():
             # Swarm may have moved tasks since the last look, and earlier tasks have left their data behind.

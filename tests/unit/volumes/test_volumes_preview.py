@@ -77,3 +77,10 @@ def test_the_note_is_written_only_into_an_existing_data_folder(tmp_path):
     fleet.data(tmp_path).path.mkdir()
     write_known(fleet, "blue", tmp_path, known)
     assert count_data(fleet, tmp_path) == {"n1": 1, "n2": 2}
+
+
+def test_data_is_named_on_a_host_that_a_failed_update_has_not_removed(lines):
+    assert lines(members="other", overdue=["n3"]) == [f"{WHAT} may move from n3; {DOWN}"]
+    assert lines(plans(replicas=2), overdue=["n3"])[-1] == (
+        f"{WHAT} (several replicas) may have data on n3, which does not move"
+    )
