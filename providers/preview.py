@@ -158,6 +158,9 @@ def report(built: Built | None = None) -> Report:
     built = built or Built()
     with _lock:
         old, new = _plan
+        if not new.settings:
+            # With `--target`, the engine may leave out the plan. Every stored resource would then look unwanted.
+            built = Built()
         last, now = old.fleet, new.fleet
         edited = last != now
         drift = [(change.host, key) for change in _changes.values() for key in change.drift]

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from metalswarm.actions import Action, Verb
+from metalswarm.cluster.fleet_plan import FleetPlan
 from metalswarm.compose.changes import StacksUpdate
 from metalswarm.providers import preview, stack_state
 from metalswarm.providers.docker_stacks import DockerStacksProvider
@@ -171,3 +172,10 @@ def test_a_cluster_that_a_failed_update_has_not_deleted_is_named_again(fleet) ->
     found = report(without, without, built(fleet()))
     assert found.lines[0].startswith("blue: WILL BE DELETED with its services")
     assert "blue: outage *" in texts(found.may)
+
+
+def test_a_preview_with_a_target_and_without_the_settings_removes_nothing(fleet) -> None:
+    preview.forget()
+    preview.note_plan(FleetPlan(), FleetPlan())
+    found = preview.report(built(fleet(HOOK, {"pools": {"web": {"on_leave": "reinstall"}}})))
+    assert (found.lines, found.erased) == ((), ())
