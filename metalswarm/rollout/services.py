@@ -42,7 +42,7 @@ def describe_additions(new: FleetPlan, updates: Mapping[str, StacksUpdate]) -> I
 _RESOURCES = {"DockerStacks": "the deployment of Docker stacks"}
 
 # Inputs that other lines describe: of the stacks, the rotation numbers, and the members.
-_TOLD = ("identity", "parent_id", "rotation", "services", "stacks", "workers")
+_TOLD = ("identity", "parent_id", "rejoin", "rotation", "services", "stacks", "workers")
 
 
 def describe_clusters(new: FleetPlan, updates: Mapping[tuple[str, str], Collection[str]]) -> Iterator[Line]:
@@ -59,6 +59,9 @@ def describe_clusters(new: FleetPlan, updates: Mapping[tuple[str, str], Collecti
                 else (f"is updated in place ({', '.join(left)})")
             )
             yield Line(f"{name}: {_RESOURCES.get(resource, resource)} {what}")
+        if resource == "DockerStacks" and "rejoin" in keys:
+            text = f"{name}: if the only manager is reinstalled, all services stop, and the stacks are deployed again"
+            yield Line(text, may=[Action(verb, cluster, "*") for verb in (Verb.CREATE_SERVICE, Verb.OUTAGE)])
         if resource == "Rebalance":
             text = f"{name}: tasks of replicated services may move to new workers (rebalance)"
             yield Line(text, may=[Action(Verb.REBALANCE, cluster, "*")])

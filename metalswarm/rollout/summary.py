@@ -116,6 +116,7 @@ class _Summary:
         yield from describe_losses(*self._plans, self._stacks, self._built)
         for name, cluster in self._new.clusters.items():
             yield from (line.about([name], f"{cluster.name}: {line}") for line in self._members(name))
+        yield from self._rejoins()
         yield from self._leavers()
         yield from describe_due(self._old, self._new, self._built)
         yield from self._restarts()
@@ -183,6 +184,12 @@ class _Summary:
             roles = {"manager": nodes[host]["role"] == "manager", "consul_server": bool(agents[host].get("server"))}
             found[host] = replace(before.get(host) or after[host], **roles)
         return found
+
+    def _rejoins(self) -> Iterator[Line]:
+        """Name the members that follow a voter whose data is abandoned (`override: [last]`)."""
+        if hosts := self._name(change.host for change in self._changes if "rejoin" in change.keys):
+            text = f"{sentence(hosts, 'may leave and join again')}, if the only manager or Consul server is reinstalled"
+            yield Line(text, may=on_hosts(hosts, Verb.LEAVE, Verb.JOIN, Verb.DRAIN, Verb.RESTART_CONSUL))
 
     def _leavers(self) -> Iterator[Line]:
         if hosts := self._name(self._untouched()):

@@ -179,3 +179,12 @@ def test_a_preview_with_a_target_and_without_the_settings_removes_nothing(fleet)
     preview.note_plan(FleetPlan(), FleetPlan())
     found = preview.report(built(fleet(HOOK, {"pools": {"web": {"on_leave": "reinstall"}}})))
     assert (found.lines, found.erased) == ((), ())
+
+
+def test_the_reinstall_of_the_only_manager_names_the_workers_and_the_services(fleet) -> None:
+    alone = {"clusters": {"blue": {"managers": ["n1"]}}, "pools": {"core": {"hosts": ["n1"]}}}
+    last = fleet(alone)
+    preview_of(last, fleet(alone, {"clusters": {"blue": {"override": ["last"]}}, "pools": {"core": {"generation": 2}}}))
+    preview.note_cluster_change("blue", "DockerStacks", ["rejoin"])
+    expected = {"n4: leave", "n4: join", "n4: restart consul", "blue: create service *", "blue: outage *"}
+    assert expected <= texts(preview.report(built(last)).may)
