@@ -11,8 +11,9 @@ from metalswarm.cluster.quorum import may_restart
 from metalswarm.context import Context
 from metalswarm.docker.api import EngineSilent, EngineUnready
 from metalswarm.docker.spec import SOCKET, UNIT
-from metalswarm.host.service import forget_failure, stop
+from metalswarm.host.service import forget_failure, observe_units, stop
 from metalswarm.rollout.health import NodeHealth
+from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.state import View
 from metalswarm.wait import Pending, wait_until
 
@@ -41,7 +42,8 @@ def hand_over(ctx: Context, health: NodeHealth, view: View) -> None:
 
     ctx.run.progress(f"{host}: stopping its engine until another manager leads the swarm")
     ssh.run(["systemctl", "stop", f"{_TIMER}.timer"], check=False)
-    ssh.run(["systemd-run", "--collect", f"--unit={_TIMER}", f"--on-active={_STOPPED_SECONDS}", *start])
+    dependents = _dependents(ssh)
+    ssh.run(["systemd-run", "--collect", f"--unit={_TIMER}", f"--on-active={_STOPPED_SECONDS}", *start, *dependents])
     for unit in (SOCKET, UNIT):
         stop(ssh, unit, deadline=ctx.run.deadline(limits.engine), disable=False)
     wait_until(
@@ -56,3 +58,15 @@ def hand_over(ctx: Context, health: NodeHealth, view: View) -> None:
     # The change may be the repair of a configuration with which the engine does not start. Its health check follows.
     if ssh.run(start, check=False, timeout=limits.engine).rc:
         forget_failure(ssh, UNIT, SOCKET)
+    elif dependents:
+        ssh.run(["systemctl", "start", "--no-block", "--", *dependents], check=False)
+
+
+def _dependents(ssh: Ssh) -> list[str]:
+    """Return the active units that stop with the engine. Unlike a restart, a start does not bring them back."""
+    show = ["systemctl", "show", "--value", "--property=RequiredBy,BoundBy,ConsistsOf", "--"]
+    found, last = {SOCKET, UNIT}, [SOCKET, UNIT]
+    while last and (names := sorted({*ssh.run([*show, *last]).stdout.split()} - found)):
+        last = [name for name, state in observe_units(ssh, *names).items() if state.up]
+        found.update(last)
+    return sorted(found - {SOCKET, UNIT})

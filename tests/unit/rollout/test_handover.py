@@ -1,0 +1,33 @@
+"""The stop of a leader's engine until another manager leads."""
+
+from types import SimpleNamespace
+from unittest.mock import MagicMock
+
+from metalswarm.rollout import handover
+
+NEEDED_BY = {
+    "docker.socket": "docker.service",
+    "docker.service": "app.service idle.service",
+    "app.service": "log.service",
+}
+
+
+def test_units_that_stop_with_the_engine_start_with_it(monkeypatch) -> None:
+    commands: list[list[str]] = []
+
+    def run(command, **_):
+        commands.append(command)
+        return SimpleNamespace(rc=0, stdout="\n".join(NEEDED_BY.get(word, "") for word in command))
+
+    def observe(_, *names):
+        return {name: SimpleNamespace(up=name != "idle.service") for name in names}
+
+    monkeypatch.setattr(handover, "observe_units", observe)
+    for name in ("stop", "wait_until", "may_restart"):
+        monkeypatch.setattr(handover, name, MagicMock())
+    health = MagicMock()
+    health.ssh().run = run
+    handover.hand_over(MagicMock(), health, MagicMock(managers=("a", "b", "c")))
+    (timer,) = (command for command in commands if command[0] == "systemd-run")
+    assert timer[-3:] == ["docker.service", "app.service", "log.service"]
+    assert commands[-1] == ["systemctl", "start", "--no-block", "--", "app.service", "log.service"]
