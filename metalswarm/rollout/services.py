@@ -9,6 +9,7 @@ from metalswarm.actions import Action, Line, Verb
 from metalswarm.cluster.fleet_plan import FleetPlan, is_same_plan
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.changes import StacksUpdate
+from metalswarm.rollout.unfinished import Built
 
 __all__ = ["describe_additions", "describe_clusters", "describe_losses", "with_registered"]
 
@@ -24,9 +25,11 @@ def with_registered(
         yield name, update
 
 
-def describe_losses(old: FleetPlan, new: FleetPlan, updates: Mapping[str, StacksUpdate]) -> Iterator[Line]:
+def describe_losses(
+    old: FleetPlan, new: FleetPlan, updates: Mapping[str, StacksUpdate], built: Built
+) -> Iterator[Line]:
     """Describe stacks and services that are removed or interrupted."""
-    yield from _without_stacks(old, new)
+    yield from _without_stacks(old, new, built)
     yield from _of_each(new, updates, StacksUpdate.losses)
     yield from _repeated(old, new, updates)
 
@@ -39,7 +42,7 @@ def describe_additions(new: FleetPlan, updates: Mapping[str, StacksUpdate]) -> I
 _RESOURCES = {"DockerStacks": "the deployment of Docker stacks"}
 
 # Inputs that other lines describe: of the stacks, the rotation numbers, and the members.
-_TOLD = ("identity", "parent_id", "rotation", "services", "stacks", "workers")
+_TOLD = ("identity", "parent_id", "rejoin", "rotation", "services", "stacks", "workers")
 
 
 def describe_clusters(new: FleetPlan, updates: Mapping[tuple[str, str], Collection[str]]) -> Iterator[Line]:
@@ -56,6 +59,9 @@ def describe_clusters(new: FleetPlan, updates: Mapping[tuple[str, str], Collecti
                 else (f"is updated in place ({', '.join(left)})")
             )
             yield Line(f"{name}: {_RESOURCES.get(resource, resource)} {what}")
+        if resource == "DockerStacks" and "rejoin" in keys:
+            text = f"{name}: if the only manager is reinstalled, all services stop, and the stacks are deployed again"
+            yield Line(text, may=[Action(verb, cluster, "*") for verb in (Verb.CREATE_SERVICE, Verb.OUTAGE)])
         if resource == "Rebalance":
             text = f"{name}: tasks of replicated services may move to new workers (rebalance)"
             yield Line(text, may=[Action(Verb.REBALANCE, cluster, "*")])
@@ -68,15 +74,19 @@ def _of_each(
         yield from (line.about([name], f"{cluster.name}: {line}") for line in describe(updates[name]))
 
 
-def _without_stacks(old: FleetPlan, new: FleetPlan) -> Iterator[Line]:
+def _without_stacks(old: FleetPlan, new: FleetPlan, built: Built) -> Iterator[Line]:
     """Name the Docker stacks of clusters that keep none. Their resource goes, so it notes no plan."""
     for name, cluster in new.fleet.clusters.items():
-        gone = sorted(old.stacks.get(name, ()))
+        stored = built.stacks.get(name, ())
+        gone = sorted({*old.stacks.get(name, ()), *stored})
         if gone and name not in new.stacks:
             what = "stacks {} are removed with their" if len(gone) > 1 else "stack {} is removed with its"
             shown = what.format(names_in_short(gone))
             removed = [Action(Verb.REMOVE_SERVICE, name, f"{stack}_*") for stack in gone]
-            yield Line(f"{cluster.name}: {shown} services; the hosts keep the volumes", removed)
+            line = Line(f"{cluster.name}: {shown} services; the hosts keep the volumes", removed)
+            # An update that did not finish may have deployed or removed the others.
+            certain = old.stacks.get(name, {}).keys() & (gone if built.stored is None else stored)
+            yield line.doubting([one for one, stack in zip(removed, gone, strict=True) if stack not in certain])
 
 
 def _repeated(old: FleetPlan, new: FleetPlan, updates: Mapping[str, StacksUpdate]) -> Iterator[Line]:

@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import Any
 
 from metalswarm.actions import Action, Line, Verb, on_hosts
+from metalswarm.cluster.diff import BEGUN
 from metalswarm.cluster.fleet_plan import FleetPlan, dissolved, last_resource
 from metalswarm.cluster.hooks import describe_end
 from metalswarm.cluster.preview import leaving, names_in_short, sentence, summarise
@@ -32,6 +33,8 @@ __all__ = ["IMPLIED", "summarise_fleet"]
 
 # Of updates that change no host by themselves.
 _EFFECTS = {"labels": "labels, by which services may move"}
+# The state keeps a hook with `drain` whose command has failed, but there is nothing to undo.
+_IF_SUCCEEDED = ", if it has ever succeeded"
 
 
 # Types of a last resource that stand on a Docker Engine, from the bottom up.
@@ -110,9 +113,10 @@ class _Summary:
             if known := self._contents.get(cluster.id):
                 yield Line(known)
         yield from self._volumes({host for hosts in erased for host in hosts})
-        yield from describe_losses(*self._plans, self._stacks)
+        yield from describe_losses(*self._plans, self._stacks, self._built)
         for name, cluster in self._new.clusters.items():
             yield from (line.about([name], f"{cluster.name}: {line}") for line in self._members(name))
+        yield from self._rejoins()
         yield from self._leavers()
         yield from describe_due(self._old, self._new, self._built)
         yield from self._restarts()
@@ -135,7 +139,10 @@ class _Summary:
         for name, cluster in self._new.clusters.items():
             if name in self._old.clusters:
                 known = self._known.get(name, Known())
-                update = VolumesUpdate(self._old, self._new, name, self._stacks[name], known, gone, drained, repaired)
+                overdue = sorted(self._built.overdue(self._old, self._new).get(name, ()))
+                update = VolumesUpdate(
+                    self._old, self._new, name, self._stacks[name], known, gone, drained, repaired, overdue
+                )
                 yield from (line.about([name], f"{cluster.name}: {line}") for line in update.lines())
 
     def _members(self, name: str) -> tuple[Line, ...]:
@@ -177,6 +184,12 @@ class _Summary:
             roles = {"manager": nodes[host]["role"] == "manager", "consul_server": bool(agents[host].get("server"))}
             found[host] = replace(before.get(host) or after[host], **roles)
         return found
+
+    def _rejoins(self) -> Iterator[Line]:
+        """Name the members that follow a voter whose data is abandoned (`override: [last]`)."""
+        if hosts := self._name(change.host for change in self._changes if "rejoin" in change.keys):
+            text = f"{sentence(hosts, 'may leave and join again')}, if the only manager or Consul server is reinstalled"
+            yield Line(text, may=on_hosts(hosts, Verb.LEAVE, Verb.JOIN, Verb.DRAIN, Verb.RESTART_CONSUL))
 
     def _leavers(self) -> Iterator[Line]:
         if hosts := self._name(self._untouched()):
@@ -314,15 +327,19 @@ class _Summary:
             for command in () if self._drains(change) else change.hooks:
                 found.setdefault(command, set()).add(change.host)
         replaced = {change.host for change in self._changes if change.operation is Operation.REPLACE}
+        failed = {(one.host, one.props["hook"]) for one in self._built.of("Hook") if one.props.get(BEGUN)}
         for (name, hook), spec in self._built.hooks(self._old).items():
             was, now, facts = self._old.hosts.get(name), self._new.hosts.get(name), self._new.facts(name)
             if (now and hook in now.hooks) or (facts and facts.hold):
                 continue
             leaves = now is None or was is None or now.assignment != was.assignment or name in replaced
             if command := describe_end(hook, spec, leaves=leaves):
+                if command.will and (name, hook) in failed:
+                    command = Line(f"{command}{_IF_SUCCEEDED}", may=command.will)
                 found.setdefault(command, set()).add(name)
         for command, hosts in sorted(found.items()):
-            unsure = " (skipped if a host is unreachable)" if Verb.END_HOOK in {one.verb for one in command.may} else ""
+            skips = Verb.END_HOOK in {one.verb for one in command.may} and not command.endswith(_IF_SUCCEEDED)
+            unsure = " (skipped if a host is unreachable)" if skips else ""
             yield command.about(hosts, f"{command}: {names_in_short(self._name(hosts))}{unsure}")
 
     def _drains(self, change: Change) -> bool:

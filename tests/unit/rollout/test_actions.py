@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import replace
 from typing import Any
 
 import pytest
 
 from metalswarm.actions import Action, Verb
+from metalswarm.cluster.fleet_plan import FleetPlan
 from metalswarm.compose.changes import StacksUpdate
-from metalswarm.providers import preview
+from metalswarm.providers import preview, stack_state
+from metalswarm.providers.docker_stacks import DockerStacksProvider
 from metalswarm.review.report import Report
 from metalswarm.rollout.unfinished import Built, Resource
 from metalswarm.settings.spec import Fleet
@@ -133,3 +136,55 @@ def test_the_log_of_an_update_has_its_actions(tmp_path) -> None:
             log.record("urn", action)
     ((operation,),) = read_logs(tmp_path)
     assert operation.actions == actions
+
+
+def test_the_revert_of_a_failed_hook_with_drain_does_not_promise_its_delete_command(fleet) -> None:
+    tried = fleet(HOOK, {"pools": {"web": {"hooks": {"agent": {"drain": True}}}}})
+    assert texts(report(tried, fleet()).will) == {"n4: end hook agent"}
+    failed = [replace(one, props={**one.props, "begun": one.kind == "Hook"}) for one in built(tried).stored]
+    found = report(tried, fleet(), Built(tuple(failed)))
+    assert found.lines[0] == "hook agent runs its delete command, if it has ever succeeded: n4"
+    assert (texts(found.will), texts(found.may)) == (set(), {"n4: end hook agent"})
+
+
+@pytest.mark.parametrize(("logins", "runs"), [({"logins": "old"}, False), ({}, False), ({"logins": "new"}, True)])
+def test_a_new_login_of_a_registry_names_the_jobs_that_run_again(fleet, logins, runs) -> None:
+    plan, now = plan_of("shop:1", "1"), fleet()
+    plan["shop"]["services"]["shop_web"]["deploy.mode"] = "replicated-job"
+    inputs = {"owner": now.owner, "cluster": "blue", "stacks": {"shop": "1"}, "plan": json.dumps(plan), "notes": []}
+    preview_of(now, now)
+    DockerStacksProvider().check({**inputs, "logins": "old"}, {**inputs, **logins})
+    DockerStacksProvider().diff("id", {**inputs, "logins": "old"}, {**inputs, **logins})
+    assert texts(preview.report().will) == ({"blue: update service shop_web"} if runs else set())
+
+
+def test_the_last_stack_that_a_failed_update_has_not_removed_is_named_again(fleet, monkeypatch) -> None:
+    state = [("DockerStacks", {"outputs": {"cluster": "blue", "stacks": {"shop": "1"}}})]
+    monkeypatch.setattr(stack_state, "_resources", lambda owner: state)
+    now = fleet()
+    found = report(now, now, replace(stack_state.read_built(now.owner), stored=built(now).stored))
+    assert found.lines == ("blue: stack shop is removed with its services; the hosts keep the volumes",)
+    assert texts(found.may) == {"blue: remove service shop_*"}
+
+
+def test_a_cluster_that_a_failed_update_has_not_deleted_is_named_again(fleet) -> None:
+    without = fleet({"clusters": {"blue": None}, "pools": {"core": None, "web": None}})
+    found = report(without, without, built(fleet()))
+    assert found.lines[0].startswith("blue: WILL BE DELETED with its services")
+    assert "blue: outage *" in texts(found.may)
+
+
+def test_a_preview_with_a_target_and_without_the_settings_removes_nothing(fleet) -> None:
+    preview.forget()
+    preview.note_plan(FleetPlan(), FleetPlan())
+    found = preview.report(built(fleet(HOOK, {"pools": {"web": {"on_leave": "reinstall"}}})))
+    assert (found.lines, found.erased) == ((), ())
+
+
+def test_the_reinstall_of_the_only_manager_names_the_workers_and_the_services(fleet) -> None:
+    alone = {"clusters": {"blue": {"managers": ["n1"]}}, "pools": {"core": {"hosts": ["n1"]}}}
+    last = fleet(alone)
+    preview_of(last, fleet(alone, {"clusters": {"blue": {"override": ["last"]}}, "pools": {"core": {"generation": 2}}}))
+    preview.note_cluster_change("blue", "DockerStacks", ["rejoin"])
+    expected = {"n4: leave", "n4: join", "n4: restart consul", "blue: create service *", "blue: outage *"}
+    assert expected <= texts(preview.report(built(last)).may)
