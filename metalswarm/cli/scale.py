@@ -59,7 +59,10 @@ def _bytes(memory: str) -> int:
 
 def _difference(size: str, now: int) -> int:
     if not re.fullmatch(r"[+-]?\d{1,9}", size, re.ASCII):
-        raise InputError([f"SIZE = {size}: is no number; allowed: a number of hosts, or a difference like +1 and -2"])
+        raise InputError(
+            [f"SIZE = {size}: is not a number; allowed: a number of hosts, or a difference like +1 and -2"],
+            next_step="to add or remove a specific host, move it between the pools in the stack file",
+        )
     return int(size) if size[0] in "+-" else int(size) - now
 
 

@@ -76,7 +76,7 @@ def _explain(service: CheckedService, constraint: Constraint) -> tuple[str, str]
     if values or not constraint.label:
         return "matches no host of the cluster", ", ".join(values)
     return (
-        "matches no host, because no pool of the cluster has the label",
+        "matches no host, because no host of the cluster has the label",
         f'`labels: {{{constraint.label}: "{constraint.value}"}}` in a pool or for a host',
     )
 

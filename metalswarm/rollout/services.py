@@ -52,7 +52,8 @@ def describe_clusters(new: FleetPlan, updates: Mapping[tuple[str, str], Collecti
     """
     for (cluster, resource), keys in sorted(updates.items()):
         name = new.fleet.clusters[cluster].name if cluster in new.fleet.clusters else cluster
-        if left := [key for key in keys if key not in _TOLD]:
+        told = (*_TOLD, "begun") if resource == "DockerStacks" else _TOLD
+        if left := [key for key in keys if key not in told]:
             what = (
                 "is repeated, because the last update did not finish"
                 if left == ["begun"]
@@ -97,6 +98,7 @@ def _repeated(old: FleetPlan, new: FleetPlan, updates: Mapping[str, StacksUpdate
             removed = Action(Verb.REMOVE_SERVICE, name, f"{stack}_*")
             yield Line(f"{cluster.name}: stack {stack} of the unfinished last update is removed", may=[removed])
         for stack in sorted(update.now.keys() - {*update.changed}):
-            if tried.get(stack, wanted.get(stack)) != wanted.get(stack):
+            # Another line describes a deployment that has begun.
+            if update.tried is None and tried.get(stack, wanted.get(stack)) != wanted.get(stack):
                 why = "because the last update did not finish"
                 yield Line(f"{cluster.name}: stack {stack} is deployed again, {why}")

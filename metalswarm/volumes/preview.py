@@ -115,7 +115,7 @@ class VolumesUpdate:
                 edit = give_up(abandon, [source], volumes)
                 yield Line(f"{what} cannot move from {source}: {why}, so the update will refuse. {edit}")
             if not why:
-                target = targets[0] if len(targets) == 1 else "another host"
+                target = " or ".join(sorted(targets)) if len(targets) <= 3 else "another host"
                 moves = named(volumes, Verb.MOVE_VOLUME)
                 yield Line(f"{what} will move from {source} to {target}{down}", [*moves, *outage])
                 if group.consumers and {*targets} & {*self.drained, *self.erased}:

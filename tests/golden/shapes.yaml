@@ -211,7 +211,7 @@ a label that was set by hand:
     services:
       db: {image: "mongo:7", deploy: {placement: {constraints: ["node.labels.mongo.replica == 1"]}}}
   refused:
-    - "a.yml: line 2: services.db.deploy.placement.constraints = node.labels.mongo.replica == 1: matches no host, because no pool of the cluster has the label; allowed: `labels: {mongo.replica: \"1\"}` in a pool or for a host"
+    - "a.yml: line 2: services.db.deploy.placement.constraints = node.labels.mongo.replica == 1: matches no host, because no host of the cluster has the label; allowed: `labels: {mongo.replica: \"1\"}` in a pool or for a host"
 
 graphics cards:
   file: |
