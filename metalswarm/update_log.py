@@ -134,6 +134,8 @@ def read_log(lines: Iterable[str]) -> tuple[Operation, ...]:
                 "progress": [],
             }
             found.append(last[urn])
+        elif urn not in last:
+            continue  # release 0.2 did not log the beginning of every operation
         elif "says" in entry:
             last[urn]["progress"].append((at, entry["says"]))
         elif "does" in entry:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from typing import Any
 
 import pulumi
@@ -17,6 +18,7 @@ from pulumi.dynamic import (
 
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.providers import leftovers, preview, process
+from metalswarm.providers.server import runtime
 from metalswarm.providers.unsaved import unsaved
 from metalswarm.settings.spec import Fleet
 
@@ -49,7 +51,10 @@ class AppliedSettingsProvider(_Provider):
         return DiffResult(changes=bool(unsaved.earlier(owner)))
 
     def update(self, id_: str, olds: dict[str, Any], news: dict[str, Any]) -> UpdateResult:
-        leftovers.remove_others(str(news["owner"]))
+        owner, urn = str(news["owner"]), runtime.current_urn()
+        log, stack = process.data(owner).updates, owner.rpartition("/")[2]
+        with process.update_log.operation(log, urn, stack, "update") if urn else nullcontext():
+            leftovers.remove_others(owner)
         return UpdateResult({"owner": news["owner"]})
 
     def delete(self, id_: str, props: dict[str, Any]) -> None:

@@ -16,7 +16,7 @@ from metalswarm.providers.docker_stacks import DockerStacksProvider
 from metalswarm.review.report import Report
 from metalswarm.rollout.unfinished import Built, Resource
 from metalswarm.settings.spec import Fleet
-from metalswarm.update_log import UpdateLog, read_logs
+from metalswarm.update_log import UpdateLog, read_log, read_logs
 from tests.lab.actions import differences
 from tests.lab.scenario import patched
 from tests.unit.previewing import preview_of, registered
@@ -188,3 +188,7 @@ def test_the_reinstall_of_the_only_manager_names_the_workers_and_the_services(fl
     preview.note_cluster_change("blue", "DockerStacks", ["rejoin"])
     expected = {"n4: leave", "n4: join", "n4: restart consul", "blue: create service *", "blue: outage *"}
     assert expected <= texts(preview.report(built(last)).may)
+
+
+def test_a_log_with_lines_of_an_operation_without_a_beginning_can_be_read() -> None:
+    assert read_log(['{"at": 1, "urn": "settings", "says": "n5: removed"}']) == ()
