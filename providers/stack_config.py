@@ -11,8 +11,6 @@ import subprocess
 from metalswarm.errors import SettingsError
 from metalswarm.providers.pulumi_cli import ask_pulumi
 from metalswarm.providers.selected import full_name
-from metalswarm.settings.keys import nested
-from metalswarm.settings.stack_model import FleetModel
 
 __all__ = ["read_config", "read_destroy_rule"]
 
@@ -38,6 +36,9 @@ def read_destroy_rule(stack: str) -> str:
 
     :raises SettingsError: it cannot be read.
     """
+    from metalswarm.settings.keys import nested
+    from metalswarm.settings.stack_model import FleetModel
+
     fleet = read_config(stack, secrets=False).get("metalswarm:fleet", "{}")
     if not fleet:
         raise SettingsError(["metalswarm:fleet: is a secret, which cannot be read without the passphrase"])

@@ -74,6 +74,7 @@ def test_a_named_stack_is_taken_without_asking_which_one_is_selected(project: Pa
 
 def test_a_stack_without_a_fleet_is_told_what_to_write(project: Path) -> None:
     (project / "config").write_text("{}")
+    (project / "state").write_text('{"deployment": {}}')
     with pytest.raises(SettingsError, match="metalswarm:fleet: is missing") as caught:
         open_stack("dev")
     assert "Pulumi.dev.yaml" in str(caught.value)

@@ -58,6 +58,7 @@ def test_a_destroy_shows_the_hosts_of_the_last_update(fleet, shown) -> None:
         "no update has read the services of blue yet",
         "n3, n4 leave this stack and keep running",
         "n1, n2 leave this stack and are switched off",
+        "n1, n2, n3: Docker Engine is stopped, its data stays",
         "systems, volumes and images stay on the disks of n1, n2, n3, n4",
     ]
 
@@ -70,6 +71,7 @@ def test_a_second_destroy_shows_what_the_first_one_left(fleet, shown, preview) -
         "blue: WILL BE DELETED with its services, secrets and configs; n2 leaves",
         "no update has read the services of blue yet",
         "n2 leaves this stack and is switched off",
+        "n2: Docker Engine is stopped, its data stays",
         "systems, volumes and images stay on the disks of n2",
     ]
 
