@@ -86,6 +86,7 @@ def test_the_revert_of_a_failed_deployment_names_the_service_that_goes(stack: La
 def test_a_removal_that_a_failed_update_has_put_off_is_named_again(stack: LabStack) -> None:
     stack.fleet["pools"]["patched"]["hosts"] = []
     stack.fleet["pools"]["core"]["hooks"] = {"agent": {"after": "join", "run": "false"}}
+    stack.project.environment["PULUMI_CONTINUE_ON_ERROR"] = "false"  # Pulumi then deletes nothing
     stack.up().expect(ok=False)
     assert "n2" in stack.swarm_nodes()
     del stack.fleet["pools"]["core"]["hooks"]
