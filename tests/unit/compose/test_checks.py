@@ -133,7 +133,7 @@ REFUSED = {
     ),
     "a label that no pool has": (
         [deploy("placement: {constraints: [node.labels.gpu == true]}")],
-        f"a.yml: line 1: {PLACED} node.labels.gpu == true: matches no host, because no pool of the cluster has the "
+        f"a.yml: line 1: {PLACED} node.labels.gpu == true: matches no host, because no host of the cluster has the "
         'label; allowed: `labels: {gpu: "true"}` in a pool or for a host',
     ),
     "a value that no pool has": (
