@@ -31,11 +31,17 @@ type ring struct {
 
 func newRing(t *testing.T) *ring { return &ring{t, freePort(t), freePort(t)} }
 
+// givenPorts has the results of freePort. A port looks free until its node listens, and while that node restarts.
+var givenPorts sync.Map
+
 // freePort finds a port below those that the kernel gives to outgoing connections. Another program's connection could
 // otherwise take the port of a node that restarts.
 func freePort(t *testing.T) int {
 	for range 100 {
 		port := 10000 + rand.IntN(20000)
+		if _, taken := givenPorts.LoadOrStore(port, true); taken {
+			continue
+		}
 		if listener, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port)); err == nil {
 			listener.Close()
 			return port
