@@ -51,7 +51,7 @@ def read_built(owner: str) -> Built:
     if (resources := _resources(owner)) is None:
         runtime.warn("the state cannot be read, so this preview may omit removals that an earlier update has left")
         return Built(None, killed)
-    outputs = [(kind, one.get("outputs") or {}) for kind, one in resources]
+    outputs = [(kind, one.get("outputs") or {}) for kind, one in resources if one["type"].startswith(_OURS)]
     stored = tuple(Resource(str(props["host"]), kind, props) for kind, props in outputs if "host" in props)
     stacks = {str(props["cluster"]): tuple(props["stacks"]) for kind, props in outputs if kind == "DockerStacks"}
     return Built(stored, killed, stacks)
@@ -66,9 +66,9 @@ def _members(owner: str) -> frozenset[tuple[str, str]] | None:
 
 @cache
 def _resources(owner: str) -> list[tuple[str, dict[str, Any]]] | None:
-    """Return type and entry of each of our resources. None if the state cannot be read."""
+    """Return type and entry of each resource. None if the state cannot be read."""
     with suppress(OSError, subprocess.SubprocessError, ValueError, SettingsError):
         state = json.loads(ask_pulumi("stack", "export", "--stack", full_name(owner.rpartition("/")[2])))
         resources = (state["deployment"] or {}).get("resources") or ()
-        return [(one["type"].rpartition(":")[2], one) for one in resources if one["type"].startswith(_OURS)]
+        return [(one["type"].rpartition(":")[2], one) for one in resources]
     return None

@@ -58,6 +58,7 @@ def asked(stack: Project) -> list[str]:
 
 
 def test_managers_are_asked_only_for_changes(stack: Project) -> None:
+    stack.environment["FAKE_PLAN"] = "true"
     want(stack)
     stack.preview().expect()
     assert asked(stack) == []

@@ -21,7 +21,7 @@ class HostReadyProvider(NextLink):
             raise HostError("does not come up", fault=HostFault.TIMEOUT, host=props["host"], tried=["boot"],
                             seen="silence", next_step="look at its console")
         # The bad host gets its slot before the others are done, also on a busy machine.
-        threading.Event().wait(3 if "BAD" in os.environ else 0.4)
+        threading.Event().wait(3 if "BAD" in os.environ else 1.5)
         return super().apply(props, before)
 
 

@@ -10,7 +10,16 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any
 
-from metalswarm.providers import boot_device, consul_member, docker_engine, host_ready, manager_node, power, swarm_node
+from metalswarm.providers import (
+    boot_device,
+    consul_member,
+    docker_engine,
+    fleet_plan,
+    host_ready,
+    manager_node,
+    power,
+    swarm_node,
+)
 from metalswarm.providers.resource import HostResource
 from metalswarm.providers.server import runtime
 from tests.engine.fakemetal.world import step
@@ -64,6 +73,12 @@ class ManagerNode(_Walked, manager_node.ManagerNodeProvider):
     pass
 
 
+class FleetPlan(fleet_plan.FleetPlanProvider):
+    """Comes before all hosts, so only with this class does the plan ask the clusters of this world."""
+
+
+if "FAKE_PLAN" in os.environ:
+    fleet_plan.FleetPlanProvider = FleetPlan
 boot_device.BootDeviceProvider = BootDevice
 power.PowerProvider = Power
 host_ready.HostReadyProvider = HostReady
