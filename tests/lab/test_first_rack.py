@@ -58,7 +58,8 @@ def test_a_server_that_is_off_becomes_a_swarm(pulumi_bin: Path) -> None:
             assert done.returncode == 0, done.stdout + done.stderr
         finally:
             lab.host("n1").kill()  # a host that is off is released at once
-            stack.destroy().expect()
+            destroyed = stack.destroy()
+        destroyed.expect()  # not after an interruption, which leaves the stack locked
 
 
 def served(stack: LabStack, url: str) -> Path:
