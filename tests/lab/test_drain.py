@@ -54,7 +54,9 @@ def swarm(rack: Rack, record: MemoryRecord) -> Iterator[Rack]:
         rack.docker(BOSS, "service", "rm", service)
     for name in HOSTS:
         for container in rack.docker(name, "ps", "--quiet").split():
-            rack.docker(name, "rm", "--force", container)
+            # Swarm removes the containers of its services at the same time.
+            done = rack.ssh(name).run(["docker", "rm", "--force", container], check=False)
+            assert done.rc == 0 or "already in progress" in done.stderr, done.stderr
 
 
 def service(rack: Rack, name: str, *options: str) -> None:
