@@ -351,6 +351,10 @@ def drain_replaced(
         with cluster_lock("drain", cluster, host=host, deadline=deadline):
             found = read_replicas(manager, node)
             changing = {name for each in found for name in each.closed if ctx.slots.holds(name)}
+            closed = {name for each in found if not each.others for name in each.closed}
+            # After a restart of the leader, nodes are unknown until they report to it or count as down.
+            if closed and any(entry["Status"]["State"] == "unknown" for entry in manager.nodes()):
+                changing |= closed
             last = [
                 each
                 for each in found
