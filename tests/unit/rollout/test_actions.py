@@ -159,7 +159,8 @@ def test_a_new_login_of_a_registry_names_the_jobs_that_run_again(fleet, logins, 
 
 
 def test_the_last_stack_that_a_failed_update_has_not_removed_is_named_again(fleet, monkeypatch) -> None:
-    state = [("DockerStacks", {"outputs": {"cluster": "blue", "stacks": {"shop": "1"}}})]
+    outputs = {"cluster": "blue", "stacks": {"shop": "1"}}
+    state = [("DockerStacks", {"type": "pulumi-python:dynamic/metalswarm:DockerStacks", "outputs": outputs})]
     monkeypatch.setattr(stack_state, "_resources", lambda owner: state)
     now = fleet()
     found = report(now, now, replace(stack_state.read_built(now.owner), stored=built(now).stored))
