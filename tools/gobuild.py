@@ -19,7 +19,7 @@ from tools.cache import SHARED, ToolError, cached, say
 from tools.gotrim import Trim
 from tools.jobs import WAITING
 
-__all__ = ["COMPILER_FLAGS", "go_program"]
+__all__ = ["COMPILER_FLAGS", "go_program", "module_file"]
 
 COMPILER_FLAGS = "-gcflags=all=-dwarf=false -l -c=1"
 """Leave out debug information, which no program keeps, and inlining, which takes a quarter of the build."""
@@ -66,13 +66,28 @@ def go_program(
     return folder / name
 
 
-def _build(module: Path, package: str, tags: str, flags: str, binary: Path, *, cgo: bool, trimmed: bool) -> None:
+def module_file(module: Path, dependency: str, version: str, path: str) -> Path:
+    """Return a copy of a file in a Go module that `module` depends on.
+
+    :param module: folder with go.mod, whose go.sum has the checksum of the dependency.
+    :raises ToolError: the download failed.
+    """
+    name = Path(path).name
+
+    def copy(draft: Path) -> None:
+        go, environment = _go(module.name)
+        found = json.loads("".join(_run([go, "mod", "download", "-json", dependency], module, environment)))
+        shutil.copyfile(Path(found["Dir"], path), draft / name)
+
+    return cached(f"{name}-{version}", copy) / name
+
+
+def _go(program: str, tags: str = "", *, cgo: bool = False) -> tuple[str, dict[str, str]]:
+    """Return the path of `go` and its environment for building a program."""
     go = shutil.which("go")
     if go is None:
-        next_step = (
-            f"install Go 1.25 or newer (https://go.dev/dl/), or {binary.name} itself, and add its folder to PATH"
-        )
-        raise ToolError(f"building {binary.name}", seen="no `go` on PATH", next_step=next_step)
+        next_step = f"install Go 1.25 or newer (https://go.dev/dl/), or {program} itself, and add its folder to PATH"
+        raise ToolError(f"building {program}", seen="no `go` on PATH", next_step=next_step)
     environment = {
         **os.environ,
         "CGO_ENABLED": str(int(cgo)),
@@ -85,6 +100,11 @@ def _build(module: Path, package: str, tags: str, flags: str, binary: Path, *, c
     if not os.access(home, os.W_OK):
         # Go keeps its files there.
         environment |= {"GOCACHE": str(SHARED / "go" / "build"), "GOMODCACHE": str(SHARED / "go" / "modules")}
+    return go, environment
+
+
+def _build(module: Path, package: str, tags: str, flags: str, binary: Path, *, cgo: bool, trimmed: bool) -> None:
+    go, environment = _go(binary.name, tags, cgo=cgo)
     say("fetching Go modules")
     with tempfile.TemporaryDirectory(dir=binary.parent) as work, (SHARED / "go-build.lock").open("w") as lock:
         if trimmed:

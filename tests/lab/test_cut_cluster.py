@@ -51,7 +51,7 @@ REINSTALL = (
     "SwarmNode n3 creating replacement",
     "ManagerNode n3 creating replacement",
 )
-_PROCESS = {"server": "-m metalswarm.providers.server", "program": "pulumi-language-python"}
+_PROCESS = {"server": "-m metalswarm.providers.server", "program": "pulumi-language-python-exec --monitor"}
 
 
 @pytest.fixture(scope="module")
@@ -109,10 +109,9 @@ class CutUp(RunningUp):
 
 def _words(entry: Path) -> str:
     try:
-        words = (entry / "cmdline").read_bytes().replace(b"\0", b" ").decode()
+        return (entry / "cmdline").read_bytes().replace(b"\0", b" ").decode()
     except OSError:
         return ""
-    return words.replace("tools/languagehost/server.py", "pulumi-language-python")
 
 
 def assert_whole(stack: LabStack, managers: tuple[str, ...], workers: tuple[str, ...] = ()) -> dict[str, str]:

@@ -1,12 +1,12 @@
-"""Python language host built on the SDK's own server: runs `__main__.py` of a project in this process.
+"""Python language host for a Pulumi CLI that was built from its Go module, which does not contain one.
 
-The official host comes with the official CLI and is preferred. This one runs one program in each process.
+Like the official host, it runs each program in a child process with Pulumi's own script.
 """
 
 from __future__ import annotations
 
+import json
 import os
-import runpy
 import select
 import shlex
 import shutil
@@ -15,45 +15,86 @@ import sys
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from importlib.metadata import version
+from importlib import import_module
+from importlib.util import find_spec
 from pathlib import Path
 from subprocess import DEVNULL, PIPE, STDOUT, Popen
-from typing import Any
+from types import ModuleType
+from typing import TYPE_CHECKING, Any
 
 import grpc
 from google.protobuf import empty_pb2
-from pulumi.automation._server import LanguageServer
-from pulumi.runtime.proto import language_pb2, language_pb2_grpc, plugin_pb2
+
+
+def _protocol(name: str) -> ModuleType:
+    """Import a generated module of the SDK without the rest of it, which would delay every program."""
+    sdk = find_spec("pulumi")
+    if sdk is None or sdk.origin is None:
+        raise ModuleNotFoundError("pulumi")
+    package = sys.modules.setdefault("protocol", ModuleType("protocol"))
+    package.__path__ = [str(Path(sdk.origin).parent / "runtime" / "proto")]
+    return import_module(f"protocol.{name}")
+
+
+if TYPE_CHECKING:
+    from pulumi.runtime.proto import language_pb2, language_pb2_grpc, plugin_pb2
+else:
+    language_pb2, language_pb2_grpc, plugin_pb2 = map(_protocol, ("language_pb2", "language_pb2_grpc", "plugin_pb2"))
 
 _WORKERS = 4
+# Exit code of a program that has reported its error.
+_REPORTED = 32
 
 
-class LanguageHost(LanguageServer):
+class LanguageHost(language_pb2_grpc.LanguageRuntimeServicer):
     """Server for the program in the request's folder.
 
+    :param script: path of `pulumi-language-python-exec`.
     :param engine: address of the engine, as given on the command line.
     """
 
-    def __init__(self, engine: str) -> None:
-        super().__init__(lambda: None)
-        self._engine = engine
+    def __init__(self, script: str, engine: str) -> None:
+        self._script, self._engine = script, engine
+        self._programs: list[Popen[bytes]] = []
 
     def Run(self, request: Any, context: Any) -> Any:
-        folder = request.info.program_directory or request.pwd or str(Path.cwd())
-        entry = Path(folder, request.info.entry_point or ".")
-        main = entry / "__main__.py" if entry.is_dir() else entry
-        if request.pwd:
-            os.chdir(request.pwd)
-        sys.path.insert(0, str(main.parent))
+        variables = {
+            **os.environ,
+            "PULUMI_CONFIG": json.dumps(dict(request.config)),
+            "PULUMI_CONFIG_SECRET_KEYS": json.dumps(list(request.configSecretKeys)),
+        }
+        python = "python3"
+        if name := dict(request.info.options).get("virtualenv"):
+            environment = Path(request.info.root_directory, name)
+            python = str(environment / "bin" / "python")
+            variables |= {"VIRTUAL_ENV": str(environment), "PATH": f"{environment / 'bin'}:{variables['PATH']}"}
+        flags = {
+            "monitor": request.monitor_address,
+            "engine": self._engine,
+            "project": request.project,
+            "root_directory": request.info.root_directory,
+            "stack": request.stack,
+            "pwd": request.info.program_directory,
+            "dry_run": str(request.dryRun).lower(),
+            "parallel": str(request.parallel),
+            "organization": request.organization,
+        }
+        words = [word for flag, value in flags.items() if value for word in (f"--{flag}", value)]
+        command = [python, "-u", self._script, *words, request.info.entry_point or ".", *request.args]
+        try:
+            program = Popen(command, env=variables, stdin=DEVNULL)
+        except OSError as error:
+            return language_pb2.RunResponse(error=f"cannot start {python}: {str(error.strerror).lower()}")
+        self._programs.append(program)
+        code = program.wait()
+        if code in (0, _REPORTED):
+            return language_pb2.RunResponse(bail=code == _REPORTED)
+        return language_pb2.RunResponse(error=f"program exited with non-zero exit code: {max(code, -1)}")
 
-        def program() -> None:
-            runpy.run_path(str(main), run_name="__main__")
-
-        self.program = program
-        request.args[:] = [self._engine]
-        response = super().Run(request, context)  # type: ignore[no-untyped-call]
-        # What went wrong has been logged; an error in the response would be shown a second time.
-        return language_pb2.RunResponse(bail=True) if response.error else response
+    def Cancel(self, request: Any, context: Any) -> Any:
+        for program in self._programs:
+            program.send_signal(signal.SIGINT)
+        return empty_pb2.Empty()
 
     def Handshake(self, request: Any, context: Any) -> Any:
         if request.engine_address:
@@ -61,7 +102,10 @@ class LanguageHost(LanguageServer):
         return language_pb2.LanguageHandshakeResponse()
 
     def GetPluginInfo(self, request: Any, context: Any) -> Any:
-        return plugin_pb2.PluginInfo(version=version("pulumi"))
+        return plugin_pb2.PluginInfo()
+
+    def GetRequiredPlugins(self, request: Any, context: Any) -> Any:
+        return language_pb2.GetRequiredPluginsResponse()
 
     def InstallDependencies(self, request: Any, context: Any) -> Iterator[Any]:
         """Install requirements.txt into the environment that Pulumi.yaml names, and make a missing one."""
@@ -102,9 +146,6 @@ class LanguageHost(LanguageServer):
                 yield language_pb2.RunPluginResponse(stdout=line)
         yield language_pb2.RunPluginResponse(exitcode=process.returncode)
 
-    def Cancel(self, request: Any, context: Any) -> Any:
-        return empty_pb2.Empty()
-
 
 def _follow_engine() -> None:
     """End with the engine, however it ends."""
@@ -126,7 +167,7 @@ def main() -> None:
         # The engine waits 5 s for a host that does not end; threads of a running program would hold it up.
         signal.signal(number, lambda *_: os._exit(0))
     server = grpc.server(ThreadPoolExecutor(_WORKERS), options=[("grpc.max_receive_message_length", 400 << 20)])
-    language_pb2_grpc.add_LanguageRuntimeServicer_to_server(LanguageHost(sys.argv[-1]), server)
+    language_pb2_grpc.add_LanguageRuntimeServicer_to_server(LanguageHost(sys.argv[1], sys.argv[-1]), server)
     port = server.add_insecure_port("127.0.0.1:0")
     server.start()
     sys.stdout.write(f"{port}\n")
