@@ -18,6 +18,7 @@ from pulumi.runtime import settings as sdk
 from pulumi.runtime.mocks import MockMonitor
 
 from metalswarm.cluster.parallel import needed_operations
+from metalswarm.components.exiting import exit_cleanly
 from metalswarm.components.fleet import SWARM, BuiltFleet, Waits, build_fleet
 from metalswarm.components.program import read_settings, register, stack_settings
 from metalswarm.components.sdk import trim
@@ -179,6 +180,7 @@ class _Collection:
 
 def _open_collection() -> _Collection:
     """Return the collection of this run. The stack holds it, because one process can run several programs."""
+    exit_cleanly()
     stack = sdk.get_root_resource()
     if not isinstance(stack, pulumi.ComponentResource):
         raise pulumi.RunError(

@@ -28,10 +28,17 @@ async def read_contents(built: BuiltFleet) -> dict[str, Any]:
 
 
 async def update_contents(owner: str, built: BuiltFleet) -> None:
-    """Look at the living clusters. Keep what is known of one that does not answer."""
-    if pulumi.runtime.is_dry_run() or not built.swarms:
+    """Look at the living clusters. Keep what is known of one that does not answer.
+
+    A preview makes the same calls to the engine and leaves the result unknown. Otherwise the update would violate a
+    plan that the preview has saved.
+    """
+    if not built.swarms:
         return
-    answer = await pulumi.runtime.invoke_async(CONTENTS, {"owner": owner})
-    known = {**await read_contents(built), **answer}
+    known = await read_contents(built)
+    if pulumi.runtime.is_dry_run():
+        known = dict.fromkeys(built.swarms, pulumi.UNKNOWN)
+    else:
+        known |= await pulumi.runtime.invoke_async(CONTENTS, {"owner": owner})
     for cluster, swarm in built.swarms.items():
         swarm.register_outputs({"observed": known[cluster]} if cluster in known else {})

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import sys
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
@@ -14,6 +15,7 @@ from pulumi.runtime.settings import SETTINGS
 from metalswarm.cluster.parallel import advice
 from metalswarm.components.contents import update_contents
 from metalswarm.components.destroying import describe_destroy
+from metalswarm.components.exiting import exit_cleanly
 from metalswarm.components.fleet import BuiltFleet, Waits, build_fleet
 from metalswarm.components.inputs import Secrets, read_secrets
 from metalswarm.components.outputs import fleet_outputs
@@ -35,10 +37,14 @@ def run(more: Callable[[BuiltFleet], None] | None = None) -> None:
     :param more: registers resources of your own beside those of the settings.
     :raises pulumi.RunError: the settings are invalid.
     """
+    exit_cleanly()
     trim(os.environ)
     fleet, secrets = read_settings(stack_settings())
+    path = sys.path.copy()
 
     async def program() -> dict[str, str]:
+        # After the last line of `__main__.py`, Python no longer finds its modules, but `more` may import them.
+        sys.path[:0] = [folder for folder in path if folder not in sys.path]
         await register(fleet, secrets, more)
         return fleet_outputs(fleet)
 

@@ -6,7 +6,7 @@ import gc
 import sys
 from collections.abc import Awaitable, Callable, Mapping
 from functools import cache
-from inspect import get_annotations
+from inspect import get_annotations, isfunction, signature
 from typing import Any
 
 import pulumi
@@ -23,6 +23,18 @@ VARIABLE = "METALSWARM_SDK_TRACE"
 _PLAIN = (str, int, float, bool)
 # Objects. A program for 500 hosts makes 270,000.
 _COLLECT_AFTER = 1_000_000
+_PARAMETERS = {
+    "debug": "msg resource stream_id ephemeral",
+    "_get_stack_trace": "",
+    "create_urn": "name type_ parent project stack",
+    "resource_types": "resource_cls",
+    "transfer_properties": "res props custom",
+    "resolve_outputs": "res serialized_props outputs deps resolvers custom transform_using_type_metadata keep_unknowns "
+    "resolve_missing_as_unknown",
+    "serialize_property": "value deps property_key resource_obj input_transformer typ keep_output_values "
+    "exclude_resource_refs_from_deps return_protobuf_value",
+    "serialize_provider": "provider",
+}
 
 
 def trim(environment: Mapping[str, str]) -> None:
@@ -36,7 +48,8 @@ def trim(environment: Mapping[str, str]) -> None:
     - Checks whether a text or a number is a resource, an output, a file and so on.
     - Garbage collections: everything that the program makes is needed until its end.
 
-    Most of these functions are private. A version of the SDK without one of them only takes longer.
+    Most of these functions are private. If a version of the SDK lacks one, or has changed its parameters, that
+    function stays as it is, and the program only takes longer.
 
     :param environment: set `METALSWARM_SDK_TRACE=true` to keep everything.
     """
@@ -53,9 +66,10 @@ def trim(environment: Mapping[str, str]) -> None:
 
 
 def _replace(module: object, name: str, change: Callable[[Any], Any]) -> None:
-    """Replace a function of the SDK with what `change` makes of it."""
-    if hasattr(module, name):
-        setattr(module, name, change(getattr(module, name)))
+    """Replace a function of the SDK with what `change` makes of it, if it has the expected parameters."""
+    function = getattr(module, name, None)
+    if isfunction(function) and list(signature(function).parameters) == _PARAMETERS[name].split():
+        setattr(module, name, change(function))
 
 
 def _without_sdk_lines(debug: Callable[..., None]) -> Callable[..., None]:

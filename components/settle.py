@@ -11,6 +11,7 @@ import pulumi
 from pulumi.runtime.settings import SETTINGS, get_root_resource
 from pulumi.runtime.stack import Stack
 
+from metalswarm.components.exiting import exit_cleanly
 from metalswarm.components.registration import Skipped
 from metalswarm.providers.presence import has_died
 from metalswarm.providers.server import SUMMARY
@@ -38,6 +39,7 @@ async def settle(owner: str) -> None:
     :param owner: `project/stack`.
     :raises pulumi.RunError: a registration failed, or the provider process died.
     """
+    exit_cleanly()  # a program of release 0.1 calls this function itself
     manager = SETTINGS.rpc_manager
     provider = _Provider(owner)
     rpcs: list[asyncio.Future[Any]] = []
@@ -64,8 +66,9 @@ async def settle(owner: str) -> None:
         drop_pending()
         # The errors of the engine name each operation that the process has not answered, and no cause.
         raise pulumi.RunError(_DIED)
-    if not all(isinstance(error, Skipped) for error in errors):
-        return  # the SDK reports the error with its origin
+    others = {str(error): None for error in errors if not isinstance(error, Skipped)}
+    if others and not stalled:
+        return  # the SDK reports the error with its origin, after all registrations have ended
     if stopped:
         drop_pending()
         lines = [
@@ -78,7 +81,7 @@ async def settle(owner: str) -> None:
             # Everything else waits for it.
             lines, done = [], "No host was changed."
         advice = f"{done} Fix the errors under Diagnostics, then run the same command again."
-        raise pulumi.RunError("\n".join([*lines, advice]))
+        raise pulumi.RunError("\n".join([*others, *lines, advice]))
     if pulumi.runtime.is_dry_run():
         await _summarise(owner)
     # The SDK ends the program when this list is empty, even if the stack's outputs are not registered yet. A dummy

@@ -79,14 +79,15 @@ def complete_project(folder: Path) -> tuple[dict[Path, str], list[str]]:
             next_step="run the same command in an empty folder outside this project, which gets a project of its own",
         )
     plugins = project.get("plugins") or {}
+    toolchain = str((runtime.get("options") or {}).get("toolchain")) if isinstance(runtime, dict) else "pip"
     into = [f"cd {shlex.quote(str(folder))}"] if folder != Path() else []
     if named := [one for one in plugins.get("providers") or () if one.get("name") == "pulumi-python"]:
         # A copy of an example names the plugin, but does not have it.
         if Path(str(named[0].get("path"))) != Path("plugin") or (folder / "plugin" / _LAUNCHER).exists():
             return {}, []
-        texts, commands = _environment(folder)
+        texts, commands = _environment(folder, toolchain)
         return texts, [*into, *commands]
-    texts, commands = _environment(folder)
+    texts, commands = _environment(folder, toolchain)
     # A comment does no harm when it is pasted with the commands.
     add = f"# In Pulumi.yaml, add {_PLUGIN[-1].strip()[2:]} to plugins.providers" if plugins else _append(file, _PLUGIN)
     return texts, [*into, add, *commands]
@@ -100,12 +101,20 @@ def _append(file: Path, lines: Iterable[str]) -> str:
     return f"printf '%s\\n' {shlex.join(whole)} >> {file.name}"
 
 
-def _environment(folder: Path) -> tuple[dict[Path, str], list[str]]:
-    """Return the files and commands that give a project its environment."""
+def _environment(folder: Path, toolchain: str = "pip") -> tuple[dict[Path, str], list[str]]:
+    """Return the files and commands that give a project its environment.
+
+    :param toolchain: the option of Pulumi.yaml. Poetry and uv have their own environment and list of packages.
+    """
     launcher = folder / "plugin" / _LAUNCHER
     texts = {launcher: files("metalswarm.cli").joinpath("launcher", _LAUNCHER).read_text("utf-8")}
     commands = []
     lists = {"requirements.txt": {"metalswarm": _requirement()}, ".gitignore": _IGNORED, ".envrc": _VARIABLES}
+    if toolchain in ("poetry", "uv"):
+        commands.append(f"{toolchain} add {shlex.quote(lists.pop('requirements.txt')['metalswarm'])}")
+    if toolchain == "poetry":
+        lists[".envrc"] = {**_VARIABLES, "poetry env": 'export PATH="$(poetry env info --path)/bin:$PATH"'}
+        del lists[".envrc"][".venv/bin"]
     for file, lines in lists.items():
         path = folder / file
         if path.exists():
@@ -114,7 +123,7 @@ def _environment(folder: Path) -> tuple[dict[Path, str], list[str]]:
                 commands.append(_append(path, missing))
         else:
             texts[path] = "".join(f"{line}\n" for line in lines.values())
-    if not (folder / ".venv").exists():
+    if "requirements.txt" in lists and not (folder / ".venv").exists():
         commands.append("python3 -m venv .venv && .venv/bin/pip install -r requirements.txt")
     return texts, [*commands, ". ./.envrc"]
 

@@ -270,6 +270,16 @@ def test_a_project_that_names_the_plugin_gets_it_once(tmp_path: Path, monkeypatc
     assert complete_project(tmp_path) == ({}, [])
 
 
+@pytest.mark.parametrize("toolchain", ["poetry", "uv"])
+def test_a_project_with_its_own_toolchain_gets_no_second_environment(tmp_path: Path, toolchain: str) -> None:
+    runtime = {"name": "python", "options": {"toolchain": toolchain}}
+    (tmp_path / "Pulumi.yaml").write_text(yaml.safe_dump({"name": "shop", "runtime": runtime}))
+    texts, commands = complete_project(tmp_path)
+    assert tmp_path / "requirements.txt" not in texts
+    assert [command.split()[:2] for command in commands[2:-1]] == [[toolchain, "add"]]
+    assert ("poetry env info" in texts[tmp_path / ".envrc"]) == (toolchain == "poetry")
+
+
 def test_a_project_in_another_language_is_refused_unchanged(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "Pulumi.yaml").write_text("name: shop\nruntime: {name: nodejs}\n")
     with pytest.raises(SettingsError, match=r"Pulumi\.yaml: runtime = nodejs"):

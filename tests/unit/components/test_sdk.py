@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import gc
+import runpy
 from collections.abc import Iterator
 
 import pulumi
 import pytest
 from pulumi.dynamic import dynamic
 from pulumi.runtime import resource as registration
+from pulumi.runtime import rpc
 
 from metalswarm.components.sdk import VARIABLE, trim
 from metalswarm.providers.power import PowerProvider
@@ -61,3 +63,18 @@ def test_the_reference_to_a_provider_is_made_once_for_all_hosts(monkeypatch: pyt
     dynamic.serialize_provider(dynamic.ResourceProvider())
     dynamic.serialize_provider(dynamic.ResourceProvider())
     assert len(made) == 3, "others may have attributes"
+
+
+@pytest.mark.parametrize("name", ["transfer_properties", "resolve_outputs", "serialize_property"])
+def test_a_function_is_replaced_only_if_it_has_the_expected_parameters(monkeypatch, name: str) -> None:
+    known = runpy.run_path(rpc.__file__, run_name="pulumi.runtime.copy_of_rpc")[name]
+    monkeypatch.setattr(rpc, name, known)
+    trim({})
+    assert getattr(rpc, name) is not known
+
+    def changed(context, res, props):
+        raise AssertionError
+
+    monkeypatch.setattr(rpc, name, changed)
+    trim({})
+    assert getattr(rpc, name) is changed

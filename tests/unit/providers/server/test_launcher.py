@@ -44,6 +44,16 @@ def test_becomes_the_interpreter_of_the_project(tmp_path: Path, made: str, varia
     assert int(pid) == started, "signals of the engine must reach the server itself"
 
 
+@pytest.mark.parametrize("launcher", [LAUNCHER, CHECKOUT / "metalswarm/cli/launcher" / LAUNCHER.name])
+def test_poetry_names_its_environment(tmp_path: Path, launcher: Path) -> None:
+    _environment_in(tmp_path / "elsewhere")
+    (tmp_path / "poetry").write_text(f"#!/bin/sh\n[ \"$*\" = 'env info --path' ] && echo {tmp_path}/elsewhere\n")
+    (tmp_path / "poetry").chmod(0o755)
+    path = f"{tmp_path}:{os.environ['PATH']}"
+    (python, *_), _ = _launch(tmp_path, launcher, PULUMI_RUNTIME_TOOLCHAIN="poetry", PATH=path)
+    assert Path(python) == tmp_path / "elsewhere" / "bin" / "python"
+
+
 def test_named_environment_comes_before_the_one_in_the_project(tmp_path: Path) -> None:
     _environment_in(tmp_path / "named")
     _environment_in(tmp_path / ".venv")
