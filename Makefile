@@ -45,7 +45,7 @@ lint: venv  ## format, lint, types, import rules, workflows
 	@$(VENV)/ruff format --check .
 	@$(VENV)/mypy
 	@$(VENV)/lint-imports --no-cache
-	@"$$($(TOOLS) actionlint)" .github/workflows/*.yml metalswarm/cli/workflows/*.yml
+	@"$$($(TOOLS) actionlint)" .github/workflows/*.yml metalswarm/project/workflows/*.yml
 
 bench: venv  ## measure the first update into docs/benchmarks.md (as root)
 	@$(VENV)/python -m bench

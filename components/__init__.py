@@ -1,6 +1,6 @@
 """Pulumi components: which resources a host and a cluster have."""
 
-from metalswarm.former_packages import redirect_package
+from metalswarm.compat.modules import redirect_package
 from metalswarm.workstation import refuse_windows
 
 refuse_windows()

@@ -18,15 +18,15 @@ from pulumi.runtime import settings as sdk
 from pulumi.runtime.mocks import MockMonitor
 
 from metalswarm.cluster.parallel import needed_operations
-from metalswarm.components.exiting import exit_cleanly
 from metalswarm.components.fleet import SWARM, BuiltFleet, Waits, build_fleet
 from metalswarm.components.program import read_settings, register, stack_settings
-from metalswarm.components.sdk import trim
-from metalswarm.components.settle import drop_pending
 from metalswarm.errors import MetalError, PlanRefused, SettingsError
-from metalswarm.providers.selected import for_stack
-from metalswarm.providers.server import SETTINGS
 from metalswarm.providers.swarm_ready import SwarmReady
+from metalswarm.runtime.command.selected import for_stack
+from metalswarm.runtime.program.exiting import exit_cleanly
+from metalswarm.runtime.program.sdk import trim
+from metalswarm.runtime.program.settle import drop_pending
+from metalswarm.runtime.server import SETTINGS
 from metalswarm.settings.in_code import COMPONENT_TYPE, gives_hosts, whole_document
 from metalswarm.settings.in_components import Declared, Kind, components_document
 from metalswarm.settings.spec import Fleet

@@ -8,16 +8,14 @@ from dataclasses import dataclass, field
 
 import pulumi
 
+from metalswarm.compat.docker_objects import keep_released_objects
 from metalswarm.components.consul_cluster import ConsulCluster
 from metalswarm.components.docker_host import DockerHost
 from metalswarm.components.hooks import register_hooks
 from metalswarm.components.inputs import Secrets, fleet_plan_inputs, read_secrets
 from metalswarm.components.ready_host import ReadyHost
-from metalswarm.components.registration import skip_dependents
-from metalswarm.components.released import keep_released_objects
 from metalswarm.components.stackengine import StackEngine
 from metalswarm.components.swarm_cluster import SwarmCluster
-from metalswarm.components.turns import take_turns
 from metalswarm.components.workloads import Workloads
 from metalswarm.errors import SettingsError
 from metalswarm.providers.boot_service import BootService
@@ -25,7 +23,9 @@ from metalswarm.providers.docker_engine import DockerEngine
 from metalswarm.providers.fleet_plan import FleetPlan
 from metalswarm.providers.hook import Hook
 from metalswarm.providers.host_ready import HostReady
-from metalswarm.providers.selected import for_stack
+from metalswarm.runtime.command.selected import for_stack
+from metalswarm.runtime.program.registration import skip_dependents
+from metalswarm.runtime.program.turns import take_turns
 from metalswarm.settings.in_components import Kind
 from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec, Moment
 

@@ -15,11 +15,11 @@ from metalswarm.cluster.quorum import abandons_data
 from metalswarm.compose.names import secret_name
 from metalswarm.compose.normal_form import has_docker, normalise_here
 from metalswarm.compose.prepare import prepare_stacks
+from metalswarm.deployment.values import digest_logins, read_values
 from metalswarm.errors import SettingsError
 from metalswarm.settings.codec import encode
 from metalswarm.settings.credentials import Credentials, secret_names
 from metalswarm.settings.spec import ClusterSpec, Fleet
-from metalswarm.swarm.stacks_values import digest_logins, read_values
 
 __all__ = [
     "Secrets",

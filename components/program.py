@@ -13,18 +13,18 @@ import pulumi
 from pulumi.runtime.settings import SETTINGS
 
 from metalswarm.cluster.parallel import advice
-from metalswarm.components.contents import update_contents
-from metalswarm.components.destroying import describe_destroy
-from metalswarm.components.exiting import exit_cleanly
 from metalswarm.components.fleet import BuiltFleet, Waits, build_fleet
 from metalswarm.components.inputs import Secrets, read_secrets
 from metalswarm.components.outputs import fleet_outputs
-from metalswarm.components.sdk import trim
-from metalswarm.components.settle import settle
 from metalswarm.errors import MetalError
 from metalswarm.providers.applied_settings import AppliedSettings
-from metalswarm.providers.selected import for_stack
-from metalswarm.providers.unsaved import warnings
+from metalswarm.runtime.command.selected import for_stack
+from metalswarm.runtime.program.contents import update_contents
+from metalswarm.runtime.program.destroying import describe_destroy
+from metalswarm.runtime.program.exiting import exit_cleanly
+from metalswarm.runtime.program.sdk import trim
+from metalswarm.runtime.program.settle import settle
+from metalswarm.runtime.provider.unsaved import warnings
 from metalswarm.settings.load import load_fleet
 from metalswarm.settings.spec import Fleet
 

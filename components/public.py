@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from functools import cached_property
 from typing import TYPE_CHECKING, Any, TypeVar, Unpack
 
 import pulumi
@@ -16,7 +15,7 @@ from pulumi.runtime.config import CONFIG, get_config_env
 
 from metalswarm.components.collection import Component
 from metalswarm.components.fleet import BuiltFleet, Waits
-from metalswarm.components.swarm import swarm_provider
+from metalswarm.components.swarm import SwarmComponent
 from metalswarm.consul.spec import HTTPS_PORT
 from metalswarm.docker.spec import TLS_PORT
 from metalswarm.errors import SettingsError
@@ -27,8 +26,6 @@ from metalswarm.settings.spec import ClusterSpec, EngineRule
 from metalswarm.stackengine.spec import WEB_PAGE, WEB_PORT
 
 if TYPE_CHECKING:
-    from pulumi_docker import Provider
-
     from metalswarm.components.arguments import DockerHostArgs, StackEngineArgs, SwarmClusterArgs
 
 __all__ = ["ConsulCluster", "DockerHost", "StackEngine", "SwarmCluster"]
@@ -135,7 +132,7 @@ class ConsulCluster(Component):
         return [built.consul[self._cluster(built).id]]
 
 
-class SwarmCluster(Component):
+class SwarmCluster(SwarmComponent):
     """A Docker Swarm with its services.
 
     :param consul: has the same hosts.
@@ -146,9 +143,6 @@ class SwarmCluster(Component):
     :ivar endpoints: addresses of the Docker API, one for each manager, when the swarm runs.
     :ivar nodes: ids of the swarm's nodes, by host.
     """
-
-    endpoints: pulumi.Output[list[str]]
-    nodes: pulumi.Output[dict[str, str]]
 
     def __init__(
         self,
@@ -164,13 +158,6 @@ class SwarmCluster(Component):
         hosts = _names(f"SwarmCluster {name}", managers=managers, workers=workers)
         arguments = {**settings, **hosts, "consul": consul._given.name}
         super().__init__(Kind.SWARM_CLUSTER, name, arguments, opts, [consul, *managers, *workers])
-        self.endpoints = self._output("endpoints", lambda built: built.swarm(name).endpoints)
-        self.nodes = self._output("nodes", lambda built: built.swarm(name).node_ids)
-
-    @cached_property
-    def docker(self) -> Provider:
-        """Provider of `pulumi_docker` for this swarm. Only programs that read it need the plugin."""
-        return swarm_provider(self)
 
     def _parts(self, built: BuiltFleet) -> Sequence[pulumi.Resource]:
         cluster = built.cluster(self._given.name).id

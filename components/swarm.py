@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from functools import cached_property
-from typing import TYPE_CHECKING, Unpack
+from typing import TYPE_CHECKING, Any, Unpack
 
 import pulumi
 
@@ -19,10 +19,35 @@ if TYPE_CHECKING:
 
     from metalswarm.components.arguments import ClusterArgs, HostArgs, PoolArgs
 
-__all__ = ["Swarm", "swarm_provider"]
+__all__ = ["Swarm", "SwarmComponent"]
 
 
-class Swarm(Component):
+class SwarmComponent(Component):
+    """Outputs of a component that stands for the swarm of the same name."""
+
+    def __init__(
+        self,
+        kind: Kind,
+        name: str,
+        arguments: Mapping[str, Any],
+        opts: pulumi.ResourceOptions | None,
+        below: Sequence[Component] = (),
+    ) -> None:
+        super().__init__(kind, name, arguments, opts, below)
+        self.endpoints: pulumi.Output[list[str]] = self._output("endpoints", lambda built: built.swarm(name).endpoints)
+        self.nodes: pulumi.Output[dict[str, str]] = self._output("nodes", lambda built: built.swarm(name).node_ids)
+
+    @cached_property
+    def docker(self) -> Provider:
+        """Provider of `pulumi_docker` for this swarm. Only programs that read it need the plugin."""
+        name = self._given.name
+        # The nodes stay until the resources of this provider are deleted.
+        nodes = self._later(lambda built: [*built.swarm(name).nodes.values()])
+        access = self._later(lambda built: built.swarm(name).access)
+        return docker_provider(name, access, pulumi.ResourceOptions(parent=self, depends_on=nodes))
+
+
+class Swarm(SwarmComponent):
     """A Docker Swarm, from powered-off servers to running services. A program can have several.
 
     The arguments are settings, with the names and values of the settings file. `metalswarm:fleet` in the configuration
@@ -37,9 +62,6 @@ class Swarm(Component):
     :raises pulumi.RunError: a setting is invalid. The program fails after its last line.
     """
 
-    endpoints: pulumi.Output[list[str]]
-    nodes: pulumi.Output[dict[str, str]]
-
     def __init__(
         self,
         name: str,
@@ -51,13 +73,6 @@ class Swarm(Component):
     ) -> None:
         settings = swarm_document(name, hosts, pools, cluster, protected=bool(opts and opts.protect))
         super().__init__(Kind.SWARM, name, settings, opts)
-        self.endpoints = self._output("endpoints", lambda built: built.swarm(name).endpoints)
-        self.nodes = self._output("nodes", lambda built: built.swarm(name).node_ids)
-
-    @cached_property
-    def docker(self) -> Provider:
-        """Provider of `pulumi_docker` for this swarm. Only programs that read it need the plugin."""
-        return swarm_provider(self)
 
     def _parts(self, built: BuiltFleet) -> Sequence[pulumi.Resource]:
         cluster = built.cluster(self._given.name).id
@@ -67,12 +82,3 @@ class Swarm(Component):
         # A stack whose settings had this cluster keeps its resources.
         former = pulumi.Alias(parent=pulumi.ROOT_STACK_RESOURCE)
         return {self._given.name: pulumi.ResourceOptions(parent=self, depends_on=self._depends_on, aliases=[former])}
-
-
-def swarm_provider(swarm: Component) -> Provider:
-    """Register the provider of `pulumi_docker` for the cluster that has the name of the component."""
-    name = swarm._given.name
-    # The nodes stay until the resources of this provider are deleted.
-    nodes = swarm._later(lambda built: [*built.swarm(name).nodes.values()])
-    access = swarm._later(lambda built: built.swarm(name).access)
-    return docker_provider(name, access, pulumi.ResourceOptions(parent=swarm, depends_on=nodes))

@@ -87,7 +87,7 @@ class SwarmCluster(pulumi.ComponentResource):
                 {**cluster_inputs(cluster, fleet), "workers": workers},
                 pulumi.ResourceOptions(parent=self),
             )
-        # Its outputs are registered at the end of the program (components/contents.py).
+        # Its outputs are registered at the end of the program (metalswarm/runtime/program/contents.py).
 
     @cached_property
     def docker(self) -> Provider:

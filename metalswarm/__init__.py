@@ -5,6 +5,8 @@ from __future__ import annotations
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
+from metalswarm.compat.modules import accept_moved_modules
+
 if TYPE_CHECKING:
     from metalswarm.components.program import run
     from metalswarm.components.public import ConsulCluster, DockerHost, StackEngine, SwarmCluster
@@ -14,12 +16,14 @@ __all__ = ["ConsulCluster", "DockerHost", "StackEngine", "Swarm", "SwarmCluster"
 
 _MODULES = {**dict.fromkeys(__all__, "public"), "Swarm": "swarm", "run": "program"}
 
+accept_moved_modules()
+
 
 def __getattr__(name: str) -> Any:
     """Import components at their first use, because the command line does without Pulumi."""
     if name not in _MODULES:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    import_module("metalswarm.components.provider_start").start_provider()
+    import_module("metalswarm.runtime.program.provider_start").start_provider()
     # Stored, because a program may ask for `DockerHost` hundreds of times.
     globals()[name] = getattr(import_module(f"metalswarm.components.{_MODULES[name]}"), name)
     return globals()[name]

@@ -1,5 +1,5 @@
 """Dynamic resources, and the server that runs them."""
 
-from metalswarm.former_packages import redirect_package
+from metalswarm.compat.modules import redirect_package
 
 redirect_package(__name__)

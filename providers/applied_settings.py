@@ -17,9 +17,8 @@ from pulumi.dynamic import (
 )
 
 from metalswarm.cluster.preview import names_in_short
-from metalswarm.providers import leftovers, preview, process
-from metalswarm.providers.server import runtime
-from metalswarm.providers.unsaved import unsaved
+from metalswarm.runtime.provider import leftovers
+from metalswarm.runtime.provider.process import process
 from metalswarm.settings.spec import Fleet
 
 __all__ = ["AppliedSettings"]
@@ -41,17 +40,17 @@ class _Provider(ResourceProvider):
 class AppliedSettingsProvider(_Provider):
     def check(self, olds: dict[str, Any], news: dict[str, Any]) -> CheckResult:
         if settings := (olds or {}).get("settings"):
-            preview.note_released_settings(settings)
+            process.preview.note_released_settings(settings)
         return CheckResult(news, [])
 
     def diff(self, id_: str, olds: dict[str, Any], news: dict[str, Any]) -> DiffResult:
         owner = str(news["owner"])
         if left := leftovers.hosts(owner):
-            preview.note_line(f"{names_in_short(left)}: what a killed run has created there is removed")
-        return DiffResult(changes=bool(unsaved.earlier(owner)))
+            process.preview.note_line(f"{names_in_short(left)}: what a killed run has created there is removed")
+        return DiffResult(changes=bool(process.unsaved.earlier(owner)))
 
     def update(self, id_: str, olds: dict[str, Any], news: dict[str, Any]) -> UpdateResult:
-        owner, urn = str(news["owner"]), runtime.current_urn()
+        owner, urn = str(news["owner"]), process.session.current_urn()
         log, stack = process.data(owner).updates, owner.rpartition("/")[2]
         with process.update_log.operation(log, urn, stack, "update") if urn else nullcontext():
             leftovers.remove_others(owner)

@@ -15,11 +15,11 @@ from metalswarm.host.identity import is_replaced, refuse_other_metal
 from metalswarm.machine.plan import DeleteReason, DiskLoss, disk_loss, ends_incarnation, is_wiped
 from metalswarm.machine.spec import MachineSpec, generation_of
 from metalswarm.machine.unsaved import begun_generation, continue_installation
-from metalswarm.providers import leftovers, preview, process
 from metalswarm.providers.resource import HostResource, incarnation_of
-from metalswarm.providers.unsaved import unsaved
 from metalswarm.rollout.change import Installed
 from metalswarm.rollout.disks import known_loss
+from metalswarm.runtime.provider import leftovers
+from metalswarm.runtime.provider.process import process
 from metalswarm.settings.codec import decode
 from metalswarm.settings.installation import InstallSpec
 
@@ -49,7 +49,7 @@ class BootDeviceProvider(HostResource):
         else:
             report = arm_boot(ctx, spec, process.records(owner))
         # A killed run may have finished the installation. Only its journal then has the name of the system.
-        killed = unsaved.earlier(owner).get(self.identity(props))
+        killed = process.unsaved.earlier(owner).get(self.identity(props))
         known = killed.props if killed and killed.operation == "create" else before
         system = known.get("system") if report.system is None else report.system
         made = {"device": report.device, "installed": report.installed, "bmc_guid": report.guid}
@@ -67,7 +67,7 @@ class BootDeviceProvider(HostResource):
             install = decode(InstallSpec, spec["install"]) if spec.get("install") else None
             begun = generation_of(id_.partition("/")[2]) if "system" in seen else 0
             installed = Installed(int(seen["installed"]), str(seen.get("system", "")), begun, install)
-            preview.note_installed(str(spec["host"]), installed)
+            process.preview.note_installed(str(spec["host"]), installed)
             self._refuse_lower_generation(str(spec["owner"]), str(spec["host"]), int(spec["generation"]))
             if is_replaced(seen, spec):
                 process.note_replaced(str(spec["host"]))

@@ -9,9 +9,9 @@ import pulumi
 from pulumi.dynamic import Resource
 
 from metalswarm.cluster.diff import BEGUN
-from metalswarm.providers import preview, process
 from metalswarm.providers.resource import HostResource
 from metalswarm.rollout.change import Operation
+from metalswarm.runtime.provider.process import process
 from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.installation import BootSpec, System
 from metalswarm.settings.spec import Fleet
@@ -65,7 +65,7 @@ class BootServiceProvider(HostResource):
         does = decode(BootSpec, spec["service"]).describe()
         if operation is Operation.UPDATE and BEGUN not in what["keys"] and not _moves(seen, spec):
             does = f"is updated in place ({', '.join(what['keys'])})"
-        preview.note_line(f"boot service: {does}")
+        process.preview.note_line(f"boot service: {does}")
 
     def delete_remote(self, props: dict[str, Any]) -> None:
         self._remove(props, moves=False)

@@ -8,9 +8,8 @@ import pulumi
 from pulumi.dynamic import CheckFailure, Resource
 
 from metalswarm.consul.plan import lowered, raised
-from metalswarm.providers import process
 from metalswarm.providers.resource import HostResource
-from metalswarm.providers.server import runtime
+from metalswarm.runtime.provider.process import process
 from metalswarm.settings.spec import Identity
 
 __all__ = ["ClusterIdentity"]
@@ -25,7 +24,7 @@ class ClusterIdentityProvider(HostResource):
     def validate(self, olds: dict[str, Any], news: dict[str, Any]) -> list[CheckFailure]:
         old, new = olds.get("identity", news["identity"]), news["identity"]
         for line in raised(old, new):
-            runtime.progress(f"{news['cluster']}: {line}")
+            process.session.progress(f"{news['cluster']}: {line}")
         return [
             CheckFailure(
                 "identity",

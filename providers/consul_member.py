@@ -12,9 +12,9 @@ from pulumi.dynamic import Resource
 
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.pki.renewal import CONSUL_RENEW_DAYS, is_due
-from metalswarm.providers import process
 from metalswarm.providers.leaving import cluster_is_destroyed, last_is_given_up, leave_swarm
 from metalswarm.providers.resource import HostResource, spec_of
+from metalswarm.runtime.provider.process import process
 
 __all__ = ["ConsulMember"]
 

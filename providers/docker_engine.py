@@ -12,8 +12,8 @@ from pulumi.dynamic import Resource
 from metalswarm.docker.spec import EngineSpec
 from metalswarm.errors import PlanRefused
 from metalswarm.pki.renewal import ENGINE_RENEW_DAYS, is_due
-from metalswarm.providers import process
 from metalswarm.providers.resource import HostResource, pinned_access, spec_of
+from metalswarm.runtime.provider.process import process
 from metalswarm.settings.spec import DATA_ROOT
 
 __all__ = ["DockerEngine"]

@@ -12,9 +12,8 @@ from pulumi.dynamic import CheckResult, Resource
 from metalswarm.actions import Line
 from metalswarm.cluster.diff import BEGUN, plain
 from metalswarm.machine.plan import OFF
-from metalswarm.providers import preview, process
 from metalswarm.providers.resource import HostResource
-from metalswarm.providers.unsaved import unsaved
+from metalswarm.runtime.provider.process import process
 
 __all__ = ["DockerStacks"]
 
@@ -33,16 +32,16 @@ class DockerStacksProvider(HostResource):
 
     def check(self, olds: dict[str, Any], news: dict[str, Any]) -> CheckResult:
         last, now = (json.loads(str((side or {}).get("plan") or "{}")) for side in (olds, news))
-        preview.note_stacks(str(news["cluster"]), last, now, tuple(plain(news["notes"])))
+        process.preview.note_stacks(str(news["cluster"]), last, now, tuple(plain(news["notes"])))
         return super().check(olds, news)
 
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
         from metalswarm.compose.names import PORTAINER
+        from metalswarm.deployment.changed import LastDeployment
+        from metalswarm.deployment.deploy import deploy_stacks
         from metalswarm.portainer.registration import register
         from metalswarm.portainer.update import prepare_update
         from metalswarm.swarm.gates import wait_formed
-        from metalswarm.swarm.stacks import deploy_stacks
-        from metalswarm.swarm.stacks_changed import LastDeployment
         from metalswarm.volumes.update import ClusterVolumes
 
         if before.get("condition") == OFF:
@@ -68,7 +67,7 @@ class DockerStacksProvider(HostResource):
         return {"tried": sorted({*before.get("tried", ()), *services})}
 
     def refresh(self, props: dict[str, Any]) -> dict[str, Any]:
-        from metalswarm.swarm.stacks import observe_services
+        from metalswarm.deployment.deploy import observe_services
         from metalswarm.volumes.update import ClusterVolumes
 
         ctx, cluster = process.ctx(str(props["owner"])), str(props["cluster"])
@@ -78,25 +77,25 @@ class DockerStacksProvider(HostResource):
 
     def drift(self, olds: dict[str, Any], news: dict[str, Any]) -> tuple[str, ...]:
         deployed, found = olds.get("deployed") or {}, olds.get("services") or {}
-        killed = unsaved.earlier(str(news["owner"])).get(self.identity(news))
+        killed = process.unsaved.earlier(str(news["owner"])).get(self.identity(news))
         unfinished = dict(killed.props) if killed else olds if olds.get(BEGUN) else None
         tried = None if unfinished is None else self.attempt(unfinished, unfinished)["tried"]
         drifted = [name for name in deployed if found.get(name) != deployed[name]]
         # The removal of the last login starts no update by itself.
         updates = bool("logins" in news or drifted or olds.get("stacks") != news["stacks"])
         logins = updates and olds.get("logins") != news.get("logins")
-        preview.note_deployed(str(news["cluster"]), drifted, tried, logins=logins)
+        process.preview.note_deployed(str(news["cluster"]), drifted, tried, logins=logins)
         lines = [Line(f"volume {name} is bound to its current copy again") for name in olds.get("unsettled") or ()]
         if deployed != found:
-            from metalswarm.swarm.stacks_drift import describe_drift
+            from metalswarm.deployment.drift import describe_drift
 
             lines += describe_drift(deployed, found)
         for line in lines:
-            preview.note_line(line.about([str(news["cluster"])], f"{news['cluster']}: {line}"))
+            process.preview.note_line(line.about([str(news["cluster"])], f"{news['cluster']}: {line}"))
         return ("services",) if lines else ()
 
     def delete_remote(self, props: dict[str, Any]) -> None:
-        from metalswarm.swarm.stacks import remove_stacks
+        from metalswarm.deployment.deploy import remove_stacks
 
         remove_stacks(process.ctx(str(props["owner"])), str(props["cluster"]))
 

@@ -12,7 +12,13 @@ import pulumi
 from pulumi.dynamic import CheckFailure, CheckResult, DiffResult, Resource
 
 from metalswarm.cluster.diff import plain
-from metalswarm.cluster.dissolving import SwarmContents, describe_known, refuse_dissolving, refuse_unnamed
+from metalswarm.cluster.dissolving import (
+    SwarmContents,
+    describe_known,
+    refuse_dissolving,
+    refuse_unnamed,
+    refuse_unseen,
+)
 from metalswarm.cluster.fleet_plan import (
     FleetPlan as Plan,
 )
@@ -31,12 +37,12 @@ from metalswarm.cluster.fleet_plan import (
     without_services,
 )
 from metalswarm.cluster.quorum import Judgement
-from metalswarm.cluster.released_plan import read_plan
+from metalswarm.compat.plan import read_plan
 from metalswarm.policy import REINSTALLS
-from metalswarm.providers import preview, process
 from metalswarm.providers.resource import HostResource
-from metalswarm.providers.stack_state import find_empty, has_swarm
 from metalswarm.rollout.disks import reinstalled_hosts
+from metalswarm.runtime.provider.process import process
+from metalswarm.runtime.provider.stack_state import find_empty, has_swarm
 from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.spec import Fleet
 
@@ -59,7 +65,7 @@ class FleetPlanProvider(HostResource):
         old = _formed(last, new, judgements)
         if old is not last:
             new, judgements = _judge(old, wanted)
-        preview.note_plan(old, new)
+        process.preview.note_plan(old, new)
         process.remember("plan", str(news["owner"]))
         fleets = (old.fleet, new.fleet)
         refused = [
@@ -89,15 +95,15 @@ class FleetPlanProvider(HostResource):
         refuse_dissolving(old, new.fleet, observed, texts)
         for cluster in dissolved(old.fleet, new.fleet):
             known = describe_known(old, cluster.id, observed.get(cluster.id), texts.get(cluster.id, ""))
-            preview.note_contents(cluster.id, known)
+            process.preview.note_contents(cluster.id, known)
         # The engine stores new inputs also without a change. The outputs keep the settings of the last update with one.
         return DiffResult(changes=not is_same_plan(old, new), replaces=[], stables=[], delete_before_replace=True)
 
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
         from metalswarm.backup.backup import back_up_at_risk
+        from metalswarm.deployment.deploy import check_stacks, remove_stacks
         from metalswarm.settings.credentials import secret_names
         from metalswarm.swarm.contents import observe_contents
-        from metalswarm.swarm.stacks import check_stacks, remove_stacks
         from metalswarm.volumes.update import ClusterVolumes
 
         ctx = process.ctx(str(props["owner"]))
@@ -176,7 +182,6 @@ def _look_again(ctx: Context, before: dict[str, Any], old: Fleet, new: Fleet) ->
     :param before: outputs of the last update.
     :raises PlanRefused: one has more, or cannot be asked.
     """
-    from metalswarm.backup.plan import refuse_unseen
     from metalswarm.swarm.contents import observe_contents
 
     texts, observed = before.get("contents") or {}, _observed(before)

@@ -8,8 +8,8 @@ import pulumi
 from pulumi.dynamic import DiffResult, Resource
 
 from metalswarm.cluster.diff import plain
-from metalswarm.providers import process
 from metalswarm.providers.resource import HostResource
+from metalswarm.runtime.provider.process import process
 
 __all__ = ["ConsulFormed", "RingFormed", "SwarmFormed"]
 

@@ -12,9 +12,8 @@ from metalswarm.cluster.hooks import HookChange
 from metalswarm.errors import HostError, HostFault
 from metalswarm.machine.plan import DeleteReason
 from metalswarm.machine.spec import generation_of
-from metalswarm.providers import process
 from metalswarm.providers.resource import HostResource, incarnation_of, pinned_access
-from metalswarm.providers.unsaved import unsaved
+from metalswarm.runtime.provider.process import process
 from metalswarm.settings.codec import decode
 from metalswarm.settings.spec import HookSpec
 
@@ -52,7 +51,7 @@ class HookProvider(HostResource):
         )
 
     def end(self, id_: str, seen: dict[str, Any]) -> None:
-        if not unsaved.is_deleted(str(seen["owner"]), id_):
+        if not process.unsaved.is_deleted(str(seen["owner"]), id_):
             super().end(id_, seen)
             return
         with self._changing("delete", id_, seen):

@@ -11,8 +11,8 @@ from pulumi.dynamic import DiffResult, Resource
 from metalswarm.host.spec import ReadyResult, ReadySpec
 from metalswarm.machine.plan import OFF, SEEN_WRONG, wipes
 from metalswarm.machine.spec import MachineSpec, generation_of
-from metalswarm.providers import process
 from metalswarm.providers.resource import HostResource, incarnation_of, pinned_access, spec_of
+from metalswarm.runtime.provider.process import process
 from metalswarm.settings.spec import Moment, OnLeave
 
 __all__ = ["HostReady"]

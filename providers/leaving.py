@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 from metalswarm.cluster.quorum import abandons_data
 from metalswarm.machine.plan import DeleteReason, is_destroying_cluster
-from metalswarm.providers import process
 from metalswarm.providers.resource import pinned_access
+from metalswarm.runtime.provider.process import process
 
 if TYPE_CHECKING:
     from metalswarm.context import Context

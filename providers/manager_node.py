@@ -8,9 +8,9 @@ from typing import Any
 import pulumi
 from pulumi.dynamic import Resource
 
-from metalswarm.providers import process
 from metalswarm.providers.leaving import cluster_is_destroyed, last_is_given_up
 from metalswarm.providers.resource import HostResource, spec_of
+from metalswarm.runtime.provider.process import process
 from metalswarm.stackengine.spec import ManagerNodeSpec
 
 __all__ = ["ManagerNode"]

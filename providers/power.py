@@ -10,9 +10,9 @@ from pulumi.dynamic import Resource
 from metalswarm.cluster.diff import BEGUN
 from metalswarm.machine.plan import leave_action
 from metalswarm.machine.spec import MachineSpec
-from metalswarm.providers import process
 from metalswarm.providers.boot_device import machine_spec
 from metalswarm.providers.resource import HostResource, incarnation_of
+from metalswarm.runtime.provider.process import process
 
 __all__ = ["Power"]
 

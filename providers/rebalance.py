@@ -7,8 +7,8 @@ from typing import Any
 import pulumi
 from pulumi.dynamic import Resource
 
-from metalswarm.providers import process
 from metalswarm.providers.resource import HostResource
+from metalswarm.runtime.provider.process import process
 
 __all__ = ["Rebalance"]
 

@@ -24,14 +24,13 @@ from metalswarm.cluster.diff import BEGUN, compare, plain, wants_eviction
 from metalswarm.errors import SILENT, BmcFault, Cancelled, HostFault, MetalError, PlanRefused, SettingsError
 from metalswarm.machine.plan import OFF, DeleteReason, unseen
 from metalswarm.machine.unsaved import UnsavedChange
-from metalswarm.providers import preview, process, waves
-from metalswarm.providers.destroying import name_services
-from metalswarm.providers.presence import presence
-from metalswarm.providers.server import runtime
-from metalswarm.providers.server.unfinished import Unfinished
-from metalswarm.providers.stall import note_path, stalls
-from metalswarm.providers.unsaved import unsaved
+from metalswarm.providers import waves
 from metalswarm.rollout.change import Change, Operation, disruptions, explained
+from metalswarm.runtime.provider.destroying import name_services
+from metalswarm.runtime.provider.process import process
+from metalswarm.runtime.provider.stall import note_path
+from metalswarm.runtime.server.compared import keeps_inputs
+from metalswarm.runtime.server.unfinished import Unfinished
 from metalswarm.settings.access import Access
 from metalswarm.settings.codec import decode, defaults, encode
 
@@ -145,6 +144,7 @@ class HostResource(ResourceProvider):
     def configure(self, req: ConfigureRequest) -> None:
         process.configure(req.config._props)
 
+    @keeps_inputs
     def check(self, olds: dict[str, Any], news: dict[str, Any]) -> CheckResult:
         process.remember("host" if "host" in news else "cluster", str(news.get("host") or news.get("cluster")))
         spec = self._full(news)
@@ -157,7 +157,7 @@ class HostResource(ResourceProvider):
         more = () if spec.get("hold") else self.more_replaces(seen, spec)
         was_off = self.starts_with_host and seen.get("condition") == OFF
         drift = () if spec.get("hold") else (*self.drift(seen, spec), *(["condition"] if was_off else []))
-        killed = None if spec.get("hold") else unsaved.earlier(str(spec["owner"])).get(id_)
+        killed = None if spec.get("hold") else process.unsaved.earlier(str(spec["owner"])).get(id_)
         if killed and killed.operation == "delete":
             more = (*more, BEGUN)
         verdict = compare(
@@ -206,9 +206,9 @@ class HostResource(ResourceProvider):
         """Note a change of a host for the summary. A host on hold is not changed."""
         if "host" in spec and not spec.get("hold"):
             changed = Change(str(spec["host"]), self._kind(), operation, **what, **self.foresee(seen, spec))
-            preview.note_change(changed)
+            process.preview.note_change(changed)
         elif "cluster" in spec and operation is Operation.UPDATE:
-            preview.note_cluster_change(str(spec["cluster"]), self._kind(), what["keys"])
+            process.preview.note_cluster_change(str(spec["cluster"]), self._kind(), what["keys"])
 
     def create(self, props: dict[str, Any]) -> CreateResult:
         spec = self._full(props)
@@ -239,8 +239,8 @@ class HostResource(ResourceProvider):
         return self._make(spec, {} if before.get("pending") else before)
 
     def read(self, id_: str, props: dict[str, Any]) -> ReadResult:
-        preview.note_read()
-        with stalls.operation():
+        process.note_read()
+        with process.stalls.operation():
             process.load_clients()
             return self._read(id_, props)
 
@@ -283,7 +283,7 @@ class HostResource(ResourceProvider):
         except BaseException as error:
             waves.note_failure(seen, error)
             if self._is_replaced(seen):
-                stalls.stuck(str(seen["host"]), self._kind(), note=note_path(str(seen["owner"])))
+                process.stalls.stuck(str(seen["host"]), self._kind(), note=note_path(str(seen["owner"])))
             raise
 
     def end(self, id_: str, seen: dict[str, Any]) -> None:
@@ -298,7 +298,7 @@ class HostResource(ResourceProvider):
         self, operation: Literal["create", "update", "delete"], id_: str, props: dict[str, Any]
     ) -> AbstractContextManager[dict[str, Any]]:
         """Note the operation for the next run, in case that the engine is killed before it saves the state."""
-        return unsaved.changing(type(self), operation, id_, props)
+        return process.unsaved.changing(type(self), operation, id_, props)
 
     def _full(self, props: dict[str, Any]) -> dict[str, Any]:
         """Add the inputs that were left out because they have their default values."""
@@ -355,13 +355,14 @@ class HostResource(ResourceProvider):
     @contextmanager
     def _operation(self, action: str, seen: dict[str, Any]) -> Iterator[None]:
         """Show other processes that this one makes changes, and log the operation."""
-        with stalls.operation():
+        with process.stalls.operation():
             process.load_clients()
             owner = str(seen["owner"])
-            unsaved.earlier(owner)  # read before, because the file of a run in progress is no journal of a killed one
+            # Read first, because the file of a run in progress is no journal of a killed one.
+            process.unsaved.earlier(owner)
             data = process.data(owner)
-            presence.announce(data.lock)
-            urn = runtime.current_urn()
+            process.presence.announce(data.lock)
+            urn = process.session.current_urn()
             subject = str(seen.get("host") or seen.get("cluster") or owner.rpartition("/")[2])
             with process.update_log.operation(data.updates, urn, subject, action) if urn else nullcontext():
                 yield

@@ -11,10 +11,10 @@ from typing import Any
 import pulumi
 from pulumi.dynamic import DiffResult, Resource
 
-from metalswarm.providers import process
 from metalswarm.providers.leaving import leave_swarm
 from metalswarm.providers.resource import HostResource, spec_of
 from metalswarm.rollout.change import joins_again
+from metalswarm.runtime.provider.process import process
 from metalswarm.swarm.spec import MEMBER, NodeSpec
 
 __all__ = ["SwarmNode"]

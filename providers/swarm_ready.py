@@ -7,8 +7,7 @@ from typing import Any
 import pulumi
 from pulumi.dynamic import ConfigureRequest, CreateResult, DiffResult, Resource, ResourceProvider
 
-from metalswarm.providers import process
-from metalswarm.providers.server import runtime
+from metalswarm.runtime.provider.process import process
 
 __all__ = ["SwarmReady"]
 
@@ -27,7 +26,7 @@ class SwarmReadyProvider(ResourceProvider):
 
     def delete(self, id_: str, props: dict[str, Any]) -> None:
         # Pulumi deletes it before everything else.
-        urn = runtime.current_urn() or ""
+        urn = process.session.current_urn() or ""
         stack, project = urn.removeprefix("urn:pulumi:").split("::")[:2]
         process.refuse_destroy(f"{project}/{stack}")
 

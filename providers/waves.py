@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from metalswarm.cluster.fleet_plan import is_dropped, last_resource, was_in_service
 from metalswarm.errors import Cancelled, MetalError
-from metalswarm.providers import preview, process
+from metalswarm.runtime.provider.process import process
 from metalswarm.settings.spec import Moment, Purpose
 from metalswarm.trials import Layer
 
@@ -19,9 +19,6 @@ if TYPE_CHECKING:
     from metalswarm.context import Context
 
 __all__ = ["await_replacement", "note_failure", "note_made", "under_way"]
-
-# Hosts with a slot in this process. No lock is needed: the engine runs one operation at a time for each host.
-_begun: set[str] = set()
 
 
 def await_replacement(link: str, props: dict[str, Any]) -> None:
@@ -36,7 +33,7 @@ def await_replacement(link: str, props: dict[str, Any]) -> None:
     :raises WaveStopped: an earlier host of the wave failed.
     """
     host, assignment = str(props["host"]), _assignment(props)
-    if host in _begun or not assignment:
+    if host in process.reinstalling or not assignment:
         return
     ctx = process.ctx(str(props["owner"]))
     spec = ctx.fleet.hosts.get(host)
@@ -49,9 +46,9 @@ def await_replacement(link: str, props: dict[str, Any]) -> None:
     from metalswarm.rollout.rolling import await_host
 
     with ctx.slots.guard(host):
-        if host not in _begun:
-            await_host(ctx, host, preview.reinstalled())
-            _begun.add(host)
+        if host not in process.reinstalling:
+            await_host(ctx, host, process.preview.reinstalled())
+            process.reinstalling.add(host)
 
 
 def under_way(props: dict[str, Any]) -> AbstractContextManager[None]:
@@ -79,8 +76,8 @@ def note_made(link: str, props: dict[str, Any]) -> None:
 
             check = check_reinstalled if ctx.slots.trials.is_unchecked(host, Layer.INSTALL) else check_joined
             check(ctx, host)
-    if is_last and host in _begun:
-        _begun.discard(host)
+    if is_last and host in process.reinstalling:
+        process.reinstalling.discard(host)
         ctx.slots.done(host)
 
 
@@ -92,7 +89,7 @@ def note_failure(props: dict[str, Any], error: BaseException) -> None:
     why, cure = (error.brief, error.next_step) if isinstance(error, MetalError) else (str(error), "")
     for host in _concerned(ctx, props):
         ctx.slots.fail(host, why, cure)
-        if host in _begun:
+        if host in process.reinstalling:
             ctx.slots.stop(host, why, cure)
 
 
@@ -101,7 +98,9 @@ def _concerned(ctx: Context, props: dict[str, Any]) -> list[str]:
         return [str(props["host"])]
     # A failed barrier also stops the hosts that depend on it, and the engine does not report these.
     cluster = str(props.get("cluster", ""))
-    return [host for host in tuple(_begun) if (spec := ctx.fleet.hosts.get(host)) and spec.cluster == cluster]
+    return [
+        host for host in tuple(process.reinstalling) if (spec := ctx.fleet.hosts.get(host)) and spec.cluster == cluster
+    ]
 
 
 def _assignment(props: dict[str, Any]) -> str:

@@ -9,7 +9,6 @@ from metalswarm.cluster.quorum import majority
 from metalswarm.cluster.verdict import Refuse
 from metalswarm.errors import PlanRefused
 from metalswarm.manual import manual
-from metalswarm.settings.spec import ClusterSpec, Fleet
 
 __all__ = [
     "Recovery",
@@ -18,7 +17,6 @@ __all__ = [
     "decide_recovery",
     "edits_after",
     "refuse_second_swarm",
-    "refuse_unseen",
 ]
 
 
@@ -182,23 +180,6 @@ def edits_after(cluster: str, dead: Mapping[str, int]) -> str:
         f"of {names} and installs them again, and remove `{override}` from the stack file. "
         "If a server was replaced, first write its new serial, macs, address and bmc into the inventory"
     )
-
-
-def refuse_unseen(cluster: ClusterSpec, new: Fleet) -> None:
-    """Refuse to delete a cluster that can be neither read nor backed up, unless its managers are given up.
-
-    :param cluster: as in the last update. None of its managers answers.
-    :raises PlanRefused: with the settings that give them up.
-    """
-    kept = [name for name in cluster.managers if (facts := new.facts(name)) is None or not facts.given_up]
-    if kept:
-        lost = " and ".join(f"`hosts.{name}.lost: true`" for name in kept)
-        raise PlanRefused(
-            f"{cluster.name} is not deleted: it is unknown which services it has, and it cannot be backed up",
-            seen=f"none of its Swarm managers is reachable and knows a leader: {', '.join(cluster.managers)}",
-            next_step=f"put `clusters.{cluster.name}` back into the stack file, with the same pools as before, and run "
-            f"`pulumi up --refresh`, which starts its hosts. To give up its data instead, set {lost} in the inventory",
-        )
 
 
 def refuse_second_swarm(others: Iterable[Voter]) -> None:

@@ -3,16 +3,25 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from enum import IntEnum
 from typing import Protocol, cast
 
 from metalswarm.bmc.errors import AGAIN, RESTART, advice, failure
 from metalswarm.bmc.interface import Power
-from metalswarm.bmc.ipmi.commands import ChassisControl
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress
 from metalswarm.wait import Deadline, Pending, wait_until
 
-__all__ = ["Between", "Outcome", "PowerSwitch", "settled_power", "switch_cycle", "switch_off", "switch_on"]
+__all__ = [
+    "Between",
+    "ChassisControl",
+    "Outcome",
+    "PowerSwitch",
+    "settled_power",
+    "switch_cycle",
+    "switch_off",
+    "switch_on",
+]
 
 
 # A BMC that accepts a command and does not carry it out gets this many.
@@ -30,6 +39,20 @@ RETRY = 5.0
 
 _REFUSED_NOW = f"{AGAIN}, because the BMC refuses power commands only for now. If it still does, {RESTART}"
 _STUCK = f"{AGAIN}. The BMC accepts power commands without carrying them out: {RESTART}"
+
+
+class ChassisControl(IntEnum):
+    """A power command, with its number in IPMI."""
+
+    OFF = 0
+    ON = 1
+    CYCLE = 2
+    RESET = 3
+    DIAGNOSTIC_INTERRUPT = 4
+    SOFT_SHUTDOWN = 5
+
+    def __str__(self) -> str:
+        return f"chassis control {self.name.lower().replace('_', ' ')}"
 
 
 @dataclass(frozen=True)

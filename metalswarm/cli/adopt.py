@@ -12,12 +12,12 @@ import typer
 from metalswarm.adopt.observe import observe_swarm
 from metalswarm.adopt.render import remarks, report_text
 from metalswarm.adopt.settings import AdoptOptions, adopted
+from metalswarm.cli.arguments import check_name
 from metalswarm.cli.interrupt import begin_run
-from metalswarm.cli.project import TO_PROJECT, project_name
-from metalswarm.cli.stack import check_name
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault, InputError, SettingsError
 from metalswarm.local_files import create_files, refuse_existing
+from metalswarm.project.pulumi_cli import TO_PROJECT, project_name
 from metalswarm.settings.access import Access, Jump, with_port
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.inventory import read_inventory

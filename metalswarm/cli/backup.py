@@ -20,8 +20,9 @@ def backup(
 ) -> None:
     """Write a snapshot of Consul and the raft directory of the leading manager, both encrypted."""
     from metalswarm.backup.backup import back_up, backup_folder
-    from metalswarm.cli.stack import context_of, project_folder
+    from metalswarm.cli.arguments import context_of
     from metalswarm.local_files import check_folder
+    from metalswarm.project.stack import project_folder
 
     with context_of(stack, cluster) as (ctx, id_):
         folder = to or backup_folder(ctx.fleet, id_, project_folder())

@@ -48,9 +48,9 @@ def password(
     stack: Annotated[str | None, typer.Option(help="Stack; default: the selected one.")] = None,
 ) -> None:
     """Set the password of another profile on BMCs, first on one and then on the others in parallel."""
-    from metalswarm.cli.stack import open_stack, project_folder
     from metalswarm.context import Context
     from metalswarm.local_files import check_data
+    from metalswarm.project.stack import open_stack, project_folder
 
     run = begin_run()
     fleet, credentials = open_stack(stack)

@@ -15,11 +15,11 @@ from typing import Annotated
 import psutil
 import typer
 
-from metalswarm.cli.git import AS_CI, add_git_setting, git
-from metalswarm.cli.official_pulumi import install_pulumi
-from metalswarm.cli.process import METALSWARM, run
-from metalswarm.cli.project import project_folder, pulumi_path
 from metalswarm.errors import InputError, MetalError
+from metalswarm.project.git import AS_CI, add_git_setting, git
+from metalswarm.project.official_pulumi import install_pulumi
+from metalswarm.project.process import METALSWARM, run
+from metalswarm.project.pulumi_cli import project_folder, pulumi_path
 
 __all__ = ["app"]
 

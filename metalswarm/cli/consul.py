@@ -34,12 +34,13 @@ def consul(
 
     Use it as: eval "$(metalswarm consul CLUSTER)"
     """
+    from metalswarm.cli.arguments import context_of
     from metalswarm.cli.context import write_private
-    from metalswarm.cli.stack import context_of, project_folder
     from metalswarm.consul.connect import leader_api
     from metalswarm.consul.secrets import create_user_token
     from metalswarm.consul.spec import HTTPS_PORT, MemberSpec
     from metalswarm.pki.authority import trusted
+    from metalswarm.project.stack import project_folder
     from metalswarm.settings.access import with_port
 
     with context_of(stack, cluster) as (ctx, id_):

@@ -14,12 +14,12 @@ from typing import Annotated, Any
 import httpx
 import typer
 
-from metalswarm.cli.stack import named_cluster, open_stack
 from metalswarm.docker.config import tls_context
 from metalswarm.errors import MetalError
 from metalswarm.pki.authority import Authority, trusted
 from metalswarm.pki.certificates import client_certificate
 from metalswarm.portainer.console import console_url
+from metalswarm.project.stack import named_cluster, open_stack
 from metalswarm.settings.access import with_port
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.spec import ClusterSpec, Fleet

@@ -203,8 +203,8 @@ def _known(files: list[Path]) -> tuple[Known, ...]:
 
 def _credentials(profile: str, stack: str | None) -> Credentials:
     """Read the profile from the environment if possible, because a first inventory may exist before any stack."""
-    from metalswarm.cli.stack import open_secrets
     from metalswarm.errors import SettingsError
+    from metalswarm.project.stack import open_secrets
     from metalswarm.settings.credentials import Credentials
 
     variable = f"METALSWARM_BMC_{profile.upper().replace('-', '_')}"

@@ -51,8 +51,8 @@ def _check_codes(codes: list[str]) -> None:
 
 
 def _examine(hosts: list[str], stack: str | None) -> Report:
-    from metalswarm.cli.stack import Stack, open_context, open_stack
     from metalswarm.doctor.examine import examine
+    from metalswarm.project.stack import Stack, open_context, open_stack
 
     run = begin_run(tells=False)
     fleet, credentials = open_stack(stack)

@@ -12,10 +12,10 @@ from typing import Annotated
 
 import typer
 
-from metalswarm.cli.git import add_git_setting, commit_files, git, must_git, worktree
-from metalswarm.cli.process import METALSWARM, run
-from metalswarm.cli.settings_edit import StackSettings, print_difference, restore_files
 from metalswarm.cli.status import observe_stack
+from metalswarm.project.git import add_git_setting, commit_files, git, must_git, worktree
+from metalswarm.project.process import METALSWARM, run
+from metalswarm.project.settings_edit import StackSettings, print_difference, restore_files
 from metalswarm.proposals.heal import Finding, heal
 from metalswarm.review.pull_request import Repository
 

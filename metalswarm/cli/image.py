@@ -71,7 +71,7 @@ def remove(
 
 def _on_stack(stack: str | None, act: Callable[[Context], Mapping[str, MetalError]]) -> None:
     """Call `act`, and print the failures that it returns."""
-    from metalswarm.cli.stack import Stack, open_context, open_stack
+    from metalswarm.project.stack import Stack, open_context, open_stack
 
     run = begin_run()
     fleet, credentials = open_stack(stack)
@@ -88,8 +88,8 @@ def _chosen(fleet: Fleet, cluster: str | None) -> str:
 
     :raises InputError: the settings have no such cluster, or several and none is named.
     """
-    from metalswarm.cli.stack import named_cluster
     from metalswarm.errors import InputError
+    from metalswarm.project.stack import named_cluster
 
     if cluster is not None:
         return named_cluster(fleet, cluster).id

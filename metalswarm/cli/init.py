@@ -9,13 +9,13 @@ from typing import Annotated, Any
 
 import typer
 
-from metalswarm.cli.ci_files import ci_files, repository_steps
-from metalswarm.cli.new_project import complete_project, new_project
-from metalswarm.cli.project import find_project
-from metalswarm.cli.stack import check_name
+from metalswarm.cli.arguments import check_name
 from metalswarm.errors import InputError
 from metalswarm.local_files import create_files, refuse_existing
 from metalswarm.manual import settings_page
+from metalswarm.project.ci_files import ci_files, repository_steps
+from metalswarm.project.new_project import complete_project, new_project
+from metalswarm.project.pulumi_cli import find_project
 from metalswarm.settings.credentials import secret_names, setup_commands
 from metalswarm.settings.fields import is_name
 from metalswarm.settings.initial import first_fleet
@@ -71,7 +71,7 @@ def init(
     In a folder without a Pulumi project, it creates one. In another one, it adds what Metalswarm needs.
     """
     # Imported here, because `metalswarm --help` loads this module too.
-    from metalswarm.cli import server_list
+    from metalswarm.project import server_list
 
     check_name("--stack", stack)
     project = find_project(Path.cwd())
@@ -153,7 +153,7 @@ def _settings(inventory: list[str], root: Path, stack: str, cluster: str) -> tup
     problems = Problems()
     hosts = read_inventory(inventory, root, problems).facts.values()
     if problems.lines:
-        from metalswarm.cli.server_list import refuse_lists
+        from metalswarm.project.server_list import refuse_lists
 
         refuse_lists([root / file for file in inventory])
     problems.raise_if_any()

@@ -13,7 +13,7 @@ app = typer.Typer(help="Print the hosts' SSH keys for ~/.ssh/known_hosts.")
 @app.callback(invoke_without_command=True)
 def known_hosts(stack: Annotated[str | None, typer.Option(help="Stack; default: the selected one.")] = None) -> None:
     """Print one line for each host that the last update has reached."""
-    from metalswarm.cli.stack import Stack, open_stack
+    from metalswarm.project.stack import Stack, open_stack
 
     found = Stack(stack)
     state = found.state()

@@ -14,8 +14,8 @@ import typer
 from typer.core import TyperGroup
 
 from metalswarm.advice import naming_stack
-from metalswarm.cli.checkout import CHECKOUT
 from metalswarm.errors import InputError, MetalError, SettingsError
+from metalswarm.project.checkout import CHECKOUT
 
 __all__ = ["app", "main"]
 

@@ -26,8 +26,8 @@ def measure(
 
     Loads each host for some seconds. Each host sends 1 GB to the next one, to TCP port 5201.
     """
-    from metalswarm.cli.stack import Stack, open_context, open_stack, project_folder
     from metalswarm.host.measure import MEASURES, keep_speeds, kept_speeds, measure_hosts
+    from metalswarm.project.stack import Stack, open_context, open_stack, project_folder
     from metalswarm.settings.validate import known_names
 
     run = begin_run()

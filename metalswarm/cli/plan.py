@@ -12,10 +12,10 @@ from typing import Annotated, Any
 
 import typer
 
-from metalswarm.cli.git import git, worktree
-from metalswarm.cli.process import run
-from metalswarm.cli.stack import Stack, check_stack_file, project_folder, pulumi_path, selected_stack
 from metalswarm.errors import InputError, MetalError, SettingsError
+from metalswarm.project.git import git, worktree
+from metalswarm.project.process import run
+from metalswarm.project.stack import Stack, check_stack_file, project_folder, pulumi_path, selected_stack
 from metalswarm.review.approval import LABEL, Loss, Verdict, deployed_commits
 from metalswarm.review.comment import StackComment
 from metalswarm.review.events import Preview, read_preview, without

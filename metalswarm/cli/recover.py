@@ -28,7 +28,7 @@ def recover(
     from metalswarm.backup.plan import decide_recovery, edits_after
     from metalswarm.backup.recover import observe_recovery
     from metalswarm.backup.recover import recover as carry_out
-    from metalswarm.cli.stack import context_of
+    from metalswarm.cli.arguments import context_of
     from metalswarm.cluster.verdict import Refuse
     from metalswarm.errors import PlanRefused
     from metalswarm.settings.validate import named_hosts

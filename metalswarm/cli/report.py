@@ -32,7 +32,7 @@ def report(
 
     The command asks what `metalswarm status` asks, and changes nothing on the hosts.
     """
-    from metalswarm.cli.project import project_folder
+    from metalswarm.project.pulumi_cli import project_folder
     from metalswarm.report.facts import page_of
     from metalswarm.report.page import render_page
     from metalswarm.status.timeline import needs_of

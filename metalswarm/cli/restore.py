@@ -26,7 +26,7 @@ def restore(
 ) -> None:
     from metalswarm.backup.backup import BackupKind, read_label
     from metalswarm.backup.recover import restore_consul, restore_swarm
-    from metalswarm.cli.stack import context_of
+    from metalswarm.cli.arguments import context_of
 
     with context_of(stack, cluster) as (ctx, id_):
         sealed = file.read_bytes()

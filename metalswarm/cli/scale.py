@@ -8,9 +8,9 @@ from typing import Annotated
 import typer
 from pydantic_core import PydanticCustomError
 
-from metalswarm.cli.settings_edit import StackSettings, print_difference
 from metalswarm.cluster.preview import names_in_short, sentence
 from metalswarm.errors import InputError
+from metalswarm.project.settings_edit import StackSettings, print_difference
 from metalswarm.proposals.draft import Draft
 from metalswarm.proposals.servers import Kind, describe_joining
 from metalswarm.settings.fields import size_of

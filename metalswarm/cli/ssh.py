@@ -43,7 +43,7 @@ def ssh(
 
     OpenSSH connects with the stack's user, key, jump host and pinned host key. The exit code is that of the command.
     """
-    from metalswarm.cli.stack import Stack, open_context
+    from metalswarm.project.stack import Stack, open_context
     from metalswarm.settings.access import with_port
     from metalswarm.settings.validate import known_names
     from metalswarm.ssh.openssh import openssh
@@ -94,7 +94,7 @@ def _hosts(stack: str | None) -> tuple[Fleet, Credentials]:
 
     :raises SettingsError: the files are invalid, and there is no update or no access to the state.
     """
-    from metalswarm.cli.stack import Stack, open_secrets, open_stack
+    from metalswarm.project.stack import Stack, open_secrets, open_stack
     from metalswarm.settings.credentials import Credentials
     from metalswarm.status.last_update import applied_fleet
 

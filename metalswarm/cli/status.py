@@ -21,7 +21,7 @@ from metalswarm.status.stacks import StackStatus
 from metalswarm.status.volumes import VolumeState, VolumeStatus
 
 if TYPE_CHECKING:
-    from metalswarm.cli.stack import LastUpdate
+    from metalswarm.project.stack import LastUpdate
 
 __all__ = ["app", "observe_stack"]
 
@@ -65,8 +65,8 @@ def observe_stack(stack: str | None, hosts: Sequence[str] = ()) -> tuple[LastUpd
     :param stack: its name; None takes the selected one.
     :param hosts: names; default: every host in a pool.
     """
-    from metalswarm.cli.locks import is_held_by_killed_run
-    from metalswarm.cli.stack import Stack, open_context, open_last_update, project_folder
+    from metalswarm.project.locks import is_held_by_killed_run
+    from metalswarm.project.stack import Stack, open_context, open_last_update, project_folder
     from metalswarm.status.observe import observe_fleet
 
     run = begin_run()

@@ -11,7 +11,7 @@ from metalswarm.cluster.preview import names_in_short
 from metalswarm.errors import PlanRefused
 from metalswarm.settings.spec import ClusterSpec, Fleet
 
-__all__ = ["SwarmContents", "describe_known", "latest_contents", "refuse_dissolving", "refuse_unnamed"]
+__all__ = ["SwarmContents", "describe_known", "latest_contents", "refuse_dissolving", "refuse_unnamed", "refuse_unseen"]
 
 
 @dataclass(frozen=True)
@@ -93,6 +93,23 @@ def refuse_dissolving(
         next_step=f"{keep}. To delete {' and '.join(names)} instead, which erases all services, secrets and configs "
         f"there, {_allow(new, names)}",
     )
+
+
+def refuse_unseen(cluster: ClusterSpec, new: Fleet) -> None:
+    """Refuse to delete a cluster that can be neither read nor backed up, unless its managers are given up.
+
+    :param cluster: as in the last update. None of its managers answers.
+    :raises PlanRefused: with the settings that give them up.
+    """
+    kept = [name for name in cluster.managers if (facts := new.facts(name)) is None or not facts.given_up]
+    if kept:
+        lost = " and ".join(f"`hosts.{name}.lost: true`" for name in kept)
+        raise PlanRefused(
+            f"{cluster.name} is not deleted: it is unknown which services it has, and it cannot be backed up",
+            seen=f"none of its Swarm managers is reachable and knows a leader: {', '.join(cluster.managers)}",
+            next_step=f"put `clusters.{cluster.name}` back into the stack file, with the same pools as before, and run "
+            f"`pulumi up --refresh`, which starts its hosts. To give up its data instead, set {lost} in the inventory",
+        )
 
 
 def refuse_unnamed(

@@ -127,19 +127,32 @@ def unfinished_hosts(changes: Collection[Change], installed: Mapping[str, Instal
 
 
 def describe_disks(
-    new: Fleet, erased: Erased, changes: Collection[Change], installed: Mapping[str, Installed]
+    new: Fleet,
+    erased: Erased,
+    changes: Collection[Change],
+    installed: Mapping[str, Installed],
+    killed: Collection[str] = (),
 ) -> Iterator[Line]:
-    """Describe what happens to disks, erased ones first."""
+    """Describe what happens to disks, erased ones first.
+
+    :param killed: hosts whose installation a killed update may have begun or finished.
+    """
     again, first, repeated, returned = erased
     replaced = {change.host for change in changes if change.replaced}
     erasing = {change.host for change in changes if change.disks is DiskLoss.FIRST} | replaced
     installs = {change.host: change.install for change in changes if change.install}
     for install, hosts in _by_install(again, installs):
         what = f" with {install}; all data there" if install else ", all data"
-        yield _line(hosts, f"WILL BE REINSTALLED{what} is lost", will=[Verb.INSTALL], may=_POWER)
+        if certain := [host for host in hosts if host not in killed]:
+            yield _line(certain, f"WILL BE REINSTALLED{what} is lost", will=[Verb.INSTALL], may=_POWER)
+        if begun := [host for host in hosts if host in killed]:
+            text = f"WILL BE REINSTALLED{what} is lost, unless the killed update has done so"
+            yield _line(begun, text, may=[Verb.INSTALL, *_POWER])
     for install, hosts in _by_install(first, installs):
         what = f" with {install}; all data there is lost" if install else ", the disks are erased"
-        yield _line(hosts, f"WILL BE INSTALLED{what}", will=[Verb.INSTALL], may=_POWER)
+        # Neither the state nor the host records know such a system after their loss, or after a killed update.
+        text = f"WILL BE INSTALLED{what}, unless a system of this stack is already running"
+        yield _line(hosts, text, may=[Verb.INSTALL, *_POWER])
     present = {name: each.install for name, each in installed.items()}
     for install, hosts in _by_install(repeated, present):
         what = f" with {install}; all data there is lost" if install else ""
@@ -150,10 +163,10 @@ def describe_disks(
         what = "UUIDs and labels that the new system has too are changed, and no data"
         yield _line(spared, f"on the other disks, {what}")
     for name in sorted(unfinished_hosts(changes, installed).difference(repeated)):
-        begun, wanted = installed[name].begun, new.hosts[name].generation
+        last, wanted = installed[name].begun, new.hosts[name].generation
         yield _line(
             [name],
-            f"the installation of generation {begun} did not finish, and is not repeated with generation: {wanted}",
+            f"the installation of generation {last} did not finish, and is not repeated with generation: {wanted}",
             may=_POWER,
         )
     if returned:

@@ -101,7 +101,8 @@ class _Summary:
     def _lines(self) -> Iterator[Line]:
         dropped = self._built.dropped(self._old, self._new, OnLeave.REINSTALL)
         erased = erased_hosts(self._old, self._new, self._changes, self._installed, dropped)
-        for line in describe_disks(self._new, erased, self._changes, self._installed):
+        killed = {one.host for one in self._built.killed if one.kind == "BootDevice"}
+        for line in describe_disks(self._new, erased, self._changes, self._installed, killed):
             self._name(action.subject for action in line.may)
             yield line
         for cluster in dissolved(self._old, self._new):
@@ -136,12 +137,13 @@ class _Summary:
         nodes = (change for change in self._changes if change.resource == "SwarmNode")
         repaired = {action.subject for line in self._repairs for action in line.may if action.verb is Verb.DRAIN}
         gone = {*erased, *(change.host for change in nodes if change.operation is Operation.REPLACE)}
+        killed = bool(self._built.killed)
+        late = self._built.overdue(self._old, self._new)
         for name, cluster in self._new.clusters.items():
             if name in self._old.clusters:
-                known = self._known.get(name, Known())
-                overdue = sorted(self._built.overdue(self._old, self._new).get(name, ()))
+                known, overdue = self._known.get(name, Known()), sorted(late.get(name, ()))
                 update = VolumesUpdate(
-                    self._old, self._new, name, self._stacks[name], known, gone, drained, repaired, overdue
+                    self._old, self._new, name, self._stacks[name], known, gone, drained, repaired, overdue, killed
                 )
                 yield from (line.about([name], f"{cluster.name}: {line}") for line in update.lines())
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from typing import Annotated, Any, Self
+from typing import Annotated, Self
 from urllib.parse import urlsplit
 
 from pydantic import Field, model_validator
@@ -12,10 +12,9 @@ from pydantic import Field, model_validator
 from metalswarm.settings.fields import Address, Cidr, Interface, Name, Url, is_private
 from metalswarm.settings.installation import Dhcp, Installer, System
 from metalswarm.settings.inventory_model import Model
-from metalswarm.settings.problems import Path, Problems
 from metalswarm.settings.rules import Rules, problem
 
-__all__ = ["SYSTEMS", "BootModel", "SystemModel", "read_boot"]
+__all__ = ["SYSTEMS", "BootModel", "SystemModel"]
 
 
 def _digest(value: str) -> str:
@@ -120,11 +119,3 @@ SYSTEMS: Mapping[str, SystemModel] = {
     ),
 }
 """Systems that every stack has."""
-
-
-def read_boot(given: Any, problems: Problems) -> dict[Path, BootModel | None]:
-    """Read a boot service or a list of them, by path. An invalid one is None."""
-    if given is None or given == []:
-        return {}
-    services: dict[Path, Any] = {("boot", at): each for at, each in enumerate(given)} if isinstance(given, list) else {}
-    return {path: problems.read(BootModel, each, path) for path, each in (services or {("boot",): given}).items()}

@@ -25,7 +25,7 @@ from metalswarm.settings.spec import (
     PowerState,
     Purpose,
 )
-from metalswarm.settings.stack_model import ClusterModel, HostIntent, PoolModel, check_overrides
+from metalswarm.settings.stack_model import OVERRIDES, ClusterModel, HostIntent, PoolModel
 from metalswarm.settings.tuning import HOOK as TUNING
 from metalswarm.settings.tuning import PROFILES
 from metalswarm.settings.workloads_checks import check_workloads
@@ -320,7 +320,7 @@ def _check_cluster(
     if cluster.manager.driver is ManagerDriver.PORTAINER and "portainer" in cluster.stacks:
         what = "is the name of the container manager's stack"
         problems.add((*path, "stacks", "portainer"), what, "another name, or no driver: portainer")
-    check_overrides((*path, "override"), cluster.override, problems)
+    _check_overrides((*path, "override"), cluster.override, problems)
     _check_network(name, cluster, members, inventory, problems)
     check_workloads((*path, "workloads"), cluster.workloads, problems)
     if cluster.workloads.services and "workloads" in cluster.stacks:
@@ -386,3 +386,12 @@ def _check_network(
                 value=host.access.port,
                 file=inventory.files[host.name],
             )
+
+
+def _check_overrides(path: Path, given: Sequence[str], problems: Problems) -> None:
+    """Add a line for every unknown or repeated rule."""
+    for at, name in enumerate(given):
+        if name not in OVERRIDES:
+            problems.unknown((*path, at), name, OVERRIDES, "rule")
+        elif name in given[:at]:
+            problems.add((*path, at), "is given twice", "each rule once", value=name, edit=REMOVE)

@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 from pydantic import BaseModel, TypeAdapter, ValidationError
 
 from metalswarm.settings.artifact import Artifact, Download
-from metalswarm.settings.boot_model import BootModel, SystemModel, read_boot
+from metalswarm.settings.boot_model import BootModel, SystemModel
 from metalswarm.settings.fields import Name
 from metalswarm.settings.hooks import HookModel
 from metalswarm.settings.host_settings import HostSettingsModel
@@ -199,7 +199,7 @@ def read_intent(document: Mapping[str, Any], problems: Problems) -> Intent:
         docker=read_section(DockerSpec, document, ("docker",), problems),
         consul=problems.read(Download, consul, ("consul",)) if consul is not None else None,
         consul_given=consul is not None,
-        boot=read_boot(document.get("boot"), problems),
+        boot=_read_boot(document.get("boot"), problems),
         systems=read_entries(SystemModel, document, "systems", problems, named=False),
         hooks=read_entries(HookModel, document, "hooks", problems),
         tuning=read_entries(TuningModel, document, "tuning", problems),
@@ -210,3 +210,11 @@ def read_intent(document: Mapping[str, Any], problems: Problems) -> Intent:
         clusters=read_entries(ClusterModel, document, "clusters", problems, partly=True),
         pools=read_entries(PoolModel, document, "pools", problems),
     )
+
+
+def _read_boot(given: Any, problems: Problems) -> dict[Path, BootModel | None]:
+    """Read a boot service or a list of them, by path. An invalid one is None."""
+    if given is None or given == []:
+        return {}
+    services: dict[Path, Any] = {("boot", at): each for at, each in enumerate(given)} if isinstance(given, list) else {}
+    return {path: problems.read(BootModel, each, path) for path, each in (services or {("boot",): given}).items()}

@@ -13,8 +13,10 @@ from pydantic import TypeAdapter, ValidationError
 from pydantic_core import ErrorDetails
 
 from metalswarm.errors import SettingsError
+from metalswarm.settings.inventory_model import InventoryModel
 from metalswarm.settings.keys import Path, contradictions, destinations, keys_at, nested
 from metalswarm.settings.rules import Rewritten
+from metalswarm.settings.stack_model import FleetModel
 
 __all__ = ["PROGRAM", "REMOVE", "Path", "Problems", "spell"]
 
@@ -223,10 +225,6 @@ class Problems:
 
     def _move(self, where: Path, file: str | None) -> str:
         """Return the edit that moves a key to where it belongs; empty if no map knows it."""
-        # Imported here, because the models use this module.
-        from metalswarm.settings.inventory_model import InventoryModel
-        from metalswarm.settings.stack_model import FleetModel
-
         models: list[tuple[str, type]] = [("the stack file", FleetModel), ("the inventory", InventoryModel)]
         # Only an inventory's problems come with their file.
         for place, model in reversed(models) if file else models:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from dataclasses import asdict
 from typing import Annotated, Any, Literal, Self
 
@@ -36,7 +36,6 @@ from metalswarm.settings.fields import (
 from metalswarm.settings.hooks import HookModel, Hooks
 from metalswarm.settings.host_settings import HostSettingsModel
 from metalswarm.settings.inventory_model import Model
-from metalswarm.settings.problems import REMOVE, Path, Problems
 from metalswarm.settings.requirements import Amount, DiskKind, DiskSpec, Expectations, NicSpec
 from metalswarm.settings.rules import Rules, problem
 from metalswarm.settings.spec import (
@@ -72,7 +71,6 @@ __all__ = [
     "NicModel",
     "PoolModel",
     "ReadyModel",
-    "check_overrides",
     "resolve_ready",
 ]
 
@@ -249,15 +247,6 @@ def _some(glob: str) -> str:
 
 # The names of `metalswarm.cluster.quorum.Rule`; a test compares the two.
 OVERRIDES = ("address", "birth", "identity", "last", "needed", "networks", "quorum", "tolerance", "voters")
-
-
-def check_overrides(path: Path, given: Sequence[str], problems: Problems) -> None:
-    """Add a line for every unknown or repeated rule."""
-    for at, name in enumerate(given):
-        if name not in OVERRIDES:
-            problems.unknown((*path, at), name, OVERRIDES, "rule")
-        elif name in given[:at]:
-            problems.add((*path, at), "is given twice", "each rule once", value=name, edit=REMOVE)
 
 
 def _datacenter(value: str) -> str:

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from metalswarm.cluster.released_plan import stack_digests
+from metalswarm.compat.plan import stack_digests
 from metalswarm.settings.codec import plain_values, unpack
 from metalswarm.settings.in_code import COMPONENT_TYPE
 from metalswarm.settings.spec import Fleet, HostFacts, HostSpec

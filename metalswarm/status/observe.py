@@ -11,6 +11,7 @@ from metalswarm.consul.connect import leader_api
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.consul.state import CatalogMember, read_catalog
 from metalswarm.context import Context
+from metalswarm.deployment.drift import digest_services
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import ClusterError
 from metalswarm.host.spec import ReadyStatus
@@ -38,7 +39,6 @@ from metalswarm.status.volumes import VolumeStatus, observe_volumes
 from metalswarm.swarm.advice import SwarmServices, read_swarm
 from metalswarm.swarm.managers import open_manager
 from metalswarm.swarm.services import group_tasks
-from metalswarm.swarm.stacks_drift import digest_services
 from metalswarm.swarm.state import Node, SwarmState, View
 from metalswarm.swarm.task_errors import TaskErrors
 

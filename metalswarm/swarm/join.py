@@ -305,7 +305,8 @@ class _Member:
     def _join(self, manager: DockerApi, view: View, deadline: Deadline) -> Pending:
         cluster = self.ctx.fleet.clusters.get(self.spec.cluster)
         lasting = cluster.managers if cluster else ()
-        self.ctx.slots.global_services.setdefault(self.host, read_steady_globals(manager))
+        if self.host not in self.ctx.slots.global_services:
+            self.ctx.slots.global_services[self.host] = read_steady_globals(manager)
         self._record(Verb.JOIN)
         join(self.api, self.spec, manager, view, lasting=lasting)
         self.moved = ""

@@ -28,6 +28,7 @@ class VolumesUpdate:
     :ivar drained: hosts that are drained for a restart.
     :ivar repaired: hosts that may be drained, because the last update did not finish there.
     :ivar overdue: hosts that an earlier update has failed to remove from the cluster.
+    :ivar killed: the last update was killed while it changed hosts.
     """
 
     old: Fleet
@@ -39,6 +40,7 @@ class VolumesUpdate:
     drained: Collection[str] = ()
     repaired: Collection[str] = ()
     overdue: Collection[str] = ()
+    killed: bool = False
 
     def lines(self) -> Iterator[Line]:
         """Describe the update. Lines say "may" if the host of a volume is not known."""
@@ -116,8 +118,12 @@ class VolumesUpdate:
                 yield Line(f"{what} cannot move from {source}: {why}, so the update will refuse. {edit}")
             if not why:
                 target = " or ".join(sorted(targets)) if len(targets) <= 3 else "another host"
-                moves = named(volumes, Verb.MOVE_VOLUME)
-                yield Line(f"{what} will move from {source} to {target}{down}", [*moves, *outage])
+                moves = [*named(volumes, Verb.MOVE_VOLUME), *outage]
+                text = f"{what} will move from {source} to {target}"
+                if self.killed or self.stacks.tried is not None:
+                    yield Line(f"{text}, unless the last update has moved it{down}", may=moves)
+                else:
+                    yield Line(text + down, moves)
                 if group.consumers and {*targets} & {*self.drained, *self.erased}:
                     yield Line(f"{group.services} may be down again while the new host is changed", may=outage)
 

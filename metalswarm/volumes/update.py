@@ -9,12 +9,12 @@ from pathlib import Path
 
 from metalswarm.compose.volumes import VOLUME_LABEL, Consumer, consumers_in
 from metalswarm.context import Context
+from metalswarm.deployment.deploy import read_stacks
 from metalswarm.locks import timeout
 from metalswarm.settings.spec import Moment
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.placement import cause_of
 from metalswarm.swarm.record import open_record
-from metalswarm.swarm.stacks import read_stacks
 from metalswarm.volumes.binding import bind, groups_of, volumes_lock
 from metalswarm.volumes.copies import Volume, find_copies
 from metalswarm.volumes.hosts import RunNotes, list_hosts

@@ -1,16 +1,1 @@
-"""The server that runs the dynamic providers for the engine."""
-
-CONTENTS = "pulumi-python:index:contents"
-"""Token of the function that looks at the living clusters of an `owner`."""
-
-DESTROY = "pulumi-python:index:destroy"
-"""Token of the function that tells the program if this run is `pulumi destroy`."""
-
-LOAD = "pulumi-python:index:load"
-"""Token of the function that imports the modules for a look at the living clusters, if `clients` is true."""
-
-SETTINGS = "pulumi-python:index:settings"
-"""Token of the function that takes the `fleet` document of a program that has its settings in Python."""
-
-SUMMARY = "pulumi-python:index:summary"
-"""Token of the function that returns the summary of a preview."""
+"""The plugin that Pulumi.yaml names. The server itself is in `metalswarm/runtime/server`."""

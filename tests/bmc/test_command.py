@@ -7,8 +7,9 @@ from dataclasses import replace
 import pytest
 from typer.testing import CliRunner
 
-from metalswarm.cli import bmc, stack
+from metalswarm.cli import bmc
 from metalswarm.errors import MetalError
+from metalswarm.project import stack
 from metalswarm.settings.credentials import Credentials
 from tests.bmc.passwords.locking import NEW, OLD, USER, LockingBmc
 from tests.unit.small_fleet import small_fleet

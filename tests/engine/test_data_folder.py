@@ -22,7 +22,7 @@ pytestmark = pytest.mark.engine
 
 ASK = """
 import json
-from metalswarm.cli.stack import open_last_update
+from metalswarm.project.stack import open_last_update
 last = open_last_update("dev")
 print(json.dumps({"updating": last.updating, "killed": last.killed, "installing": last.installing}))
 """

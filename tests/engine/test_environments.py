@@ -11,6 +11,7 @@ from metalswarm.cli.init import app as init
 from tests.engine.project import CHECKOUT
 
 pytestmark = pytest.mark.engine
+UNLESS = ", unless a system of this stack is already running"
 EXAMPLES = CHECKOUT / "examples"
 
 
@@ -18,7 +19,11 @@ EXAMPLES = CHECKOUT / "examples"
     ("stack", "folder", "told"),
     [
         ("dev", CHECKOUT, "blue: 1. n1, n2, n3 join as manager"),
-        ("staging", EXAMPLES, "s1-01, s1-02, s1-03: WILL BE INSTALLED, the disks are erased"),
+        (
+            "staging",
+            EXAMPLES,
+            "s1-01, s1-02, s1-03: WILL BE INSTALLED, the disks are erased" + UNLESS,
+        ),
         ("prod", EXAMPLES, "blue: r2-02 is on hold and not changed"),
     ],
     ids=["dev", "staging", "prod"],

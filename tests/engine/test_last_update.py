@@ -27,7 +27,7 @@ HostReady.apply = fail
 """
 ASK = """
 import json
-from metalswarm.cli.stack import open_last_update
+from metalswarm.project.stack import open_last_update
 last = open_last_update("dev")
 hosts = {name: host.assignment for name, host in last.fleet.hosts.items()}
 print(json.dumps([hosts, last.credentials.seed().hex(), last.note]))

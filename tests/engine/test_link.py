@@ -14,7 +14,7 @@ from contextlib import nullcontext
 from pathlib import Path
 from pulumi.dynamic import Resource
 from metalswarm.errors import ClusterError
-from metalswarm.providers import process
+from metalswarm.runtime.provider.process import process
 from metalswarm.providers.resource import HostResource
 
 LOG = Path(os.environ["LINK_LOG"])
@@ -176,8 +176,8 @@ def test_a_host_on_hold_changes_nothing_until_the_hold_is_lifted(chain):
 
 SETTLING = """
 import pulumi
-from metalswarm.components.registration import skip_dependents
-from metalswarm.components.settle import settle
+from metalswarm.runtime.program.registration import skip_dependents
+from metalswarm.runtime.program.settle import settle
 from parts import First, Next
 
 
@@ -198,7 +198,7 @@ pulumi.run(main)
 
 FAULT = """
 from metalswarm.errors import HostError, HostFault
-from metalswarm.providers.server import runtime
+from metalswarm.runtime.provider.process import process
 import threading
 
 

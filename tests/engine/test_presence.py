@@ -10,7 +10,7 @@ import sys
 
 import pytest
 
-from metalswarm.providers.presence import has_died
+from metalswarm.runtime.provider.presence import has_died
 from tests.engine.test_link import HOST, PARTS, SETTLING
 from tests.engine.test_link import chain as chain  # the fixture
 from tests.waiting import wait_for
@@ -84,7 +84,8 @@ def test_the_lock_ends_with_the_process_however_it_ends(tmp_path) -> None:
     path = tmp_path / "run" / "server.lock"
     assert not has_died(path), "nobody has begun to act"
     text = (
-        "import sys, threading; from pathlib import Path; from metalswarm.providers.presence import presence\n"
+        "import sys, threading; from pathlib import Path; from metalswarm.runtime.provider.presence import Presence\n"
+        "from metalswarm.runtime.provider.session import Session; presence = Presence(Session())\n"
         "presence.announce(Path(sys.argv[1])); print('held', flush=True); threading.Event().wait(60)"
     )
     server = subprocess.Popen([sys.executable, "-c", text, str(path)], stdout=subprocess.PIPE, text=True)

@@ -111,12 +111,6 @@ def test_a_program_can_catch_a_refusal_and_its_exit_handlers_run(stack: Project)
     assert (stack.folder / "ended").exists()
 
 
-def test_pulumi_still_needs_the_workaround(project: Project) -> None:
-    """When this test fails, components/exiting.py may no longer need to handle `RunError`."""
-    project.create("import pulumi\nraise pulumi.RunError('refused')\n")
-    assert "program exited with non-zero exit code: 1" in project.preview().expect(ok=False).output
-
-
 def test_a_secret_that_is_too_large_for_the_configuration_fits_into_a_file(stack: Project) -> None:
     """The error and the fix in docs/recovery.md."""
     wanted = json.loads(stack.run("config", "get", "metalswarm:fleet", "--stack", "dev").expect().output)

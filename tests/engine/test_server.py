@@ -19,14 +19,14 @@ from pathlib import Path
 from pulumi import dynamic
 from metalswarm.errors import MetalError
 from metalswarm.wait import Run
-from metalswarm.providers.server import runtime
+from metalswarm.runtime.provider.process import process
 
 HERE = Path(os.environ["PROBE_FOLDER"])
 TOGETHER = threading.Barrier(int(os.environ.get("PROBE_TOGETHER", "1")), timeout=60)
 NEVER = threading.Event()
 
 (HERE / "pid").write_text(str(os.getpid()))
-runtime.at_exit(lambda: (HERE / "cleaned").write_text("yes"))
+process.session.at_exit(lambda: (HERE / "cleaned").write_text("yes"))
 
 
 class Base(dynamic.ResourceProvider):
@@ -38,8 +38,9 @@ class Base(dynamic.ResourceProvider):
 
 class Plain(Base):
     def create(self, props):
+        session = process.session
         return dynamic.CreateResult(
-            "id", {"ours": runtime.is_ours(), "urn": runtime.current_urn(), "debug": runtime.cancel_event().is_set()}
+            "id", {"ours": session.is_ours(), "urn": session.current_urn(), "debug": session.cancel_event().is_set()}
         )
 
 
@@ -54,14 +55,14 @@ class Meeting(Base):
 class Waiting(Base):
     def create(self, props):
         (HERE / "waiting").write_text("yes")
-        Run(cancel=runtime.cancel_event()).pause(600, host="n1")
+        Run(cancel=process.session.cancel_event()).pause(600, host="n1")
         return dynamic.CreateResult("id", {})
 
 
 class Deaf(Base):
     def create(self, props):
         (HERE / "waiting").write_text("yes")
-        runtime.cancel_event().wait()
+        process.session.cancel_event().wait()
         (HERE / "cancelled").write_text("yes")
         NEVER.wait()
 
@@ -79,7 +80,7 @@ class Broken(Base):
 class Telling(Base):
     def create(self, props):
         TOGETHER.wait()
-        runtime.progress(f"about {runtime.current_urn().split('::')[-1]}")
+        process.session.progress(f"about {process.session.current_urn().split('::')[-1]}")
         TOGETHER.wait()
         return dynamic.CreateResult("id", {})
 

@@ -52,7 +52,7 @@ def test_a_failing_deletion_on_the_way_to_a_new_life_ends_the_run(chain) -> None
 def test_stalls_are_told_only_when_nothing_else_is_under_way(tmp_path) -> None:
     import threading
 
-    from metalswarm.providers.stall import Stalls, read_note
+    from metalswarm.runtime.provider.stall import Stalls, read_note
 
     path = tmp_path / "run" / "note.json"
     stalls = Stalls(quiet=0.5)

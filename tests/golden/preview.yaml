@@ -3,7 +3,7 @@ a blank spare joins:
   edit: &join {pools: {web: {hosts: [n4, n5]}, spare: {hosts: []}}}
   blank: [n5]
   lines:
-  - "n5: WILL BE INSTALLED, the disks are erased"
+  - "n5: WILL BE INSTALLED, the disks are erased, unless a system of this stack is already running"
   - "blue: n5 joins as worker"
   - "n5 is switched on"
   - "4 other hosts are not touched"

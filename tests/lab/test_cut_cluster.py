@@ -153,6 +153,7 @@ def cut(stack: LabStack, running: list[CutUp], moment: str, victim: str) -> None
     wait_for("everything ended", lambda: not up.processes(), seconds=15)
 
 
+@pytest.mark.job
 @pytest.mark.parametrize("seed", [24, 6, 12])
 def test_kills_at_seeded_points(stack: LabStack, module_lab: Lab, running: list[CutUp], seed: int) -> None:
     choice = random.Random(seed)

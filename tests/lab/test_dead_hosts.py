@@ -12,7 +12,12 @@ from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.root, pytest.mark.lab, pytest.mark.engine]
 
-COVERS = ("metalswarm/machine/fencing.py", "metalswarm/run_state.py", "metalswarm/swarm", "providers/presence.py")
+COVERS = (
+    "metalswarm/machine/fencing.py",
+    "metalswarm/run_state.py",
+    "metalswarm/swarm",
+    "metalswarm/runtime/provider/presence.py",
+)
 
 stack = snapshot.stack
 

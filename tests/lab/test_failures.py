@@ -270,8 +270,7 @@ def test_a_lost_state_file(stack: LabStack, lab: Lab, tmp_path: Path) -> None:
     installs = [host.status().installs for host in lab.hosts]
 
     again = ready_stack(tmp_path / "another-workstation", lab, "n1", "n2")
-    # Without state and records, the preview takes `blank: true` at its word.
-    outcome = again.up(unforeseen=["not done: n1: install", "not done: n2: install"]).expect()
+    outcome = again.up().expect()
     assert {operation for operation, _, _ in again.links(outcome)} == {"create"}
     assert_ready(again, "n1", "n2")
     assert {name: host_identity(lab, name) for name in ("n1", "n2")} == before

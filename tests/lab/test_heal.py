@@ -21,7 +21,7 @@ COVERS = (
     "metalswarm/proposals",
     "metalswarm/cli/heal.py",
     "metalswarm/cli/scale.py",
-    "metalswarm/cli/settings_edit.py",
+    "metalswarm/project/settings_edit.py",
 )
 
 POOLS = {

@@ -25,7 +25,12 @@ from tests.unit.docs.markdown import CHECKOUT, Document
 from tools.packages import LOCK
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
-COVERS = ("metalswarm/cli/init.py", "metalswarm/cli/launcher", "metalswarm/cli/new_project.py", "pyproject.toml")
+COVERS = (
+    "metalswarm/cli/init.py",
+    "metalswarm/project/launcher",
+    "metalswarm/project/new_project.py",
+    "pyproject.toml",
+)
 
 YES = {"Do you want to perform this": "yes"}
 """Answer to Pulumi's question before it changes anything."""

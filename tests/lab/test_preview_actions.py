@@ -14,7 +14,12 @@ from tests.lab.stack import LabStack
 from tests.lab.two_pools import IDLE, set_services
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
-COVERS = ("metalswarm/actions.py", "metalswarm/rollout", "providers/stack_state.py", "providers/preview.py")
+COVERS = (
+    "metalswarm/actions.py",
+    "metalswarm/rollout",
+    "metalswarm/runtime/provider/stack_state.py",
+    "metalswarm/runtime/provider/preview.py",
+)
 
 
 @pytest.fixture(scope="module")

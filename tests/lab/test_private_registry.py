@@ -18,7 +18,7 @@ from tests.lab.stack import LabStack, busybox_image
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
-COVERS = ("metalswarm/swarm/stacks_command.py", "metalswarm/swarm/stacks_images.py")
+COVERS = ("metalswarm/deployment/command.py", "metalswarm/deployment/images.py")
 
 PASSWORD = "tests-only-geheim"
 

@@ -27,7 +27,7 @@ from tests.package import build, copy_sources, make_environment
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("metalswarm/cli/ci.py", "metalswarm/cli/workflows", "metalswarm/review", "metalswarm/cli/plan.py")
+COVERS = ("metalswarm/cli/ci.py", "metalswarm/project/workflows", "metalswarm/review", "metalswarm/cli/plan.py")
 
 REPOSITORY = "acme/metal"
 CHECK = "Preview / preview (pull_request)"

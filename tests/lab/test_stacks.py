@@ -27,8 +27,8 @@ from tests.waiting import wait_for
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
 COVERS = (
     "metalswarm/compose",
-    "metalswarm/swarm/stacks.py",
-    "metalswarm/swarm/stacks_command.py",
+    "metalswarm/deployment/deploy.py",
+    "metalswarm/deployment/command.py",
     "metalswarm/swarm/services.py",
     "components/workloads.py",
     "providers/docker_stacks.py",

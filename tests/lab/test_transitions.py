@@ -30,7 +30,7 @@ def _marked(scenario: Scenario) -> Any:
 
 
 pytestmark = [pytest.mark.root, pytest.mark.lab, pytest.mark.engine]
-COVERS = ("metalswarm/cluster", "components", "providers/fleet_plan.py", "providers/preview.py")
+COVERS = ("metalswarm/cluster", "components", "providers/fleet_plan.py", "metalswarm/runtime/provider/preview.py")
 
 
 @pytest.fixture(scope="module")

@@ -16,7 +16,7 @@ from tests.lab.stack import LabStack, failure, ready_stack
 from tools.pulumi import pulumi
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
-COVERS = ("metalswarm/host", "metalswarm/settings", "providers/presence.py")
+COVERS = ("metalswarm/host", "metalswarm/settings", "metalswarm/runtime/provider/presence.py")
 
 BOOT_ID = "cat /proc/sys/kernel/random/boot_id"
 

@@ -9,7 +9,6 @@ from typing import Any
 from pulumi.output import Unknown
 
 from metalswarm.machine.spec import MachineSpec
-from metalswarm.providers import preview
 from metalswarm.providers.boot_device import BootDeviceProvider
 from metalswarm.providers.boot_service import BootServiceProvider
 from metalswarm.providers.cluster_identity import ClusterIdentityProvider
@@ -24,6 +23,8 @@ from metalswarm.providers.power import PowerProvider
 from metalswarm.providers.rebalance import RebalanceProvider
 from metalswarm.providers.resource import HostResource
 from metalswarm.providers.swarm_node import SwarmNodeProvider
+from metalswarm.runtime.provider import preview
+from metalswarm.runtime.provider.process import process
 from metalswarm.settings.codec import decode
 from metalswarm.settings.spec import Fleet
 from tests.unit.components.registration import Registered, register
@@ -85,7 +86,7 @@ def preview_of(
         if name.split()[0] not in ("BootDevice", "Power"):
             del before[name]
     after = registered(new)
-    preview.forget()
+    process.preview = preview.Preview()
     replaced: set[str] = set()
     hosts = {_host(name) for name in before.keys() - after.keys()}
     for kind, provider in PROVIDERS.items():
@@ -110,7 +111,7 @@ def preview_of(
                 hosts.add(host)
             if found.replaces:
                 replaced.add(name)
-    return Preview(preview.report().lines, frozenset(hosts & ({*new.hosts} | ({*old.hosts} if old else set()))))
+    return Preview(process.preview.report().lines, frozenset(hosts & ({*new.hosts} | ({*old.hosts} if old else set()))))
 
 
 def _host(name: str) -> str:

@@ -16,8 +16,9 @@ from metalswarm.errors import SettingsError
 from metalswarm.local_files import check_data
 from metalswarm.machine.records import Entry, HostRecords
 from metalswarm.machine.unsaved import read_unsaved
-from metalswarm.providers.presence import Presence
-from metalswarm.providers.unsaved import warnings
+from metalswarm.runtime.provider.presence import Presence
+from metalswarm.runtime.provider.session import Session
+from metalswarm.runtime.provider.unsaved import warnings
 from metalswarm.settings.data_folder import DataFolder
 from metalswarm.settings.spec import Fleet
 from tests.unit.small_fleet import OWNER, document, small_fleet
@@ -195,7 +196,7 @@ def test_an_update_waits_for_the_end_of_a_killed_one(
     monkeypatch.chdir(tmp_path)
     fleet = fleet_in(tmp_path, str(share))
     killed(fleet.data(tmp_path), ("n4/g1/node", "create"))
-    before = Presence()
+    before = Presence(Session())
     before.announce(fleet.data(tmp_path).lock)
     told = []
 

@@ -14,7 +14,7 @@ from tests.unit.docs.markdown import Document
 
 pytestmark = pytest.mark.integration
 
-# Pulumi.yaml of the checkout names it. Projects get the one of `metalswarm/cli/launcher`.
+# Pulumi.yaml of the checkout names it. Projects get the one of `metalswarm/project/launcher`.
 _OF_THE_CHECKOUT = "metalswarm/providers/server/pulumi-resource-pulumi-python"
 
 

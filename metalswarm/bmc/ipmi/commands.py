@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from enum import IntEnum
 from uuid import RFC_4122, UUID
 
 from metalswarm.bmc.errors import failure
 from metalswarm.bmc.interface import BootDevice, BootTarget, Power
+from metalswarm.bmc.power import ChassisControl
 from metalswarm.bmc.quirks import Treatment
 from metalswarm.bmc.rmcp.packets import Reply, Request
 from metalswarm.errors import BUSY_CODES, BmcFault
@@ -45,18 +45,6 @@ __all__ = [
 
 
 GET_CHASSIS_STATUS = Request(0x00, 0x01)
-
-
-class ChassisControl(IntEnum):
-    OFF = 0
-    ON = 1
-    CYCLE = 2
-    RESET = 3
-    DIAGNOSTIC_INTERRUPT = 4
-    SOFT_SHUTDOWN = 5
-
-    def __str__(self) -> str:
-        return f"chassis control {self.name.lower().replace('_', ' ')}"
 
 
 def chassis_control(action: ChassisControl) -> Request:

@@ -8,8 +8,16 @@ from typing import Any
 
 from metalswarm.bmc.errors import failure
 from metalswarm.bmc.interface import BmcIdentity, BootDevice, BootTarget, Power
-from metalswarm.bmc.ipmi.commands import ChassisControl
-from metalswarm.bmc.power import RETRY, Between, Outcome, settled_power, switch_cycle, switch_off, switch_on
+from metalswarm.bmc.power import (
+    RETRY,
+    Between,
+    ChassisControl,
+    Outcome,
+    settled_power,
+    switch_cycle,
+    switch_off,
+    switch_on,
+)
 from metalswarm.bmc.quirks import BOOK, Treatment, asks_firmware, treatment_of
 from metalswarm.bmc.redfish.auth import describe
 from metalswarm.bmc.redfish.boot import decode_override, set_override

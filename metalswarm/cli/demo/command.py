@@ -16,8 +16,8 @@ from lab.install import docker_cli
 from lab.register import other_lab
 from metalswarm.cli.demo.environment import CHECKOUT, Demo
 from metalswarm.cli.demo.progress import shorten
-from metalswarm.cli.locks import left_locks
-from metalswarm.cli.process import run
+from metalswarm.project.locks import left_locks
+from metalswarm.project.process import run
 from metalswarm.wait import Run
 
 __all__ = ["app"]

@@ -21,7 +21,7 @@ from metalswarm.providers import (
     swarm_node,
 )
 from metalswarm.providers.resource import HostResource
-from metalswarm.providers.server import runtime
+from metalswarm.runtime.provider.process import process
 from tests.engine.fakemetal.world import step
 
 __all__ = ["name_program"]
@@ -88,5 +88,5 @@ swarm_node.SwarmNodeProvider = SwarmNode
 manager_node.ManagerNodeProvider = ManagerNode
 
 # The program only names these classes; it would load all clients of the metal for nothing.
-if runtime.is_ours():
+if process.session.is_ours():
     import_module("tests.engine.fakemetal.wiring")

@@ -8,6 +8,7 @@ from unittest.mock import create_autospec
 import metalswarm.consul.formed
 import metalswarm.consul.join
 import metalswarm.consul.leave
+import metalswarm.deployment.deploy
 import metalswarm.docker.engine
 import metalswarm.machine.boot
 import metalswarm.machine.lifecycle
@@ -22,7 +23,6 @@ import metalswarm.swarm.gates
 import metalswarm.swarm.join
 import metalswarm.swarm.leave
 import metalswarm.swarm.maintain
-import metalswarm.swarm.stacks
 import metalswarm.volumes.update
 from metalswarm.context import Context
 from metalswarm.locks import at_once
@@ -40,7 +40,7 @@ for module, names in {
     metalswarm.swarm.join: ("ensure_node",),
     metalswarm.swarm.leave: ("ensure_removed",),
     metalswarm.swarm.maintain: ("rotate_swarm",),
-    metalswarm.swarm.stacks: ("check_stacks", "deploy_stacks", "observe_services", "remove_stacks"),
+    metalswarm.deployment.deploy: ("check_stacks", "deploy_stacks", "observe_services", "remove_stacks"),
     metalswarm.stackengine.node: ("ensure_manager_node", "remove_manager_node"),
 }.items():
     for name in names:

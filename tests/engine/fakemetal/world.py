@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from metalswarm.errors import Cancelled
-from metalswarm.providers.server import runtime
+from metalswarm.runtime.provider.process import process
 
 __all__ = ["change", "refresh", "step"]
 
@@ -62,7 +62,7 @@ def step(host: str, name: str) -> None:
     if victim in ("interrupted engine", "nobody"):
         if victim == "interrupted engine":
             os.kill(os.getppid(), signal.SIGINT)
-        runtime.cancel_event().wait()
+        process.session.cancel_event().wait()
         raise Cancelled("cancelled", host=host)
     os.kill(os.getpid() if victim == "server" else os.getppid(), signal.SIGKILL)
     threading.Event().wait()

@@ -10,10 +10,11 @@ import pytest
 from typer.testing import CliRunner
 
 from metalswarm import context as context_module
-from metalswarm.cli import doctor, stack
+from metalswarm.cli import doctor
 from metalswarm.doctor import examine as room
 from metalswarm.doctor.report import CHECKS, Check, Examination, Finding, Report
 from metalswarm.errors import SettingsError
+from metalswarm.project import stack
 from metalswarm.settings.spec import Deadlines, DockerSpec, Fleet, Limits, ReadyFloors
 
 FLEET = Fleet("shop/prod", {}, {}, Limits(), Deadlines(), ReadyFloors(), DockerSpec(), None)

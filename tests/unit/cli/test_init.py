@@ -13,12 +13,12 @@ import pytest
 import yaml
 from typer.testing import CliRunner
 
-from metalswarm.cli.ci_files import ci_files
 from metalswarm.cli.init import app
-from metalswarm.cli.new_project import complete_project
 from metalswarm.cli.validate import app as validate
 from metalswarm.discover.write import write_down
 from metalswarm.errors import SettingsError
+from metalswarm.project.ci_files import ci_files
+from metalswarm.project.new_project import complete_project
 from metalswarm.settings.load import load_stack_file
 from metalswarm.settings.spec import Fleet
 from tests.unit.discover.test_write import FOUND, discovery
@@ -309,7 +309,7 @@ def test_a_project_requires_the_version_that_made_it(tmp_path: Path, monkeypatch
     (installed / "METADATA").write_text("Name: metalswarm\nVersion: 0.2.0\n")
     if origin:
         (installed / "direct_url.json").write_text(json.dumps(origin))
-    monkeypatch.setattr("metalswarm.cli.new_project.distribution", lambda name: Distribution.at(installed))
+    monkeypatch.setattr("metalswarm.project.new_project.distribution", lambda name: Distribution.at(installed))
     make_project(tmp_path, monkeypatch)
     assert (tmp_path / "requirements.txt").read_text() == f"{line}\n"
 

@@ -8,8 +8,8 @@ import sys
 import pytest
 
 from lab.spec import LabSpec, write_lab
-from metalswarm.cli import stack
 from metalswarm.cli.main import main
+from metalswarm.project import stack
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.validate import natural
 from tests.unit.small_fleet import small_fleet

@@ -99,7 +99,7 @@ def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
             raise SettingsError([f"pulumi {words[0]}: no stack named {words[-1]!r} found"])
         return json.dumps(settings if words[0] == "config" else {})
 
-    monkeypatch.setattr("metalswarm.cli.stack.ask_pulumi", pulumi)
+    monkeypatch.setattr("metalswarm.project.stack.ask_pulumi", pulumi)
 
     def stop(*_: object, **__: object) -> None:
         raise MetalError(ACTS)

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from metalswarm.cli.project import ask_pulumi, project_name
-from metalswarm.cli.stack import open_last_update
 from metalswarm.errors import SettingsError
+from metalswarm.project.pulumi_cli import ask_pulumi, project_name
+from metalswarm.project.stack import open_last_update
 
 
 @pytest.fixture

@@ -10,7 +10,7 @@ from typer.testing import CliRunner
 
 import metalswarm.backup.backup
 import metalswarm.backup.recover
-import metalswarm.cli.stack
+import metalswarm.project.stack
 from metalswarm.backup.backup import BackupKind, BackupResult, Label, seal
 from metalswarm.backup.plan import Recovery, RecoveryState, Voter
 from metalswarm.backup.recover import RecoveryResult
@@ -29,7 +29,7 @@ def stack(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     (tmp_path / "Pulumi.yaml").touch()
     credentials = Credentials.from_config({"metalswarm:seed": base64.b64encode(SEED).decode()}, {})
-    monkeypatch.setattr(metalswarm.cli.stack, "open_stack", lambda stack: (small_fleet(tmp_path), credentials))
+    monkeypatch.setattr(metalswarm.project.stack, "open_stack", lambda stack: (small_fleet(tmp_path), credentials))
 
 
 @pytest.fixture

@@ -7,9 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from metalswarm.cli.stack import Stack, context_of, open_context, open_stack
+from metalswarm.cli.arguments import context_of
 from metalswarm.errors import HostError, SettingsError
 from metalswarm.machine.records import Entry, HostRecords
+from metalswarm.project.stack import Stack, open_context, open_stack
 from metalswarm.settings.data_folder import DataFolder
 from metalswarm.wait import Run
 from tests.unit.small_fleet import document, write_inventory
@@ -53,7 +54,7 @@ def project(tmp_path, monkeypatch):
     )
     monkeypatch.setenv("PATH", f"{cli.parent}:/usr/bin:/bin")
     monkeypatch.chdir(root / "deep")
-    monkeypatch.setattr("metalswarm.cli.stack.begin_run", Run)
+    monkeypatch.setattr("metalswarm.cli.arguments.begin_run", Run)
     return tmp_path
 
 

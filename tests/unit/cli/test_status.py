@@ -11,8 +11,9 @@ import pytest
 from typer.testing import CliRunner
 
 from metalswarm import context as context_module
-from metalswarm.cli import stack, status
+from metalswarm.cli import status
 from metalswarm.errors import InputError
+from metalswarm.project import stack
 from metalswarm.settings.data_folder import DataFolder
 from metalswarm.settings.validate import natural
 from metalswarm.status import observe

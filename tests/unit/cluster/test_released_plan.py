@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from metalswarm.cluster.fleet_plan import FleetPlan, dissolved, held_leavers, is_same_plan, judge_clusters
-from metalswarm.cluster.released_plan import read_plan
+from metalswarm.compat.plan import read_plan
 from metalswarm.settings.codec import encode, unpack
 from metalswarm.settings.spec import Fleet
 from tests.unit.docs.markdown import CHECKOUT

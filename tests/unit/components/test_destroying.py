@@ -9,9 +9,9 @@ import pulumi
 import pytest
 from pulumi.runtime.mocks import set_mocks
 
-from metalswarm.components.destroying import describe_destroy
 from metalswarm.components.fleet import build_fleet
-from metalswarm.providers.server import DESTROY
+from metalswarm.runtime.program.destroying import describe_destroy
+from metalswarm.runtime.server import DESTROY
 from metalswarm.settings.spec import Fleet
 from tests.unit.components.registration import Echo, event_loop
 

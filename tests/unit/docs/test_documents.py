@@ -19,6 +19,8 @@ DOCUMENTS = documents()
 EACH = pytest.mark.parametrize("document", DOCUMENTS, ids=[str(d.path.relative_to(CHECKOUT)) for d in DOCUMENTS])
 
 FOREIGN_MESSAGES = (
+    "argument list too long",
+    "has no attribute '_ErrorAlreadyReported'",
     "metalswarm: command not found",
     "pulumi: command not found",
     "PULUMI_ACCESS_TOKEN must be set",
@@ -119,7 +121,7 @@ def _sources() -> str:
     """What the program and its tests are written of, without these documents' own tests."""
     folders = ("components", "lab", "metalswarm", "providers", "tools", "tests/engine", "tests/lab")
     files = [path for folder in folders for path in (CHECKOUT / folder).rglob("*.py")]
-    files += [CHECKOUT / ".envrc", CHECKOUT / "Makefile", *CHECKOUT.glob("metalswarm/cli/workflows/*")]
+    files += [CHECKOUT / ".envrc", CHECKOUT / "Makefile", *CHECKOUT.glob("metalswarm/project/workflows/*")]
     return "\n".join(path.read_text(encoding="utf-8") for path in files)
 
 

@@ -20,8 +20,8 @@ import yaml
 from metalswarm.cluster.dissolving import SwarmContents
 from metalswarm.components import inputs
 from metalswarm.compose.source import Source
-from metalswarm.providers import process
 from metalswarm.providers.docker_stacks import DockerStacksProvider
+from metalswarm.runtime.provider.process import process
 from metalswarm.settings.codec import encode
 from metalswarm.settings.load import load_fleet
 from metalswarm.settings.spec import Fleet

@@ -19,7 +19,7 @@ OF_A_CHECKOUT = re.compile(
     r"(?<![\w/.])(?:docs|examples|tools(?!/ci\.sh)|tests)/|-m tools\b|README|CONTRIBUTING"
     rf"|\bmake (?:{'|'.join(TARGETS)})\b"
 )
-ONLY_THERE = ("metalswarm/cli/checkout.py", "metalswarm/cli/demo/", "metalswarm/cli/lab.py")
+ONLY_THERE = ("metalswarm/project/checkout.py", "metalswarm/cli/demo/", "metalswarm/cli/lab.py")
 """Modules whose texts only a checkout shows."""
 FOLDERS = ("metalswarm", "components", "providers")
 

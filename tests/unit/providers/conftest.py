@@ -14,10 +14,9 @@ import pytest
 
 from metalswarm.locks import at_once
 from metalswarm.machine.lifecycle import find_end
-from metalswarm.providers import cli_process, process, resource
-from metalswarm.providers.server import runtime
-from metalswarm.providers.unsaved import Unsaved
 from metalswarm.rollout.reboot import ensure_rebooted
+from metalswarm.runtime.command import cli_process
+from metalswarm.runtime.provider.process import process
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.spec import Fleet
 from metalswarm.volumes.update import ClusterVolumes
@@ -45,8 +44,8 @@ class Told:
 @pytest.fixture
 def told(monkeypatch: pytest.MonkeyPatch) -> Told:
     told = Told()
-    monkeypatch.setattr(runtime, "_warner", told.warn)
-    monkeypatch.setattr(runtime, "_teller", told.tell)
+    monkeypatch.setattr(process.session, "_warner", told.warn)
+    monkeypatch.setattr(process.session, "_teller", told.tell)
     return told
 
 
@@ -64,21 +63,11 @@ def begin(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, told: Told) -> Callab
     def begin(wanted: dict[str, Any] | None = None, **facts: dict[str, Any]) -> Fleet:
         monkeypatch.chdir(tmp_path)
         monkeypatch.setattr(cli_process, "find_cli", lambda: cli_process.CliProcess("pulumi", ("destroy",)))
-        monkeypatch.setattr(process, "_is_outdated", False)
-        monkeypatch.setattr(process, "_ctx", None)
-        monkeypatch.setattr(process, "_asked", set())
-        monkeypatch.setattr(process, "_config", {})
-        monkeypatch.setattr(process, "_pins", {})
-        monkeypatch.setattr(process, "_contacts", {})
-        monkeypatch.setattr(process, "_told", set())
-        monkeypatch.setattr(process, "_replaced", set())
-        monkeypatch.setattr(process, "_settled", set())
-        last = resource.unsaved._file
+        last, session = process.unsaved._file, process.session
         if last is not None and not last.closed:
             Path(last.name).unlink(missing_ok=True)  # the engine has saved the state of the run before
-        journal = Unsaved()
-        for module in ("applied_settings", "hook", "leftovers", "resource"):
-            monkeypatch.setattr(f"metalswarm.providers.{module}.unsaved", journal)
+        monkeypatch.setattr(process, "__dict__", {})
+        process.__init__(session)
         monkeypatch.setattr("metalswarm.providers.resource.name_services", lambda owner: None)
         wanted = wanted or document()
         fleet = small_fleet(tmp_path, wanted, **facts)

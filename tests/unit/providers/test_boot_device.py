@@ -7,8 +7,8 @@ from metalswarm.errors import PlanRefused
 from metalswarm.machine.boot import BootResult
 from metalswarm.machine.records import Entry
 from metalswarm.machine.spec import MachineSpec
-from metalswarm.providers import process
 from metalswarm.providers.boot_device import BootDeviceProvider
+from metalswarm.runtime.provider.process import process
 from metalswarm.settings.access import BmcAddress, BmcProtocol
 from metalswarm.settings.spec import FirmwareMode, OnLeave, PowerState
 from tests.unit.providers.wire import arriving

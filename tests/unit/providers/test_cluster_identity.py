@@ -3,8 +3,8 @@ from __future__ import annotations
 from cryptography import x509
 
 from metalswarm.components.inputs import cluster_inputs
-from metalswarm.providers import process
 from metalswarm.providers.cluster_identity import ClusterIdentityProvider
+from metalswarm.runtime.provider.process import process
 from metalswarm.settings.codec import encode
 from tests.unit.providers.wire import arriving
 

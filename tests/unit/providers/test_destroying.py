@@ -6,14 +6,12 @@ import pytest
 
 from metalswarm.cluster.dissolving import SwarmContents
 from metalswarm.errors import ClusterError
-from metalswarm.providers import destroying
+from metalswarm.runtime.provider import destroying
 from tests.unit.small_fleet import OWNER
 
 
 @pytest.fixture(autouse=True)
 def living(monkeypatch, fleet, act) -> None:
-    monkeypatch.setattr(destroying, "_prepared", {})
-    monkeypatch.setattr(destroying.preview, "is_destroy", lambda: True)
     contents = SwarmContents(names={"service": ("db",), "volume": ("rows",)})
     act("metalswarm.swarm.contents.observe_contents", {"blue": contents})
 

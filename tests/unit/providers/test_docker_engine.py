@@ -8,8 +8,9 @@ from pulumi.output import Unknown
 from metalswarm.components.inputs import host_inputs
 from metalswarm.docker.spec import EngineResult, EngineSpec, EngineStatus
 from metalswarm.errors import PlanRefused
-from metalswarm.providers import preview
 from metalswarm.providers.docker_engine import DockerEngineProvider
+from metalswarm.runtime.provider.preview import Preview
+from metalswarm.runtime.provider.process import process
 from tests.unit.providers.wire import arriving
 
 PROVIDER = DockerEngineProvider()
@@ -73,11 +74,11 @@ def test_a_stopped_engine_is_drift_and_keeps_its_last_version(act, inputs, born)
     act("metalswarm.docker.config.observe_engine", EngineStatus(True, False))
     seen = arriving(PROVIDER.read("x", born).outs)
     assert (seen["running"], seen["engine_version"]) == (False, REPORT.version)
-    preview.forget()
+    process.preview = Preview()
     found = PROVIDER.diff("x", seen, inputs)
     assert (found.changes, found.replaces) == (True, [])
     PROVIDER.diff("x", seen, {**inputs, "ca": 2.0})
-    assert preview.report().drifted == {"n1": ("running",)}, "not `ca`, which is a setting"
+    assert process.preview.report().drifted == {"n1": ("running",)}, "not `ca`, which is a setting"
 
 
 @pytest.mark.parametrize(

@@ -16,13 +16,13 @@ def test_services_are_awaited_after_a_power_cut_and_only_then(act, begin, told) 
     begin()
     order: list[str] = []
     act("metalswarm.swarm.gates.wait_formed").side_effect = lambda ctx, cluster: order.append("formed")
-    act("metalswarm.swarm.stacks.deploy_stacks").side_effect = lambda *given, **how: (
+    act("metalswarm.deployment.deploy.deploy_stacks").side_effect = lambda *given, **how: (
         order.append("deployed") or SERVICES
     )
     outs = arriving(PROVIDER.create(arriving(INPUTS)).outs)
     assert order == ["deployed"]
 
-    act("metalswarm.swarm.stacks.observe_services", ClusterError("no manager of blue answers"))
+    act("metalswarm.deployment.deploy.observe_services", ClusterError("no manager of blue answers"))
     silent = arriving(PROVIDER.read("x", outs).outs)
     assert not PROVIDER.diff("x", silent, arriving(INPUTS)).changes, "managers that run may be cut off"
 

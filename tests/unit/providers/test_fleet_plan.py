@@ -12,6 +12,7 @@ from metalswarm.components.inputs import fleet_plan_inputs
 from metalswarm.errors import PlanRefused
 from metalswarm.machine.unsaved import UnsavedChange
 from metalswarm.providers.fleet_plan import FleetPlanProvider
+from metalswarm.runtime.provider.unsaved import Unsaved
 from metalswarm.settings.codec import decode, encode
 from tests.unit.providers.wire import arriving
 from tests.unit.small_fleet import document
@@ -307,8 +308,8 @@ def test_registered_services_are_known_until_the_settings_change(fleet, begin) -
 
 def test_registered_services_without_a_stack_are_removed(fleet, monkeypatch) -> None:
     removed = []
-    monkeypatch.setattr("metalswarm.swarm.stacks.check_stacks", lambda *given: None)
-    monkeypatch.setattr("metalswarm.swarm.stacks.remove_stacks", lambda ctx, cluster: removed.append(cluster))
+    monkeypatch.setattr("metalswarm.deployment.deploy.check_stacks", lambda *given: None)
+    monkeypatch.setattr("metalswarm.deployment.deploy.remove_stacks", lambda ctx, cluster: removed.append(cluster))
     monkeypatch.setattr("metalswarm.swarm.contents.observe_contents", lambda ctx: {})
     old = released(fleet)
     PROVIDER.update("shop/prod/plan", old, checked(old, wanted(fleet)))
@@ -336,9 +337,9 @@ def test_a_cluster_whose_services_are_unknown_is_not_deleted(
     before = checked({}, wanted(fleet))
     act("metalswarm.swarm.contents.observe_contents", {})
     act("metalswarm.backup.backup.back_up_at_risk", ())
-    act("metalswarm.providers.stack_state._members", members and {(kind, "blue") for kind in members})
+    act("metalswarm.runtime.provider.stack_state._members", members and {(kind, "blue") for kind in members})
     node = UnsavedChange("n1/g1/node", "x:SwarmNodeProvider", killed, False, {"cluster": "blue"})
-    monkeypatch.setattr("metalswarm.providers.stack_state.unsaved.earlier", lambda _: {node.id: node} if killed else {})
+    monkeypatch.setattr(Unsaved, "earlier", lambda *_: {node.id: node} if killed else {})
     news = checked(before, wanted(begin(without_blue("blue"), n1={"lost": lost})))
     refusal = pytest.raises(PlanRefused, match=r"(?s)it is unknown which services.*set `hosts.n1.lost: true`")
     with refusal if refused else nullcontext():

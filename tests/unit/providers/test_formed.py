@@ -6,8 +6,8 @@ import pytest
 
 from metalswarm.components.inputs import cluster_inputs, swarm_rotation
 from metalswarm.errors import ClusterError, PlanRefused
-from metalswarm.providers import process
 from metalswarm.providers.formed import ConsulFormedProvider, RingFormedProvider, SwarmFormedProvider
+from metalswarm.runtime.provider.process import process
 from metalswarm.settings.spec import Identity
 from tests.unit.providers.wire import arriving
 

@@ -79,7 +79,6 @@ def test_a_host_that_stays_must_answer_and_a_reinstalled_one_waits_for_its_slot(
         PROVIDER.check(born, {**inputs, "hook": "other"})
     slots: list[str] = []
     monkeypatch.setattr("metalswarm.rollout.rolling.await_host", lambda ctx, host, reinstalled: slots.append(host))
-    monkeypatch.setattr("metalswarm.providers.waves._begun", set())
     end = act("metalswarm.rollout.hooks.end_hook")
     PROVIDER.delete("x", {**born, "moment": "after join"})
     assert end.call_args.kwargs == {"leaves": leaves}

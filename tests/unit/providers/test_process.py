@@ -5,8 +5,9 @@ from contextlib import nullcontext
 import pytest
 
 from metalswarm.errors import PlanRefused, SettingsError
-from metalswarm.providers import cli_process, process
-from metalswarm.providers.server import runtime
+from metalswarm.machine.plan import DeleteReason
+from metalswarm.runtime.command import cli_process
+from metalswarm.runtime.provider.process import process
 from tests.unit.small_fleet import OWNER, document, write_inventory
 
 
@@ -44,24 +45,24 @@ def test_refused_settings_are_told_by_every_act(fresh, tmp_path) -> None:
 def test_one_site_for_the_whole_process_with_its_cancel(fleet) -> None:
     ctx = process.ctx(OWNER)
     assert process.ctx(OWNER) is ctx
-    assert ctx.run.cancel is runtime.cancel_event()
+    assert ctx.run.cancel is process.session.cancel_event()
     assert ctx.fleet == fleet
 
 
 def test_the_stock_server_is_missed_aloud_and_once(monkeypatch, fresh, capsys) -> None:
-    monkeypatch.setattr(runtime, "_teller", None)
-    monkeypatch.setattr(runtime, "_warner", None)
+    monkeypatch.setattr(process.session, "_teller", None)
+    monkeypatch.setattr(process.session, "_warner", None)
     process.configure({"a": "b"})
     process.configure({"a": "b"})
     assert capsys.readouterr().err.count("only 4 operations") == 1
 
 
 def test_why_a_host_is_left_goes_by_what_the_program_asked_for(fresh) -> None:
-    assert process.leaving("n1") is process.DeleteReason.DESTROYED
+    assert process.leaving("n1") is DeleteReason.DESTROYED
     process.remember("cluster", "n1")
-    assert process.leaving("n1") is process.DeleteReason.REMOVED, "a cluster of that name is no host"
+    assert process.leaving("n1") is DeleteReason.REMOVED, "a cluster of that name is no host"
     process.remember("host", "n1")
-    assert process.leaving("n1") is process.DeleteReason.REPLACED
+    assert process.leaving("n1") is DeleteReason.REPLACED
 
 
 def test_who_is_lost_is_the_inventorys_to_say(begin) -> None:
@@ -105,10 +106,10 @@ def test_a_run_without_hosts_is_refused_unless_it_is_known_to_be_a_destroy(begin
 
 def test_a_destroy_is_refused_if_the_current_limits_cannot_be_read(begin, act, monkeypatch) -> None:
     begin()
-    act("metalswarm.providers.stack_config.read_config", SettingsError(["pulumi config: passphrase must be set"]))
+    act("metalswarm.runtime.command.stack_config.read_config", SettingsError(["pulumi config: passphrase must be set"]))
     monkeypatch.delenv("PULUMI_RUN_PROGRAM", raising=False)
     monkeypatch.setattr(process, "_is_of_today", False)
-    monkeypatch.setattr(runtime, "current_urn", lambda: "urn:pulumi:dev::shop::x::n1")
+    monkeypatch.setattr(process.session, "current_urn", lambda: "urn:pulumi:dev::shop::x::n1")
     process.load_clients()
     with pytest.raises(PlanRefused, match=r"unknown whether limits\.destroy allows") as refused:
         process.refuse_destroy(OWNER)
@@ -123,10 +124,10 @@ def test_a_destroy_with_a_typed_passphrase_follows_the_current_limits(begin, mon
         return {"metalswarm:fleet": f'{{"limits": {{"destroy": "{rule}"}}}}', "metalswarm:seed": ""}
 
     begin()
-    monkeypatch.setattr("metalswarm.providers.stack_config.read_config", read)
+    monkeypatch.setattr("metalswarm.runtime.command.stack_config.read_config", read)
     monkeypatch.delenv("PULUMI_RUN_PROGRAM", raising=False)
     monkeypatch.setattr(process, "_is_of_today", False)
-    monkeypatch.setattr(runtime, "current_urn", lambda: "urn:pulumi:dev::shop::x::n1")
+    monkeypatch.setattr(process.session, "current_urn", lambda: "urn:pulumi:dev::shop::x::n1")
     process.load_clients()
     with pytest.raises(PlanRefused, match="refuse forbids") if rule == "refuse" else nullcontext():
         process.refuse_destroy(OWNER)

@@ -1,5 +1,5 @@
 from metalswarm.machine.records import Entry
-from metalswarm.providers import process
+from metalswarm.runtime.provider.process import process
 
 
 def test_the_key_of_the_present_life_is_the_one_that_counts(monkeypatch):

@@ -8,8 +8,9 @@ import pytest
 from pulumi.output import Unknown
 
 from metalswarm.errors import BmcError, BmcFault, Cancelled, HostError, HostFault, SettingsError
-from metalswarm.providers import process
+from metalswarm.machine.plan import DeleteReason
 from metalswarm.providers.resource import HostResource
+from metalswarm.runtime.provider.process import process
 from tests.unit.providers.wire import arriving
 from tests.unit.small_fleet import OWNER, document
 from tests.waiting import wait_for
@@ -201,10 +202,10 @@ def test_an_output_that_hides_an_input_is_a_bug_and_not_a_change_for_ever(fleet)
 
 
 def test_a_check_tells_the_process_what_the_program_asks_for(fleet) -> None:
-    assert process.leaving("n1") is process.DeleteReason.DESTROYED
+    assert process.leaving("n1") is DeleteReason.DESTROYED
     Probe().check({}, arriving(INPUTS))
-    assert process.leaving("n1") is process.DeleteReason.REPLACED
-    assert process.leaving("n2") is process.DeleteReason.REMOVED
+    assert process.leaving("n1") is DeleteReason.REPLACED
+    assert process.leaving("n2") is DeleteReason.REMOVED
 
 
 class Membership(Probe):

@@ -11,9 +11,9 @@ import pytest
 from pulumi.output import Unknown
 
 from metalswarm.components.inputs import host_inputs
-from metalswarm.providers import preview, process
 from metalswarm.providers.swarm_node import SwarmNodeProvider
 from metalswarm.rollout.change import Change
+from metalswarm.runtime.provider.process import process
 from metalswarm.ssh.pool import SshPool
 from metalswarm.swarm import join
 from metalswarm.swarm.plan import BirthRecord, LeaveThenJoin, LocalState, Role, decide_join
@@ -102,7 +102,7 @@ def test_a_node_with_an_old_address_is_drift_and_settings_that_its_swarm_lacks_a
     outs = arriving(PROVIDER.read("x", born).outs)
     assert outs["membership"] == "moved: advertises 10.0.0.9, wanted eth0"
     changes: list[Change] = []
-    monkeypatch.setattr(preview, "note_change", changes.append)
+    monkeypatch.setattr(process.preview, "note_change", changes.append)
     assert PROVIDER.diff("x", outs, inputs).changes
     lines = [line for change in changes for line in change.disrupts]
     again = "the manager leaves its swarm and joins again, unless the quorum needs it"
@@ -155,7 +155,7 @@ def test_a_node_joins_again_only_if_the_preview_names_it(
     act("metalswarm.swarm.join.refuse_lost_membership")
     act("metalswarm.swarm.join.observe_move", "advertises 10.77.0.11, wanted 10.88.0.11")
     changes: list[Change] = []
-    monkeypatch.setattr(preview, "note_change", changes.append)
+    monkeypatch.setattr(process.preview, "note_change", changes.append)
 
     PROVIDER.diff("x", outs, {**inputs, **edit})
     assert any("leaves its swarm and joins again" in line for one in changes for line in one.disrupts) is moves

@@ -15,17 +15,16 @@ from metalswarm.machine.boot import BootResult
 from metalswarm.machine.records import Entry
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.machine.unsaved import read_unsaved
-from metalswarm.providers import leftovers, preview, process
-from metalswarm.providers import resource as resources
 from metalswarm.providers.applied_settings import AppliedSettingsProvider
 from metalswarm.providers.boot_device import BootDeviceProvider
 from metalswarm.providers.docker_engine import DockerEngineProvider
 from metalswarm.providers.hook import HookProvider
-from metalswarm.providers.presence import Presence
-from metalswarm.providers.server import runtime
-from metalswarm.providers.server.unfinished import Unfinished
 from metalswarm.providers.swarm_node import SwarmNodeProvider
-from metalswarm.providers.unsaved import warnings
+from metalswarm.runtime.provider import leftovers
+from metalswarm.runtime.provider.presence import Presence
+from metalswarm.runtime.provider.process import process
+from metalswarm.runtime.provider.unsaved import warnings
+from metalswarm.runtime.server.unfinished import Unfinished
 from metalswarm.settings.spec import Fleet
 from metalswarm.swarm.spec import NodeSpec
 from tests.unit.previewing import preview_of, registered
@@ -39,20 +38,20 @@ HOOK = {"after": "ready", "run": "install", "delete": "remove"}
 @pytest.fixture
 def end(monkeypatch: pytest.MonkeyPatch) -> Callable[..., None]:
     """Give a function that ends the provider process, because its engine was killed or not."""
-    monkeypatch.setattr(runtime, "_cleanups", [])
-    monkeypatch.setattr(runtime, "_first_cleanups", [])
-    monkeypatch.setattr(resources, "presence", Presence())
+    monkeypatch.setattr(process.session, "_cleanups", [])
+    monkeypatch.setattr(process.session, "_first_cleanups", [])
+    monkeypatch.setattr(process, "presence", Presence(process.session))
 
     def end(*, killed: bool) -> None:
-        monkeypatch.setattr(runtime, "is_orphaned", lambda: killed)
-        journal = resources.unsaved
-        for callback in runtime.take_cleanups():
+        monkeypatch.setattr(process.session, "is_orphaned", lambda: killed)
+        journal = process.unsaved
+        for callback in process.session.take_cleanups():
             callback()
         if journal._file is not None:
             journal._file.close()
-        if resources.presence._held is not None:
-            resources.presence._held.close()  # the kernel does it for a process that ends
-        monkeypatch.setattr(resources, "presence", Presence())
+        if process.presence._held is not None:
+            process.presence._held.close()  # the kernel does it for a process that ends
+        monkeypatch.setattr(process, "presence", Presence(process.session))
 
     return end
 
@@ -119,7 +118,7 @@ def test_a_host_that_joined_in_a_killed_run_leaves_when_the_settings_have_it_in_
         "the last run was killed while it changed n4; `pulumi up` brings it to the present settings"
     ]
     assert settings(fleet)
-    assert "n4: what a killed run has created there is removed" in preview.report().lines
+    assert "n4: what a killed run has created there is removed" in process.preview.report().lines
     assert removals["swarm"].call_args.args[1].host == "n4"
     assert removals["docker"].call_args.args[1].host == "n4"
     end(killed=False)

@@ -10,11 +10,12 @@ from metalswarm.cluster.fleet_plan import last_resource
 from metalswarm.components.inputs import host_inputs
 from metalswarm.errors import Cancelled, HostError, HostFault
 from metalswarm.host.spec import ReadySpec
-from metalswarm.providers import process, waves
+from metalswarm.providers import waves
 from metalswarm.providers.host_ready import HostReadyProvider
 from metalswarm.providers.manager_node import ManagerNodeProvider
 from metalswarm.providers.resource import HostResource
 from metalswarm.providers.swarm_node import SwarmNodeProvider
+from metalswarm.runtime.provider.process import process
 from metalswarm.stackengine.spec import ManagerNodeSpec
 from tests.unit.providers.wire import arriving
 from tests.unit.small_fleet import OWNER, document, small_fleet
@@ -44,7 +45,6 @@ class ManagerNodeLike(Taken):
 @pytest.fixture
 def taken(monkeypatch, fleet):
     """A process in which the program has asked for n1 and n2, and no swarm is dialled."""
-    monkeypatch.setattr(waves, "_begun", set())
     monkeypatch.setattr("metalswarm.rollout.rolling.ReachableManagers.open", lambda self, swarm: nothing())
     for host in ("n1", "n2"):
         process.remember("host", host)
@@ -123,7 +123,7 @@ def test_a_free_host_that_is_switched_off_takes_no_slot(taken, act) -> None:
 
 @pytest.mark.parametrize("link", [Taken().create, lambda given: Taken().delete("x", given)])
 def test_a_failure_stops_the_waves_that_the_host_is_in(taken, link, monkeypatch) -> None:
-    monkeypatch.setattr("metalswarm.providers.resource.stalls.stuck", lambda *args, **kw: None)
+    monkeypatch.setattr(process.stalls, "stuck", lambda *args, **kw: None)
     Taken().delete("x", props("n1"))
     with pytest.raises(HostError):
         link(props("n1", bad=True))

@@ -11,10 +11,12 @@ import pytest
 from metalswarm.actions import Action, Verb
 from metalswarm.cluster.fleet_plan import FleetPlan
 from metalswarm.compose.changes import StacksUpdate
-from metalswarm.providers import preview, stack_state
 from metalswarm.providers.docker_stacks import DockerStacksProvider
 from metalswarm.review.report import Report
 from metalswarm.rollout.unfinished import Built, Resource
+from metalswarm.runtime.provider import stack_state
+from metalswarm.runtime.provider.preview import Preview
+from metalswarm.runtime.provider.process import process
 from metalswarm.settings.spec import Fleet
 from metalswarm.update_log import UpdateLog, read_log, read_logs
 from tests.lab.actions import differences
@@ -47,7 +49,7 @@ def built(fleet: Fleet) -> Built:
 
 def report(last: Fleet, now: Fleet, state: Built | None = None) -> Report:
     preview_of(last, now)
-    return preview.report(state or built(last))
+    return process.preview.report(state or built(last))
 
 
 def texts(actions) -> set[str]:
@@ -58,7 +60,7 @@ def texts(actions) -> set[str]:
     ("edit", "will"),
     [
         ({}, set()),
-        (JOIN, {"n5: install", "n5: power on", "n5: join"}),
+        (JOIN, {"n5: power on", "n5: join"}),
         ({"pools": {"web": {"reboot": "k2"}}}, {"n4: reboot"}),
         ({"pools": {"web": {"generation": 2}}}, {"n4: install", "n4: leave", "n4: join"}),
         ({"pools": {"web": {"hosts": []}, "spare": {"hosts": ["n4", "n5"]}}}, {"n4: leave", "n4: power off"}),
@@ -155,7 +157,7 @@ def test_a_new_login_of_a_registry_names_the_jobs_that_run_again(fleet, logins, 
     preview_of(now, now)
     DockerStacksProvider().check({**inputs, "logins": "old"}, {**inputs, **logins})
     DockerStacksProvider().diff("id", {**inputs, "logins": "old"}, {**inputs, **logins})
-    assert texts(preview.report().will) == ({"blue: update service shop_web"} if runs else set())
+    assert texts(process.preview.report().will) == ({"blue: update service shop_web"} if runs else set())
 
 
 def test_the_last_stack_that_a_failed_update_has_not_removed_is_named_again(fleet, monkeypatch) -> None:
@@ -176,19 +178,30 @@ def test_a_cluster_that_a_failed_update_has_not_deleted_is_named_again(fleet) ->
 
 
 def test_a_preview_with_a_target_and_without_the_settings_removes_nothing(fleet) -> None:
-    preview.forget()
-    preview.note_plan(FleetPlan(), FleetPlan())
-    found = preview.report(built(fleet(HOOK, {"pools": {"web": {"on_leave": "reinstall"}}})))
-    assert (found.lines, found.erased) == ((), ())
+    process.preview = Preview()
+    process.preview.note_plan(FleetPlan(), FleetPlan())
+    found = process.preview.report(built(fleet(HOOK, {"pools": {"web": {"on_leave": "reinstall"}}})))
+    assert found.lines == ("this summary may be incomplete, because `--target` leaves out the configuration",)
+    assert not found.erased
+
+
+def test_an_installation_that_may_be_done_already_is_announced_and_not_promised(fleet) -> None:
+    first = report(fleet(), fleet(JOIN))
+    assert first.lines[0].endswith("the disks are erased, unless a system of this stack is already running")
+    assert ("n5: install" in texts(first.may), first.erased) == (True, ("n5",))
+    killed = replace(built(fleet()), killed=(Resource("n4", "BootDevice", {}),))
+    again = report(fleet(), fleet({"pools": {"web": {"generation": 2}}}), killed)
+    assert again.lines[0] == "n4: WILL BE REINSTALLED, all data is lost, unless the killed update has done so"
+    assert ("n4: install" in texts(again.may), again.erased) == (True, ("n4",))
 
 
 def test_the_reinstall_of_the_only_manager_names_the_workers_and_the_services(fleet) -> None:
     alone = {"clusters": {"blue": {"managers": ["n1"]}}, "pools": {"core": {"hosts": ["n1"]}}}
     last = fleet(alone)
     preview_of(last, fleet(alone, {"clusters": {"blue": {"override": ["last"]}}, "pools": {"core": {"generation": 2}}}))
-    preview.note_cluster_change("blue", "DockerStacks", ["rejoin"])
+    process.preview.note_cluster_change("blue", "DockerStacks", ["rejoin"])
     expected = {"n4: leave", "n4: join", "n4: restart consul", "blue: create service *", "blue: outage *"}
-    assert expected <= texts(preview.report(built(last)).may)
+    assert expected <= texts(process.preview.report(built(last)).may)
 
 
 def test_a_log_with_lines_of_an_operation_without_a_beginning_can_be_read() -> None:

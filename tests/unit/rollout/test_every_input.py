@@ -12,8 +12,8 @@ import pytest
 
 from metalswarm.cluster.diff import plain
 from metalswarm.errors import PlanRefused
-from metalswarm.providers import preview
 from metalswarm.rollout.summary import IMPLIED
+from metalswarm.runtime.provider.process import process
 from metalswarm.settings.codec import LOCAL, decode, encode
 from metalswarm.settings.spec import Fleet
 from tests.lab.scenario import patched
@@ -98,7 +98,7 @@ def test_no_input_of_a_host_changes_silently(edits, kind, key, beside) -> None:
         after = preview_of(old, new, inputs={resource: {key: value}}).lines
     except PlanRefused:
         return  # a refusal says more
-    keys = {each for change in preview._changes.values() if change.resource == kind for each in change.keys}
+    keys = {each for change in process.preview._changes.values() if change.resource == kind for each in change.keys}
     assert key in keys or key in provider.quiet, "the change of this input is not seen at all"
     # The lines about the role of a host say these too.
     said = beside == "a promotion" and key in IMPLIED

@@ -14,8 +14,8 @@ from hypothesis import strategies as st
 from metalswarm.cluster.fleet_plan import FleetPlan
 from metalswarm.compose.changes import StacksUpdate
 from metalswarm.machine.records import Entry, HostRecords
-from metalswarm.providers import preview
 from metalswarm.rollout.summary import summarise_fleet
+from metalswarm.runtime.provider.process import process
 from metalswarm.settings.data_folder import DataFolder
 from tests.lab.scenario import patched
 from tests.unit.previewing import preview_of
@@ -71,8 +71,10 @@ def test_interrupted_services_are_named_before_hosts_and_rolling_updates_after_t
     before = small_fleet(tmp_path, three_managers())
     leaving = small_fleet(tmp_path, patched(three_managers(), {"pools": {"web": None}}))
     hosts = preview_of(before, leaving).lines
-    preview.note_stacks("blue", plan_of("shop:1", replicas), plan_of("shop:2", replicas), ["shop: Swarm ignores links"])
-    report, image, note = preview.report(), "(image shop:1 to shop:2)", "blue: shop: Swarm ignores links"
+    process.preview.note_stacks(
+        "blue", plan_of("shop:1", replicas), plan_of("shop:2", replicas), ["shop: Swarm ignores links"]
+    )
+    report, image, note = process.preview.report(), "(image shop:1 to shop:2)", "blue: shop: Swarm ignores links"
     assert report.edited
     if replicas == "1":
         assert report.lines == (

@@ -47,6 +47,12 @@ def test_a_reinstall_and_a_new_placement_name_the_move(lines):
     )
 
 
+def test_after_a_killed_update_the_move_may_be_done_already(lines):
+    (line,) = lines(erased=["n2"], killed=True)
+    assert line == f"{WHAT} will move from n2 to n1, unless the last update has moved it; {DOWN}"
+    assert (len(line.will), len(line.may)) == (0, 2)
+
+
 def test_after_an_update_on_another_machine_it_says_may(lines):
     expected = [f"{WHAT} may move from n1; {DOWN}"]
     assert lines(members="other", erased=["n1"]) == lines(plans("node.role == manager"), erased=["n1"]) == expected

@@ -59,7 +59,8 @@ def written(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Demo:
     """A demo after a run, with all that the product writes of its stack, where the product writes it."""
     from metalswarm.backup.backup import backup_folder
     from metalswarm.machine.records import Entry
-    from metalswarm.providers import process, stall
+    from metalswarm.runtime.provider import stall
+    from metalswarm.runtime.provider.process import process
     from metalswarm.settings.load import load_stack_file
 
     monkeypatch.chdir(tmp_path)

@@ -12,7 +12,7 @@ from pulumi.runtime import rpc
 from pulumi.runtime.proto import provider_pb2
 
 from metalswarm.providers.resource import HostResource
-from metalswarm.providers.server.compared import answer_compared
+from metalswarm.runtime.server.compared import answer_compared
 
 INPUTS = {
     "__provider": "ours",

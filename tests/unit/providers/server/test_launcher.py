@@ -44,7 +44,7 @@ def test_becomes_the_interpreter_of_the_project(tmp_path: Path, made: str, varia
     assert int(pid) == started, "signals of the engine must reach the server itself"
 
 
-@pytest.mark.parametrize("launcher", [LAUNCHER, CHECKOUT / "metalswarm/cli/launcher" / LAUNCHER.name])
+@pytest.mark.parametrize("launcher", [LAUNCHER, CHECKOUT / "metalswarm/project/launcher" / LAUNCHER.name])
 def test_poetry_names_its_environment(tmp_path: Path, launcher: Path) -> None:
     _environment_in(tmp_path / "elsewhere")
     (tmp_path / "poetry").write_text(f"#!/bin/sh\n[ \"$*\" = 'env info --path' ] && echo {tmp_path}/elsewhere\n")

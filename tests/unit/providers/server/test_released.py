@@ -3,7 +3,7 @@ from __future__ import annotations
 from google.protobuf.empty_pb2 import Empty
 from pulumi.runtime.proto import provider_pb2
 
-from metalswarm.providers.server.released import answer_released
+from metalswarm.compat.docker_requests import answer_released
 
 STACK = "urn:pulumi:dev::shop::metalswarm:index:Workloads$"
 

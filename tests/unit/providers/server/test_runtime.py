@@ -6,25 +6,25 @@ import sys
 import pytest
 
 from metalswarm.errors import MetalError
-from metalswarm.providers.server import runtime
-from metalswarm.providers.server.__main__ import workers
-from metalswarm.providers.server.interceptor import error_text
+from metalswarm.runtime.provider.process import process
+from metalswarm.runtime.server.interceptor import error_text
+from metalswarm.runtime.server.main import workers
 
 
 def test_outside_our_server_progress_goes_to_stderr(capsys: pytest.CaptureFixture[str]) -> None:
-    assert not runtime.is_ours()
-    assert not runtime.cancel_event().is_set()
-    runtime.progress("n1: waiting")
+    assert not process.session.is_ours()
+    assert not process.session.cancel_event().is_set()
+    process.session.progress("n1: waiting")
     assert capsys.readouterr().err == "n1: waiting\n"
 
 
 def test_urn_is_known_inside_a_request_only() -> None:
-    with runtime.resource("urn:a"):
-        assert runtime.current_urn() == "urn:a"
-        with runtime.resource(""):
-            assert runtime.current_urn() is None
-        assert runtime.current_urn() == "urn:a"
-    assert runtime.current_urn() is None
+    with process.session.resource("urn:a"):
+        assert process.session.current_urn() == "urn:a"
+        with process.session.resource(""):
+            assert process.session.current_urn() is None
+        assert process.session.current_urn() == "urn:a"
+    assert process.session.current_urn() is None
 
 
 def test_undelivered_progress_is_not_lost(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
@@ -34,27 +34,27 @@ def test_undelivered_progress_is_not_lost(monkeypatch: pytest.MonkeyPatch, capsy
         told.append((urn, line))
         return line != "lost"
 
-    monkeypatch.setattr(runtime, "_teller", tell)
-    with runtime.resource("urn:a"):
-        runtime.progress("kept")
-        runtime.progress("lost")
+    monkeypatch.setattr(process.session, "_teller", tell)
+    with process.session.resource("urn:a"):
+        process.session.progress("kept")
+        process.session.progress("lost")
     assert told == [("urn:a", "kept"), ("urn:a", "lost")]
     assert capsys.readouterr().err == "lost\n"
 
 
 def test_cleanups_are_taken_once_latest_first() -> None:
     seen: list[int] = []
-    runtime.at_exit(lambda: seen.append(3), first=True)
-    runtime.at_exit(lambda: seen.append(1))
-    runtime.at_exit(lambda: seen.append(2))
-    for callback in runtime.take_cleanups():
+    process.session.at_exit(lambda: seen.append(3), first=True)
+    process.session.at_exit(lambda: seen.append(1))
+    process.session.at_exit(lambda: seen.append(2))
+    for callback in process.session.take_cleanups():
         callback()
     assert seen == [3, 2, 1]
-    assert runtime.take_cleanups() == []
+    assert process.session.take_cleanups() == []
 
 
 def test_importing_it_loads_neither_pulumi_nor_grpc() -> None:
-    code = "import sys, metalswarm.providers.server.runtime; sys.exit(bool({'grpc', 'pulumi'} & set(sys.modules)))"
+    code = "import sys, metalswarm.runtime.provider.session; sys.exit(bool({'grpc', 'pulumi'} & set(sys.modules)))"
     assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 0
 
 

@@ -1,0 +1,1 @@
+"""Support for the programs and states of earlier releases."""

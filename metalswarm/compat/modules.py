@@ -1,0 +1,107 @@
+"""Import paths of earlier releases. Each is another name for a present module, so that no file is loaded twice."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Sequence
+from functools import reduce
+from importlib import import_module
+from importlib.machinery import ModuleSpec
+from importlib.util import find_spec
+from types import ModuleType
+from typing import Any
+
+__all__ = ["MOVED", "accept_moved_modules", "redirect_package"]
+
+MOVED = {
+    "cli.checkout": "project.checkout",
+    "cli.ci_files": "project.ci_files",
+    "cli.git": "project.git",
+    "cli.locks": "project.locks",
+    "cli.new_project": "project.new_project",
+    "cli.official_pulumi": "project.official_pulumi",
+    "cli.process": "project.process",
+    "cli.project": "project.pulumi_cli",
+    "cli.server_list": "project.server_list",
+    "cli.settings_edit": "project.settings_edit",
+    "cli.stack": "project.stack",
+    "cluster.released_plan": "compat.plan",
+    "components.contents": "runtime.program.contents",
+    "components.destroying": "runtime.program.destroying",
+    "components.plugin": "compat.plugin",
+    "components.provider_start": "runtime.program.provider_start",
+    "components.registration": "runtime.program.registration",
+    "components.released": "compat.docker_objects",
+    "components.sdk": "runtime.program.sdk",
+    "components.settle": "runtime.program.settle",
+    "components.turns": "runtime.program.turns",
+    "providers.acts": "runtime.provider.acts",
+    "providers.cli_process": "runtime.command.cli_process",
+    "providers.destroying": "runtime.provider.destroying",
+    "providers.former": "compat.classes",
+    "providers.leftovers": "runtime.provider.leftovers",
+    "providers.presence": "runtime.provider.presence",
+    "providers.preview": "runtime.provider.process:process.preview",
+    "providers.process": "runtime.provider.process:process",
+    "providers.pulumi_cli": "runtime.command.pulumi_cli",
+    "providers.selected": "runtime.command.selected",
+    "providers.server.compared": "runtime.server.compared",
+    "providers.server.ending": "runtime.server.ending",
+    "providers.server.engine": "runtime.server.engine",
+    "providers.server.interceptor": "runtime.server.interceptor",
+    "providers.server.released": "compat.docker_requests",
+    "providers.server.runtime": "runtime.provider.process:process.session",
+    "providers.server.unfinished": "runtime.server.unfinished",
+    "providers.stack_config": "runtime.command.stack_config",
+    "providers.stack_state": "runtime.provider.stack_state",
+    "providers.stall": "runtime.provider.stall",
+    "providers.unsaved": "runtime.provider.unsaved",
+    "swarm.objects": "deployment.objects",
+    "swarm.stacks": "deployment.deploy",
+    "swarm.stacks_command": "deployment.command",
+    "swarm.stacks_drift": "deployment.drift",
+    "swarm.stacks_images": "deployment.images",
+    "swarm.stacks_plan": "deployment.plan",
+    "swarm.stacks_values": "deployment.values",
+}
+"""Present place of each module in `metalswarm`. After a colon: the object whose methods its functions have become."""
+
+
+def accept_moved_modules() -> None:
+    """Make the modules in :data:`MOVED` importable by their former names."""
+    sys.meta_path.append(_Redirect("metalswarm"))
+
+
+def redirect_package(package: str) -> None:
+    """Make `components` or `providers`, as release 0.1 imports them, other names for the packages in `metalswarm`.
+
+    :param package: `__name__` of the package that is being imported. Nothing happens for one in `metalswarm`.
+    """
+    if "." not in package:
+        sys.meta_path.insert(0, _Redirect(package))
+        sys.modules[package] = import_module(f"metalswarm.{package}")
+
+
+class _Redirect:
+    """Finder and loader for the former names in one top-level package."""
+
+    def __init__(self, package: str) -> None:
+        self._package = package
+
+    def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
+        package, _, rest = name.partition(".")
+        if package != self._package or not rest:
+            return None
+        loader: Any = self
+        found = rest in MOVED if package == "metalswarm" else find_spec(f"metalswarm.{name}")
+        return ModuleSpec(name, loader) if found else None
+
+    def create_module(self, spec: ModuleSpec) -> None:
+        return None
+
+    def exec_module(self, module: ModuleType) -> None:
+        name = module.__name__.removeprefix("metalswarm.")
+        present, _, inside = MOVED.get(name, name).partition(":")
+        found = import_module(f"metalswarm.{present}")
+        # An import returns whatever `sys.modules` has after this call.
+        sys.modules[module.__name__] = reduce(getattr, inside.split("."), found) if inside else found

@@ -1,0 +1,1 @@
+"""Deployment of Docker stacks on a running swarm."""

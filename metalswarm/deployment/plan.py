@@ -1,0 +1,444 @@
+"""Decisions about the Docker stacks of a swarm: what goes first, what is refused, in which order the stacks follow."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from graphlib import CycleError, TopologicalSorter
+
+from metalswarm.advice import on_host
+from metalswarm.compose.deployment import Deployment
+from metalswarm.compose.objects import networks_in, object_name
+from metalswarm.deployment.objects import (
+    DEFINITION,
+    Entry,
+    definition_of,
+    id_of,
+    is_defined_by,
+    is_overlay,
+    labels_of,
+    name_of,
+    networks_of,
+    overlap,
+    ports_of,
+    subnet_configs,
+    subnets_in,
+    with_labels,
+)
+from metalswarm.swarm.spec import HOST_LABEL, NAMESPACE, OWNER_LABEL
+
+__all__ = ["Contents", "Leftovers", "Refusal", "StackPlan", "find_leftovers", "newest_managers", "plan_stacks"]
+
+# These exist on every host, and services can use them.
+_BUILT_IN = ("host", "bridge", "none")
+_KINDS = ("networks", "secrets", "configs")
+
+
+@dataclass(frozen=True)
+class Contents:
+    """Objects of a swarm, as the API lists them."""
+
+    services: Sequence[Entry] = ()
+    networks: Sequence[Entry] = ()
+    secrets: Sequence[Entry] = ()
+    configs: Sequence[Entry] = ()
+
+
+@dataclass(frozen=True)
+class Refusal:
+    """A problem for which nothing may be changed, and what to do about it."""
+
+    what: str
+    next_step: str
+
+
+@dataclass(frozen=True)
+class StackPlan:
+    """Steps of an update, in their order.
+
+    :ivar services: services that are removed first, name by ID.
+    :ivar ports: ports that a service gives up first, because another one gets them, by the service's ID.
+    :ivar networks: networks that are removed when their services have stopped, name by ID.
+    :ivar stacks: what `docker stack deploy` gets, in this order.
+    :ivar kept: services of removed stacks that stay, because somebody else has deployed them.
+    """
+
+    refused: tuple[Refusal, ...] = ()
+    services: Mapping[str, str] = field(default_factory=dict)
+    ports: Mapping[str, frozenset[tuple[int, str]]] = field(default_factory=dict)
+    networks: Mapping[str, str] = field(default_factory=dict)
+    stacks: tuple[Deployment, ...] = ()
+    kept: tuple[str, ...] = ()
+
+
+def plan_stacks(wanted: Sequence[Deployment], seen: Contents, owner: str, *, manager: str) -> StackPlan:
+    """Plan the change from the contents of a swarm to the wanted Docker stacks.
+
+    An existing stack with the name of a wanted one is taken over if the file has all of its services.
+
+    :param wanted: all Docker stacks of the settings.
+    :param owner: `project/stack`.
+    :param manager: host that runs the commands of an advice.
+    """
+    return _Plan(wanted, seen, owner, manager).whole()
+
+
+@dataclass(frozen=True)
+class _Wanted:
+    """A service that the settings ask for."""
+
+    stack: str
+    settings: Entry
+
+    @property
+    def mode(self) -> str:
+        """Key of the mode in the API."""
+        mode = (self.settings.get("deploy") or {}).get("mode") or "replicated"
+        return str(mode).title().replace("-", "")
+
+    @property
+    def ports(self) -> frozenset[tuple[int, str]]:
+        """Ports that the whole swarm publishes."""
+        given = self.settings.get("ports") or ()
+        return frozenset(
+            (int(port["published"]), port.get("protocol") or "tcp")
+            for port in given
+            if port.get("published") and port.get("mode", "ingress") == "ingress"
+        )
+
+
+class _Ownership:
+    """Decides which objects belong to the settings."""
+
+    def __init__(self, stacks: Sequence[str], seen: Contents, owner: str) -> None:
+        self._owner = owner
+        everything = (*seen.services, *seen.networks, *seen.secrets, *seen.configs)
+        # A removed stack is found by its labels, also after a run that was killed before the state was written.
+        made = {
+            labels_of(entry).get(NAMESPACE, "") for entry in everything if labels_of(entry).get(OWNER_LABEL) == owner
+        }
+        self._stacks = {*stacks, *made} - {""}
+
+    def has(self, entry: Entry) -> bool:
+        labels = labels_of(entry)
+        return labels.get(OWNER_LABEL, self._owner) == self._owner and (
+            OWNER_LABEL in labels or labels.get(NAMESPACE, "") in self._stacks
+        )
+
+
+class _Plan:
+    def __init__(self, wanted: Sequence[Deployment], seen: Contents, owner: str, manager: str) -> None:
+        self._wanted, self._seen, self._owner = wanted, seen, owner
+        self._manager = manager
+        self._own = _Ownership([one.name for one in wanted], seen, owner)
+        self._services = {
+            f"{stack.name}_{name}": _Wanted(stack.name, settings)
+            for stack in wanted
+            for name, settings in (stack.document.get("services") or {}).items()
+        }
+        self._networks = {
+            object_name(stack.name, "networks", name, stack.document): (stack.name, entry)
+            for stack in wanted
+            for name, entry in networks_in(stack.document).items()
+            if not entry.get("external")
+        }
+
+    def whole(self) -> StackPlan:
+        refused = [*self._added_by_others(), *self._foreign(), *self._taken(), *self._missing()]
+        try:
+            order = tuple(TopologicalSorter(self._needs()).static_order())
+        except CycleError as error:
+            order, ring = (), " and ".join(dict.fromkeys(error.args[1]))
+            refused.append(
+                Refusal(f"stacks {ring} need networks, secrets or configs of each other", f"make {ring} one stack")
+            )
+        if refused:
+            return StackPlan(tuple(refused))
+        stacks = {stack.name: stack for stack in self._wanted}
+        return StackPlan(
+            services=self._removed,
+            ports=dict(self._released()),
+            networks=self._remade,
+            stacks=tuple(self._labelled(stacks[name]) for name in order),
+            kept=tuple(
+                name_of(service)
+                for service in self._seen.services
+                if self._own.has(service) and not self._has_deployed(service)
+            ),
+        )
+
+    def _has_deployed(self, service: Entry) -> bool:
+        """Return True for a service of these settings, and for one that a file takes over."""
+        labels = labels_of(service)
+        if OWNER_LABEL in labels:
+            return bool(labels[OWNER_LABEL] == self._owner)
+        wanted = self._services.get(name_of(service))
+        return wanted is not None and labels.get(NAMESPACE) == wanted.stack
+
+    @cached_property
+    def _others(self) -> dict[str, list[str]]:
+        """Services that somebody else has deployed to a wanted stack, and that its file does not have, by stack."""
+        found: dict[str, list[str]] = {}
+        names = {stack.name for stack in self._wanted}
+        for service in self._seen.services:
+            labels, name = labels_of(service), name_of(service)
+            if OWNER_LABEL not in labels and labels.get(NAMESPACE) in names and name not in self._services:
+                found.setdefault(labels[NAMESPACE], []).append(name)
+        return found
+
+    def _docker(self, *command: str) -> str:
+        return on_host(self._manager, shlex.join(["docker", *command]))
+
+    def _added_by_others(self) -> Iterator[Refusal]:
+        for stack, services in sorted(self._others.items()):
+            several = len(services) > 1
+            them, names = "them" if several else "it", sorted(services)
+            yield Refusal(
+                f"stack {stack} has the {'services' if several else 'service'} {', '.join(names)}, "
+                "which these settings have not created",
+                f"add {them} to the Compose file, or choose another name for the stack; "
+                f"or end {them} with {self._docker('service', 'rm', *names)}",
+            )
+
+    def _foreign(self) -> Iterator[Refusal]:
+        """Describe objects that are in the way, and that these settings have not made."""
+        where = "which these settings have not created"
+        for service in self._seen.services:
+            name = name_of(service)
+            if self._has_deployed(service) or any(name in names for names in self._others.values()):
+                continue
+            if name in self._services:
+                remove = self._docker("service", "rm", name)
+                yield Refusal(f"service {name} exists, {where}", f"run {remove}, which ends that service")
+            for port, protocol in sorted(ports_of(service)):
+                for user in (user for user, one in self._services.items() if (port, protocol) in one.ports):
+                    remove = self._docker("service", "rm", name)
+                    yield Refusal(
+                        f"port {port} of service {user} is in use by service {name}, {where}",
+                        f"change the published port {port} in the Compose file; or end {name} with {remove}",
+                    )
+            for id_ in sorted(networks_of(service) & self._remade.keys()):
+                old = self._remade[id_]
+                part = self._docker("service", "update", "--network-rm", old, name)
+                yield Refusal(
+                    f"network {old} is replaced, but service {name} uses it, {where}",
+                    f"run {part}, which restarts {name} without this network",
+                )
+        for network in self._seen.networks:
+            name = name_of(network)
+            if network.get("Scope", "swarm") == "swarm" and name in self._networks and not self._own.has(network):
+                yield Refusal(
+                    f"network {name} exists, {where}",
+                    f"run {self._docker('network', 'rm', name)}; or use it, with `external: true` in the Compose file",
+                )
+
+    def _taken(self) -> Iterator[Refusal]:
+        """Describe wanted subnets that overlap with a network that stays. Docker would never start the services."""
+        stay = {
+            name_of(network): network
+            for network in self._seen.networks
+            if network.get("Scope", "swarm") == "swarm" and network["Id"] not in self._remade
+        }
+        for name, (stack, entry) in self._networks.items():
+            if name in stay or not is_overlay(entry.get("driver")):
+                continue
+            for subnet in subnets_in(entry):
+                for other, network in stay.items():
+                    taken = [one["Subnet"] for one in subnet_configs(network) if overlap(one["Subnet"], subnet)]
+                    if taken and is_overlay(network.get("Driver")):
+                        own = f", or give {other} one in its Compose file" if other in self._networks else ""
+                        yield Refusal(
+                            f"subnet {subnet} of network {name} in stack {stack} overlaps with network {other}, "
+                            f"which has {taken[0]}",
+                            f"choose another subnet for {name} in its Compose file{own}",
+                        )
+
+    def _missing(self) -> Iterator[Refusal]:
+        """Describe external objects that neither exist nor will."""
+        for stack in self._wanted:
+            for kind, name in _externals(stack):
+                exists = any(
+                    name_of(entry) == name and entry.get("Scope", "swarm") == "swarm"
+                    for entry in getattr(self._seen, kind)
+                )
+                if not exists and not self._makers(kind, name):
+                    create = {
+                        "networks": f"run {self._docker('network', 'create', '--driver', 'overlay', name)}",
+                        "secrets": f"add {name} to `secrets` of stack {stack.name} in the stack file",
+                        "configs": f"give {name} a `file` instead of `external` in the Compose file",
+                    }
+                    one = f"{kind.removesuffix('s')} {name} of stack {stack.name}"
+                    yield Refusal(f"{one} is external and does not exist", create[kind])
+
+    def _makers(self, kind: str, name: str) -> list[str]:
+        """Return the stacks that create an object."""
+        return [
+            stack.name
+            for stack in self._wanted
+            for key, entry in _entries(stack, kind)
+            if not entry.get("external") and object_name(stack.name, kind, key, stack.document) == name
+        ]
+
+    def _needs(self) -> dict[str, set[str]]:
+        """Return the stacks that each stack needs, by name. Those with subnets come first.
+
+        Otherwise Docker may give such a subnet to a network for which it chooses one.
+        """
+        chosen = {stack for stack, entry in self._networks.values() if subnets_in(entry)}
+        return {
+            stack.name: {maker for kind, name in _externals(stack) for maker in self._makers(kind, name)}
+            for stack in sorted(self._wanted, key=lambda stack: stack.name not in chosen)
+        }
+
+    @cached_property
+    def _remade(self) -> dict[str, str]:
+        """Networks that Docker cannot change, or whose subnet another one gets."""
+        found = {}
+        subnets = [subnet for _, entry in self._networks.values() for subnet in subnets_in(entry)]
+        for network in self._seen.networks:
+            name = name_of(network)
+            if not self._own.has(network) or network.get("Scope", "swarm") != "swarm":
+                continue
+            stack, entry = self._networks.get(name, ("", {}))
+            given = labels_of(network).get(NAMESPACE, stack)
+            if name in self._networks:
+                goes = given != stack or not is_defined_by(network, entry)
+            else:
+                taken = [config["Subnet"] for config in subnet_configs(network)]
+                goes = any(overlap(one, other) for one in taken for other in subnets)
+            if goes:
+                found[str(network["Id"])] = name
+        return found
+
+    @cached_property
+    def _removed(self) -> dict[str, str]:
+        """Services that nobody wants any more, or that Docker cannot change."""
+        found = {}
+        for service in filter(self._has_deployed, self._seen.services):
+            wanted = self._services.get(name_of(service))
+            if (
+                wanted is None
+                or labels_of(service).get(NAMESPACE) != wanted.stack
+                or wanted.mode not in service["Spec"]["Mode"]
+                or self._remade.keys() & networks_of(service)
+            ):
+                found[str(service["ID"])] = name_of(service)
+        return found
+
+    def _released(self) -> Iterator[tuple[str, frozenset[tuple[int, str]]]]:
+        for service in self._seen.services:
+            name = name_of(service)
+            if service["ID"] in self._removed or name not in self._services:
+                continue
+            others = {port for user, one in self._services.items() if user != name for port in one.ports}
+            if ports := (ports_of(service) & others) - self._services[name].ports:
+                yield str(service["ID"]), frozenset(ports)
+
+    def _labelled(self, stack: Deployment) -> Deployment:
+        """Add the owner's label to all objects, and use networks that exist without a stack."""
+        document = dict(stack.document)
+        label = {OWNER_LABEL: self._owner}
+        document["services"] = {
+            name: {**service, "deploy": with_labels(service.get("deploy") or {}, label)}
+            for name, service in (document.get("services") or {}).items()
+        }
+        adopted = {
+            name_of(network)
+            for network in self._seen.networks
+            if self._own.has(network) and NAMESPACE not in labels_of(network) and network["Id"] not in self._remade
+        }
+        networks: dict[str, Entry] = {}
+        for name, entry in networks_in(stack.document).items():
+            known = object_name(stack.name, "networks", name, document)
+            if known in adopted and not entry.get("external"):
+                networks[name] = {"external": True, "name": known}
+            elif entry.get("external"):
+                networks[name] = entry
+            else:
+                networks[name] = with_labels(entry, {**label, DEFINITION: definition_of(entry)})
+        document["networks"] = networks
+        for kind in ("secrets", "configs"):
+            if entries := document.get(kind):
+                document[kind] = {
+                    name: entry if entry.get("external") else with_labels(entry, label)
+                    for name, entry in entries.items()
+                }
+        return replace(stack, document=document)
+
+
+@dataclass(frozen=True)
+class Leftovers:
+    """Objects that no service uses any more, name by ID."""
+
+    networks: Mapping[str, str] = field(default_factory=dict)
+    secrets: Mapping[str, str] = field(default_factory=dict)
+    configs: Mapping[str, str] = field(default_factory=dict)
+
+
+def find_leftovers(wanted: Sequence[Deployment], seen: Contents, owner: str) -> Leftovers:
+    """Return the objects of these settings that no file has any more and no service uses.
+
+    Secrets and configs of somebody else stay after a take-over, because nobody could restore their content.
+
+    :param wanted: all Docker stacks of the settings.
+    """
+    own = _Ownership([one.name for one in wanted], seen, owner)
+    kept = {
+        (kind, object_name(stack.name, kind, name, stack.document))
+        for stack in wanted
+        for kind in _KINDS
+        for name, _ in _entries(stack, kind)
+    }
+    used: set[str] = set()
+    for service in seen.services:
+        container = service["Spec"]["TaskTemplate"].get("ContainerSpec") or {}
+        used |= {str(one["SecretID"]) for one in container.get("Secrets") or ()}
+        used |= {str(one["ConfigID"]) for one in container.get("Configs") or ()}
+        used |= networks_of(service)
+
+    def left(kind: str) -> dict[str, str]:
+        return {
+            id_of(entry): name_of(entry)
+            for entry in getattr(seen, kind)
+            if own.has(entry)
+            and (kind == "networks" or OWNER_LABEL in labels_of(entry))
+            and (kind, name_of(entry)) not in kept
+            and id_of(entry) not in used
+            and entry.get("Scope", "swarm") == "swarm"
+        }
+
+    return Leftovers(left("networks"), left("secrets"), left("configs"))
+
+
+def newest_managers(nodes: Sequence[Entry]) -> list[tuple[str, str]]:
+    """Return host and engine version of the reachable managers, the newest engine first.
+
+    :param nodes: as the API lists them.
+    """
+    found = []
+    for node in nodes:
+        if (node.get("ManagerStatus") or {}).get("Reachability") == "reachable":
+            described = node["Description"]
+            name = str(described["Hostname"]).partition(".")[0]
+            host = (node["Spec"].get("Labels") or {}).get(HOST_LABEL, name)
+            found.append((host, str(described["Engine"]["EngineVersion"])))
+    return sorted(found, key=lambda one: [int(part) for part in re.findall(r"\d+", one[1])[:3]], reverse=True)
+
+
+def _entries(stack: Deployment, kind: str) -> Iterable[tuple[str, Entry]]:
+    """Return name and definition of the objects of one kind that a stack uses or makes."""
+    return (networks_in(stack.document) if kind == "networks" else stack.document.get(kind) or {}).items()
+
+
+def _externals(stack: Deployment) -> Iterator[tuple[str, str]]:
+    """Yield kind and name in Docker of the external objects that a stack needs."""
+    services = (stack.document.get("services") or {}).values()
+    for kind in _KINDS:
+        used = {one["source"] for service in services for one in service.get(kind) or ()} if kind != "networks" else ()
+        for key, entry in _entries(stack, kind):
+            name = str(entry.get("name") or key)
+            if entry.get("external") and (kind == "networks" or key in used) and name not in _BUILT_IN:
+                yield kind, name

@@ -1,0 +1,143 @@
+"""Files with which a Pulumi project has Metalswarm as a package."""
+
+from __future__ import annotations
+
+import json
+import re
+import shlex
+from collections.abc import Iterable
+from importlib.metadata import distribution
+from importlib.resources import files
+from pathlib import Path
+
+from metalswarm.errors import SettingsError
+from metalswarm.settings.problems import Problems
+from metalswarm.settings.yaml_files import read_yaml
+
+__all__ = ["OLDEST_PULUMI", "complete_project", "new_project"]
+
+OLDEST_PULUMI = "3.259.0"
+
+_LAUNCHER = "pulumi-resource-pulumi-python"
+# The server for Metalswarm's resources. The project has its own launcher, because `pulumi install` needs its folder
+# before there is an environment.
+_PLUGIN = ("plugins:", "  providers:", "    - {name: pulumi-python, path: ./plugin}")
+_PROJECT = """\
+name: {name}
+runtime:
+  name: python
+  options: {{virtualenv: .venv}}
+requiredPulumiVersion: ">={pulumi}"
+{plugin}
+"""
+_PROGRAM = """\
+import metalswarm
+
+metalswarm.run()
+"""
+# Lines of lists, by a word that says that the user has such a line. In a CI run, .venv is a link.
+_IGNORED = {".metalswarm": "/.metalswarm/", ".venv": "/.venv", "__pycache__": "__pycache__/"}
+_VARIABLES = {
+    "PULUMI_CONTINUE_ON_ERROR": "export PULUMI_CONTINUE_ON_ERROR=true",
+    "PULUMI_PARALLEL": "export PULUMI_PARALLEL=${PULUMI_PARALLEL:-128}",
+    "PULUMI_RUN_PROGRAM": "export PULUMI_RUN_PROGRAM=true",
+    "PULUMI_SKIP_CHECKPOINTS": "export PULUMI_SKIP_CHECKPOINTS=${PULUMI_SKIP_CHECKPOINTS:-true}",
+    "PULUMI_SKIP_UPDATE_CHECK": "export PULUMI_SKIP_UPDATE_CHECK=true",
+    ".venv/bin": 'export PATH="$PWD/.venv/bin:$PATH"',
+}
+
+
+def new_project(folder: Path) -> tuple[dict[Path, str], list[str]]:
+    """Return the texts of a project's files, and the shell commands that complete its environment.
+
+    A requirements.txt, .gitignore or .envrc of the user stays. Commands add the missing lines.
+
+    :param folder: the project gets its name.
+    """
+    name = re.sub(r"[^A-Za-z0-9._-]+", "-", folder.resolve().name).strip("-") or "metalswarm"
+    texts = {
+        folder / "Pulumi.yaml": _PROJECT.format(name=name, pulumi=OLDEST_PULUMI, plugin="\n".join(_PLUGIN)),
+        folder / "__main__.py": _PROGRAM,
+    }
+    more, commands = _environment(folder)
+    return {**texts, **more}, commands
+
+
+def complete_project(folder: Path) -> tuple[dict[Path, str], list[str]]:
+    """Return what a Pulumi project lacks, as :func:`new_project` does; nothing for one that has Metalswarm.
+
+    :raises SettingsError: its programs are in another language.
+    """
+    file, problems = folder / "Pulumi.yaml", Problems()
+    project = read_yaml(file, str(file), problems) or {}
+    problems.raise_if_any()
+    runtime = project.get("runtime")
+    language = runtime.get("name") if isinstance(runtime, dict) else runtime
+    if language not in (None, "python"):
+        raise SettingsError(
+            [f"{file}: runtime = {language}: cannot run Metalswarm; allowed: python"],
+            next_step="run the same command in an empty folder outside this project, which gets a project of its own",
+        )
+    plugins = project.get("plugins") or {}
+    toolchain = str((runtime.get("options") or {}).get("toolchain")) if isinstance(runtime, dict) else "pip"
+    into = [f"cd {shlex.quote(str(folder))}"] if folder != Path() else []
+    if named := [one for one in plugins.get("providers") or () if one.get("name") == "pulumi-python"]:
+        # A copy of an example names the plugin, but does not have it.
+        if Path(str(named[0].get("path"))) != Path("plugin") or (folder / "plugin" / _LAUNCHER).exists():
+            return {}, []
+        texts, commands = _environment(folder, toolchain)
+        return texts, [*into, *commands]
+    texts, commands = _environment(folder, toolchain)
+    # A comment does no harm when it is pasted with the commands.
+    add = f"# In Pulumi.yaml, add {_PLUGIN[-1].strip()[2:]} to plugins.providers" if plugins else _append(file, _PLUGIN)
+    return texts, [*into, add, *commands]
+
+
+def _append(file: Path, lines: Iterable[str]) -> str:
+    """Return the shell command that adds lines to a file of the project."""
+    before = file.read_text(encoding="utf-8")
+    # An empty line ends the last one of the file.
+    whole = lines if before.endswith("\n") or not before else ("", *lines)
+    return f"printf '%s\\n' {shlex.join(whole)} >> {file.name}"
+
+
+def _environment(folder: Path, toolchain: str = "pip") -> tuple[dict[Path, str], list[str]]:
+    """Return the files and commands that give a project its environment.
+
+    :param toolchain: the option of Pulumi.yaml. Poetry and uv have their own environment and list of packages.
+    """
+    launcher = folder / "plugin" / _LAUNCHER
+    texts = {launcher: files("metalswarm.project").joinpath("launcher", _LAUNCHER).read_text("utf-8")}
+    commands = []
+    lists = {"requirements.txt": {"metalswarm": _requirement()}, ".gitignore": _IGNORED, ".envrc": _VARIABLES}
+    if toolchain in ("poetry", "uv"):
+        commands.append(f"{toolchain} add {shlex.quote(lists.pop('requirements.txt')['metalswarm'])}")
+    if toolchain == "poetry":
+        lists[".envrc"] = {**_VARIABLES, "poetry env": 'export PATH="$(poetry env info --path)/bin:$PATH"'}
+        del lists[".envrc"][".venv/bin"]
+    for file, lines in lists.items():
+        path = folder / file
+        if path.exists():
+            before = path.read_text(encoding="utf-8")
+            if missing := [line for word, line in lines.items() if word not in before]:
+                commands.append(_append(path, missing))
+        else:
+            texts[path] = "".join(f"{line}\n" for line in lines.values())
+    if "requirements.txt" in lists and not (folder / ".venv").exists():
+        commands.append("python3 -m venv .venv && .venv/bin/pip install -r requirements.txt")
+    return texts, [*commands, ". ./.envrc"]
+
+
+def _requirement() -> str:
+    """Return the line that installs this version again, from where pip has installed it."""
+    installed = distribution("metalswarm")
+    origin = json.loads(installed.read_text("direct_url.json") or "{}")
+    if not origin:
+        return f"metalswarm=={installed.version}"
+    if source := origin.get("vcs_info"):
+        asked = source.get("requested_revision", "")
+        # The commit of a branch changes.
+        revision = asked if asked.removeprefix("v") == installed.version else source["commit_id"]
+        # Without a name, because older versions of pip refuse `metalswarm @ git+file:///...`.
+        return f"{source['vcs']}+{origin['url']}@{revision}"
+    return f"metalswarm @ {origin['url']}"

@@ -1,0 +1,143 @@
+"""Edits of a stack's settings files by commands, shown as a difference."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from difflib import unified_diff
+from pathlib import Path
+from typing import Any
+
+from rich.console import Console
+from rich.text import Text
+
+from metalswarm.errors import HostError, InputError, SettingsError
+from metalswarm.local_files import write_file
+from metalswarm.machine.records import HostRecords
+from metalswarm.project.stack import Stack
+from metalswarm.proposals.draft import Draft
+from metalswarm.proposals.servers import known_servers
+from metalswarm.settings.edit import change_values, has_value
+from metalswarm.settings.in_code import gives_hosts
+from metalswarm.settings.load import FLEET_KEY, fleet_of, load_stack, load_stack_file
+from metalswarm.settings.parse import read_intent, with_includes
+from metalswarm.settings.problems import Problems
+from metalswarm.settings.render import inline
+from metalswarm.settings.yaml_files import StackLoader, read_yaml
+from metalswarm.volumes.known import count_data
+
+__all__ = ["StackSettings", "print_difference", "restore_files"]
+
+
+@dataclass(frozen=True)
+class StackSettings:
+    """Settings files of a stack, and a draft for their changes.
+
+    :ivar stack: its name.
+    :ivar path: of the stack file.
+    :ivar includes: files that it includes. The later ones have priority.
+    """
+
+    stack: str
+    path: Path
+    includes: tuple[Path, ...]
+    draft: Draft
+
+    @classmethod
+    def open(cls, stack: str | None) -> StackSettings:
+        """Read the settings, and what the state and the records know of the servers.
+
+        :raises SettingsError: the settings are invalid, or in the program.
+        """
+        found = Stack(stack)
+        folder = found.folder
+        path = folder / f"Pulumi.{found.short_name}.yaml"
+        if not path.exists():
+            files = ", ".join(sorted(file.name for file in folder.glob("Pulumi.*.yaml")))
+            raise InputError([f"{path.name}: does not exist; allowed: a stack with settings, here {files or 'none'}"])
+        problems = Problems()
+        data = read_yaml(path, path.name, problems, StackLoader) or {}
+        document = fleet_of(data.get("config"))
+        problems.raise_if_any()
+        if document and not gives_hosts(document, folder):
+            raise SettingsError(
+                [f"{path.name}: has no hosts, because the program has them; allowed: hosts in settings files"],
+                next_step="change `pools` in the program",
+            )
+        fleet = load_stack(data, path.name, root=folder, owner=found.owner)
+        intent = read_intent(with_includes(document, folder, Problems()), Problems())
+        state = found.state()
+        records, known = HostRecords(fleet.data(folder).records), {}
+        for host in fleet.hosts:
+            with suppress(HostError):  # The update of this host names a damaged record.
+                if entry := records.read(host):
+                    known[host] = entry
+        names = document.get("include") or []
+        includes = tuple(folder / file for file in ([names] if isinstance(names, str) else names))
+        return cls(
+            found.name,
+            path,
+            includes,
+            Draft(fleet, intent, known_servers(fleet, state, known), data=count_data(fleet, folder)),
+        )
+
+    def write(self) -> dict[Path, tuple[str, str]]:
+        """Write the changes of the draft, and return the text of each changed file before and after.
+
+        :raises SettingsError: they cannot be written, or the new settings are invalid. Nothing is changed then.
+        """
+        changed = self._texts(self.draft.changes)
+        try:
+            for path, (_, after) in changed.items():
+                write_file(path.resolve(), after)
+            load_stack_file(self.path, root=self.path.parent, owner=self.draft.fleet.owner)
+        except BaseException:
+            restore_files(changed)
+            raise
+        return changed
+
+    def _texts(self, changes: Mapping[tuple[str, ...], Any]) -> dict[Path, tuple[str, str]]:
+        """Return the text of each file to change, before and after. A value is changed in the file that has it."""
+        before = {path: _read(path) for path in (self.path, *reversed(self.includes))}
+        key = FLEET_KEY if has_value(before[self.path], ("config", FLEET_KEY)) else "fleet"
+        above = {path: ("config", key) if path == self.path else () for path in before}
+        after = dict(before)
+        for keys, value in changes.items():
+            places = [path for path in before if has_value(after[path], (*above[path], *keys))]
+            path = (places or [self.path])[0]
+            try:
+                after[path] = change_values(after[path], {(*above[path], *keys): value}, file=path.name)
+            except SettingsError as error:
+                lines = " and ".join(f"`{'.'.join(place)}: {inline(new)}`" for place, new in changes.items())
+                error.next_step = f"write {lines} into the file by hand. Nothing was changed"
+                raise
+        return {path: (text, after[path]) for path, text in before.items() if after[path] != text}
+
+
+def restore_files(changed: Mapping[Path, tuple[str, str]]) -> None:
+    """Give each file the text that it had before :meth:`StackSettings.write`."""
+    for path, (before, _) in changed.items():
+        write_file(path.resolve(), before)
+
+
+def _read(path: Path) -> str:
+    """Return the text of a file with its own line ends.
+
+    :raises SettingsError: it is not in UTF-8.
+    """
+    try:
+        return path.read_bytes().decode("utf-8")
+    except UnicodeDecodeError:
+        raise SettingsError([f"{path.name}: is not in UTF-8; allowed: save the file as UTF-8"]) from None
+
+
+def print_difference(changed: Mapping[Path, tuple[str, str]]) -> None:
+    """Print what has changed in each file."""
+    console = Console(width=None if sys.stdout.isatty() else 10**6, highlight=False, markup=False)
+    styles = {"+": "green", "-": "red", "@": "dim"}
+    for path, texts in changed.items():
+        before, after = (text.splitlines() for text in texts)
+        for line in unified_diff(before, after, path.name, path.name, n=1, lineterm=""):
+            console.print(Text(line, style=styles.get(line[:1], "")), soft_wrap=True)

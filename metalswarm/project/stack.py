@@ -1,0 +1,266 @@
+"""Settings and secrets of a stack, read with the Pulumi CLI."""
+
+from __future__ import annotations
+
+import json
+import os
+import tempfile
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from functools import cached_property
+from pathlib import Path
+from typing import Any
+
+from metalswarm.context import Context
+from metalswarm.errors import HostError, HostFault, SettingsError
+from metalswarm.local_files import check_data, is_locked
+from metalswarm.machine.records import HostKeys, HostRecords
+from metalswarm.machine.unsaved import find_erased, read_unsaved
+from metalswarm.project.pulumi_cli import (
+    ask_pulumi,
+    check_stack_file,
+    project_folder,
+    project_name,
+    pulumi_path,
+    selected_stack,
+)
+from metalswarm.settings.credentials import Credentials, secret_names
+from metalswarm.settings.in_code import gives_hosts
+from metalswarm.settings.load import load_fleet
+from metalswarm.settings.spec import ClusterSpec, Fleet
+from metalswarm.settings.validate import known_names, natural
+from metalswarm.status.last_update import (
+    DeployedService,
+    compared_fleet,
+    deployed_services,
+    fleet_of_program,
+    saved_host_keys,
+)
+from metalswarm.wait import Run
+
+__all__ = [
+    "LastUpdate",
+    "Stack",
+    "ask_pulumi",
+    "check_stack_file",
+    "named_cluster",
+    "open_context",
+    "open_last_update",
+    "open_secrets",
+    "open_stack",
+    "project_folder",
+    "pulumi_path",
+    "selected_stack",
+]
+
+
+class Stack:
+    """A stack, as the Pulumi CLI shows it. Everything that asks Pulumi raises SettingsError if that fails.
+
+    :param name: the value of `--stack`, with its organisation if it has one; None takes the selected stack.
+    :param folder: of the project; None takes the nearest one upwards with a Pulumi.yaml.
+    """
+
+    def __init__(self, name: str | None, folder: Path | None = None) -> None:
+        self._given = name
+        self.folder = folder or project_folder()
+
+    @cached_property
+    def name(self) -> str:
+        """Name by which Pulumi finds the stack."""
+        return self._given or selected_stack(self.folder)
+
+    @property
+    def short_name(self) -> str:
+        """Name without organisation and project, as in the name of the stack file."""
+        return self.name.rpartition("/")[2]
+
+    @property
+    def owner(self) -> str:
+        """`project/stack`, as in the ownership markers of hosts."""
+        return f"{project_name(self.folder)}/{self.short_name}"
+
+    def state(self) -> dict[str, Any]:
+        """Return the output of `pulumi stack export`."""
+        return dict(self._ask("stack", "export"))
+
+    def history(self) -> list[dict[str, Any]]:
+        """Return the last 100 operations on the stack, the newest first."""
+        return list(self._ask("stack", "history", "--json", "--page-size", "100"))
+
+    def config(self, **variables: str) -> dict[str, str]:
+        """Return the configuration with decrypted secrets.
+
+        :param variables: environment variables for Pulumi.
+        """
+        check_stack_file(self.folder, self.name)
+        answer = self._ask("config", "--json", "--show-secrets", **variables)
+        return {key: str(entry.get("value", "")) for key, entry in answer.items()}
+
+    def _ask(self, *arguments: str, **variables: str) -> Any:
+        return json.loads(ask_pulumi(self.folder, *arguments, "--stack", self.name, **variables))
+
+
+def open_stack(stack: str | None = None, *, root: Path | None = None) -> tuple[Fleet, Credentials]:
+    """Return fleet and credentials of a stack.
+
+    :param stack: its name; None takes the selected one.
+    :param root: the project's folder; None takes the nearest folder upwards with a Pulumi.yaml.
+    :raises SettingsError: no project, no stack, wrong passphrase, or invalid settings.
+    """
+    found = Stack(stack, root)
+    return _fleet(found, found.config())
+
+
+@dataclass(frozen=True)
+class LastUpdate:
+    """The last update of a stack, to compare the running systems with.
+
+    :ivar fleet: its settings. Without access to the state, those of the settings files.
+    :ivar note: a line for the operator if the files differ from the last update.
+    :ivar services: result of :func:`deployed_services`.
+    :ivar updating: an update runs now, on a machine with the same data folder.
+    :ivar installing: hosts whose installation has begun and whose new system has not answered yet.
+    :ivar name: of the stack; empty if its state cannot be read.
+    :ivar killed: hosts that a killed update has changed, which the state does not show. Without `erased`.
+    :ivar erased: result of :func:`find_erased`.
+    :ivar unreadable: what to do about a state that cannot be read; empty if it can.
+    :ivar state: output of `pulumi stack export`; empty if it cannot be read.
+    """
+
+    fleet: Fleet
+    credentials: Credentials
+    note: str = ""
+    services: Mapping[str, Mapping[str, DeployedService]] = field(default_factory=dict)
+    updating: bool = False
+    installing: tuple[str, ...] = ()
+    name: str = ""
+    killed: tuple[str, ...] = ()
+    erased: Mapping[str, int] = field(default_factory=dict)
+    unreadable: str = ""
+    state: Mapping[str, Any] = field(default_factory=dict, repr=False)
+
+
+def open_last_update(stack: str | None = None) -> LastUpdate:
+    """Read the last update of a stack from its state.
+
+    :param stack: as in :func:`open_stack`.
+    :raises SettingsError: see :func:`open_stack`.
+    """
+    found = Stack(stack)
+    try:
+        state = found.state()
+    except SettingsError as error:
+        note = f"{error.problems[0]}. The hosts are compared with the files"
+        return LastUpdate(*_without_state(found.folder, stack, error), note, unreadable=error.next_step)
+    files, credentials = open_stack(found.name)
+    data = files.data(found.folder)
+    records = HostRecords(data.records)
+    installing = records.installing(files.hosts, saved_host_keys(state))
+    if is_locked(data.lock):
+        note = "an update is running, so hosts and services are compared with the settings files"
+        return LastUpdate(files, credentials, note, updating=True, installing=installing, state=state)
+    fleet, note = compared_fleet(files, state)
+    changes = read_unsaved(data).values()
+    erased = find_erased(files, changes, records)
+    killed = sorted({change.host for change in changes if change.host} - erased.keys(), key=natural)
+    return LastUpdate(
+        fleet,
+        credentials,
+        note,
+        deployed_services(state),
+        installing=installing,
+        name=found.name,
+        killed=tuple(killed),
+        erased=erased,
+        state=state,
+    )
+
+
+def _without_state(folder: Path, stack: str | None, cause: SettingsError) -> tuple[Fleet, Credentials]:
+    """Read a stack's settings and secrets without its backend.
+
+    :raises SettingsError: `cause`, if the stack file or its secrets cannot be read either.
+    """
+    files = [path.name.removeprefix("Pulumi.").removesuffix(".yaml") for path in folder.glob("Pulumi.*.yaml")]
+    name = (stack or files[0]).split("/")[-1] if stack or len(files) == 1 else ""
+    project = project_name(folder)
+    if name not in files:
+        raise cause
+    found = Stack(name, folder)
+    # Pulumi decrypts a stack file only with a backend that has the stack. An empty one will do.
+    with tempfile.TemporaryDirectory(prefix="metalswarm-") as backend:
+        stacks = Path(backend, ".pulumi", "stacks", project)
+        stacks.mkdir(parents=True)
+        Path(backend, ".pulumi", "meta.yaml").write_text("version: 1\n")
+        checkpoint = {"stack": f"organization/{project}/{name}", "latest": None}
+        (stacks / f"{name}.json").write_text(json.dumps({"version": 3, "checkpoint": checkpoint}))
+        try:
+            config = found.config(PULUMI_BACKEND_URL=f"file://{backend}")
+        except SettingsError:
+            raise cause from None
+    fleet, credentials = _fleet(found, config)
+    try:
+        credentials.check(secret_names(fleet, contacted=True))
+    except SettingsError:
+        # A secret can be stored only after the cause is cured.
+        raise cause from None
+    return fleet, credentials
+
+
+def _fleet(stack: Stack, config: Mapping[str, str]) -> tuple[Fleet, Credentials]:
+    credentials = Credentials.from_config(config, os.environ)
+    document = json.loads(config.get("metalswarm:fleet") or "null")
+    if not gives_hosts(document, stack.folder) and (fleet := fleet_of_program(stack.state())):
+        return fleet, credentials
+    return load_fleet(document, root=stack.folder, owner=stack.owner), credentials
+
+
+def open_context(fleet: Fleet, credentials: Credentials, run: Run, stack: Stack | None = None) -> Context:
+    """Open the context of a stack, with the known host keys.
+
+    :param stack: None takes the one that owns the fleet, in the nearest project and the default organisation.
+    :raises SettingsError: the data folder cannot be used.
+    """
+    stack = stack or Stack(fleet.owner.rpartition("/")[2])
+    data = fleet.data(stack.folder)
+    check_data(data, stack.folder)
+    keys = _host_keys(stack, fleet, HostRecords(data.records))
+    return Context.open(fleet, credentials, run, folder=stack.folder, pins=keys)
+
+
+def _host_keys(stack: Stack, fleet: Fleet, records: HostRecords) -> HostKeys:
+    """Return the pinned host keys. Without the state, a host without a local record cannot be contacted."""
+    try:
+        saved = saved_host_keys(stack.state())
+    except SettingsError as error:
+        keys = records.host_keys(fleet.hosts)
+        for host in {*fleet.hosts, *fleet.unmanaged} - keys.keys():
+            keys.unread[host] = HostError(
+                "its SSH host key cannot be checked, because the stack's state cannot be read; nothing was sent",
+                fault=HostFault.HOST_KEY,
+                host=host,
+                seen=error.problems[0],
+                next_step=error.next_step,
+            )
+        return keys
+    # A host that has just been removed from its pool still has its key in the state.
+    return records.host_keys({*fleet.hosts, *saved}, saved)
+
+
+def open_secrets(stack: str | None = None) -> Credentials:
+    """Return the secrets of a stack in the nearest project, even if its settings are invalid.
+
+    :raises SettingsError: no project, no stack, or a wrong passphrase.
+    """
+    return Credentials.from_config(Stack(stack).config(), os.environ)
+
+
+def named_cluster(fleet: Fleet, name: str) -> ClusterSpec:
+    """Return the cluster with this name.
+
+    :raises InputError: the settings have no such cluster.
+    """
+    clusters = {cluster.name: cluster for cluster in fleet.clusters.values()}
+    known_names("CLUSTER", [name], clusters, "cluster in the settings")
+    return clusters[name]

@@ -1,0 +1,1 @@
+"""Workarounds in the process of the Pulumi program."""

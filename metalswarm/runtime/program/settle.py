@@ -1,0 +1,157 @@
+"""The end of the program: wait for all hosts, and report failed ones in one line each."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Any
+
+import pulumi
+from pulumi.runtime.settings import SETTINGS, get_root_resource
+from pulumi.runtime.stack import Stack
+
+from metalswarm.runtime.program.exiting import exit_cleanly
+from metalswarm.runtime.program.registration import Skipped
+from metalswarm.runtime.provider.presence import has_died
+from metalswarm.runtime.provider.stall import note_path, read_note
+from metalswarm.runtime.server import SUMMARY
+from metalswarm.settings.data_folder import DataFolder
+
+__all__ = ["drop_pending", "settle"]
+
+_LOOK_SECONDS = 1.0
+# The engine reports the failed operations of a dead server at once, so three quiet seconds mean the end.
+_QUIET_LOOKS = 3
+
+_DIED = (
+    "the provider process ended too early: it was killed, or this machine ran out of memory\n"
+    "  next: run the same command again; it continues"
+)
+
+
+async def settle(owner: str) -> None:
+    """Wait until all resources are registered or have failed. Then fail with one line for each failed host.
+
+    The SDK ends the program at the first failed dependency, even while other hosts are updated, and prints a traceback.
+    The program must still fail: after a success, Pulumi would delete the resources that are missing.
+
+    :param owner: `project/stack`.
+    :raises pulumi.RunError: a registration failed, or the provider process died.
+    """
+    exit_cleanly()  # a program of release 0.1 calls this function itself
+    manager = SETTINGS.rpc_manager
+    provider = _Provider(owner)
+    rpcs: list[asyncio.Future[Any]] = []
+    stalled: dict[str, str] | None = None
+    died = False
+    await asyncio.sleep(0)  # a registration enters the list when its task first runs
+    while manager.rpcs and not (stalled or died):
+        begun, manager.rpcs = [asyncio.ensure_future(rpc) for rpc in manager.rpcs], []
+        rpcs += begun
+        # One future for all of them. To wait for thousands again each second takes a tenth of the program's time.
+        every = asyncio.gather(*begun, return_exceptions=True)
+        while not (every.done() or stalled or died):
+            before = _count_done(begun)
+            await asyncio.wait([every], timeout=_LOOK_SECONDS)
+            stalled = provider.stalled()
+            died = provider.died(answered=_count_done(begun) > before)
+    errors = [error for rpc in rpcs if rpc.done() and (error := rpc.exception())]
+    failed = {urn for error in errors if isinstance(error, Skipped) for urn in error.failed}
+    stopped = dict(map(_host_and_link, failed))
+    stopped.update(stalled or {})
+    died = died or provider.has_died()  # the engine may have reported all failures before the first look
+    provider.clear()
+    if died:
+        drop_pending()
+        # The errors of the engine name each operation that the process has not answered, and no cause.
+        raise pulumi.RunError(_DIED)
+    others = {str(error): None for error in errors if not isinstance(error, Skipped)}
+    if others and not stalled:
+        return  # the SDK reports the error with its origin, after all registrations have ended
+    if stopped:
+        drop_pending()
+        lines = [
+            f"{name}: stopped at {link}; its other resources were skipped"
+            for name, link in sorted(stopped.items())
+            if link != "AppliedSettings"  # it belongs to no host, and its error names one
+        ]
+        done = "Other hosts were updated as far as possible."
+        if "FleetPlan" in stopped.values():
+            # Everything else waits for it.
+            lines, done = [], "No host was changed."
+        advice = f"{done} Fix the errors under Diagnostics, then run the same command again."
+        raise pulumi.RunError("\n".join([*others, *lines, advice]))
+    if pulumi.runtime.is_dry_run():
+        await _summarise(owner)
+    # The SDK ends the program when this list is empty, even if the stack's outputs are not registered yet. A dummy
+    # entry prevents that.
+    manager.rpcs.append(asyncio.ensure_future(asyncio.sleep(0)))
+
+
+async def _summarise(owner: str) -> None:
+    """Show the summary of the preview below all resources."""
+    answer = await pulumi.runtime.invoke_async(SUMMARY, {"owner": owner})
+    if answer["lines"]:
+        pulumi.log.info("\n".join(answer["lines"]))
+
+
+def _host_and_link(urn: str) -> tuple[str, str]:
+    """Return the host or cluster of a failed resource, and what to call the resource."""
+    _, _, kind, name = urn.split("::", 3)
+    link = kind.rpartition(":")[2]
+    if link == "Hook":
+        host, _, hook = name.partition(".")
+        return host, f"hook {hook}"
+    return name, link
+
+
+def _count_done(rpcs: Iterable[asyncio.Future[Any]]) -> int:
+    return sum(rpc.done() for rpc in rpcs)
+
+
+class _Provider:
+    """Files through which the provider process reports that a host is stuck and that the process runs."""
+
+    def __init__(self, owner: str) -> None:
+        # A preview must not read or delete the files of an update that runs at the same time.
+        self._acts = not pulumi.runtime.is_dry_run()
+        self._note = note_path(owner)
+        self._presence = DataFolder.of_config(Path.cwd(), owner, pulumi.Config("metalswarm").get("fleet")).lock
+        self._quiet = 0
+        self.clear()
+
+    def stalled(self) -> dict[str, str] | None:
+        """Return the resource at which each host is stuck, once no other operation runs."""
+        return read_note(self._note) if self._acts else None
+
+    def died(self, *, answered: bool) -> bool:
+        """Return True if the process has died and the engine has reported all of its operations.
+
+        :param answered: a registration has ended since the last call.
+        """
+        if answered or not self.has_died():
+            self._quiet = 0
+            return False
+        self._quiet += 1
+        return self._quiet >= _QUIET_LOOKS
+
+    def has_died(self) -> bool:
+        """Return True if the process has ended, and neither the engine nor a user has stopped it."""
+        return self._acts and has_died(self._presence)
+
+    def clear(self) -> None:
+        """Delete the files, so that the next run does not read them."""
+        if self._acts:
+            self._note.unlink(missing_ok=True)
+            self._presence.unlink(missing_ok=True)
+
+
+def drop_pending() -> None:
+    """Drop what the SDK would wait for or report: skipped resources, and those that the engine will never answer."""
+    SETTINGS.rpc_manager.clear()
+    with SETTINGS.lock:
+        SETTINGS.outputs.clear()
+    stack = get_root_resource()
+    if isinstance(stack, Stack):
+        stack.outputs.clear()

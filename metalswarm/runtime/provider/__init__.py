@@ -1,0 +1,1 @@
+"""State of a run in the provider process, and what the engine does not tell a provider."""

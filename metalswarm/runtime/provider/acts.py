@@ -1,0 +1,50 @@
+"""Modules that operations need, imported together.
+
+Operations run in many threads. Two threads that import modules which import each other can block forever. So one thread
+imports everything before the first operation. Previews do not import this module.
+"""
+
+from importlib import import_module
+
+MODULES = (
+    "metalswarm.backup.backup",
+    "metalswarm.compose.names",
+    "metalswarm.consul.formed",
+    "metalswarm.consul.join",
+    "metalswarm.consul.leave",
+    "metalswarm.consul.state",
+    "metalswarm.docker.config",
+    "metalswarm.docker.engine",
+    "metalswarm.host.ready",
+    "metalswarm.machine.boot",
+    "metalswarm.machine.lifecycle",
+    "metalswarm.machine.observe",
+    "metalswarm.machine.power",
+    "metalswarm.netboot.boot_host",
+    "metalswarm.pki.authority",
+    "metalswarm.pki.secrets",
+    "metalswarm.portainer.registration",
+    "metalswarm.portainer.update",
+    "metalswarm.rollout.hooks",
+    "metalswarm.rollout.reboot",
+    "metalswarm.rollout.rolling",
+    "metalswarm.settings.credentials",
+    "metalswarm.settings.hooks",
+    "metalswarm.stackengine.node",
+    "metalswarm.stackengine.ring",
+    "metalswarm.swarm.contents",
+    "metalswarm.swarm.drain",
+    "metalswarm.swarm.gates",
+    "metalswarm.swarm.join",
+    "metalswarm.swarm.maintain",
+    "metalswarm.swarm.managers",
+    "metalswarm.swarm.record",
+    "metalswarm.deployment.deploy",
+    "metalswarm.deployment.changed",
+    "metalswarm.deployment.drift",
+    "metalswarm.volumes.update",
+)
+
+# Not as statements, because a linter removes imports that nothing uses.
+for name in MODULES:
+    import_module(name)

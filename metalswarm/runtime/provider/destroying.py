@@ -1,0 +1,50 @@
+"""Looks at the living clusters: before `pulumi destroy` deletes them, and at the end of any other run."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from metalswarm.rollout.destroying import describe_deletion
+from metalswarm.runtime.provider.process import process
+from metalswarm.settings.codec import encode
+
+__all__ = ["look_at_clusters", "name_services"]
+
+
+def name_services(owner: str) -> None:
+    """Back up the living clusters and name their contents, before a destroy deletes the first resource.
+
+    The engine deletes many resources at once, so all of them wait for this, and fail with it.
+    """
+    if process.is_destroy():
+        process.prepare_once(owner, _prepare)
+
+
+def _prepare(owner: str) -> None:
+    from metalswarm.backup.backup import back_up_destroyed
+    from metalswarm.swarm.contents import observe_contents
+
+    ctx = process.ctx(owner)
+    living = observe_contents(ctx)
+    for cluster, spec in ctx.fleet.clusters.items():
+        if cluster in living:
+            for line in back_up_destroyed(ctx, cluster, root=Path.cwd()):
+                process.warn(line)
+        elif spec.backup.automatic:
+            process.warn(f"{spec.name}: no backup: none of its managers answers")
+    for cluster, found in living.items():
+        process.warn(f"{ctx.fleet.clusters[cluster].name}: {describe_deletion(found)}")
+
+
+def look_at_clusters(owner: str) -> dict[str, Any]:
+    """Return the contents of the clusters that answer, by id."""
+    process.load_clients("metalswarm.swarm.contents")
+    from metalswarm.swarm.contents import observe_contents
+
+    ctx = process.ctx(owner)
+    # Without the workers, a dead cluster delays the end of the run by seconds, not by minutes.
+    managers = {name: replace(cluster, workers=()) for name, cluster in ctx.fleet.clusters.items()}
+    found = observe_contents(replace(ctx, fleet=replace(ctx.fleet, clusters=managers)))
+    return {name: encode(contents) for name, contents in found.items()}

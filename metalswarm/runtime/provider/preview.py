@@ -1,0 +1,145 @@
+"""Changes that the engine has found in this run, for the summary at the end of a preview."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Collection
+from dataclasses import replace
+from pathlib import Path
+
+from metalswarm.actions import Line
+from metalswarm.cluster.fleet_plan import FleetPlan
+from metalswarm.compose.changes import Plans, StacksUpdate
+from metalswarm.review.quiet_settings import describe_quiet_settings
+from metalswarm.review.report import Report, changed_settings
+from metalswarm.rollout.change import Change, Installed, Operation
+from metalswarm.rollout.disks import erased_hosts, reinstalled_hosts
+from metalswarm.rollout.services import describe_clusters
+from metalswarm.rollout.summary import summarise_fleet
+from metalswarm.rollout.unfinished import Built
+from metalswarm.settings.codec import plain_values
+from metalswarm.settings.spec import OnLeave
+from metalswarm.volumes.known import read_known
+
+__all__ = ["Preview"]
+
+
+class Preview:
+    """The changes of one run. Pulumi has no summary of its own that a provider could add to."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._changes: dict[tuple[str, str, str], Change] = {}
+        self._installed: dict[str, Installed] = {}
+        self._plan = (FleetPlan(), FleetPlan())
+        self._stacks: dict[str, StacksUpdate] = {}
+        self._clusters: dict[tuple[str, str], tuple[str, ...]] = {}
+        self._lines: dict[Line, None] = {}
+        self._contents: dict[str, str] = {}
+
+    def note_plan(self, old: FleetPlan, new: FleetPlan) -> None:
+        """Note the settings of the last update and of this one."""
+        with self._lock:
+            self._plan = (old, new)
+
+    def reinstalled(self) -> list[str]:
+        """Return the hosts that this update reinstalls, as far as the settings tell."""
+        with self._lock:
+            return reinstalled_hosts(*self._plan)
+
+    def note_released_settings(self, last: str) -> None:
+        """Note the settings of the last update, of which a state of release 4067d1b has only a part in the plan."""
+        with self._lock:
+            old, new = self._plan
+            if new.settings:  # with `--target`, the engine may leave out the plan
+                self._plan = (replace(old, settings=last), new)
+
+    def note_stacks(self, cluster: str, last: Plans, now: Plans, notes: Collection[str] = ()) -> None:
+        """Note the Docker stacks of a cluster.
+
+        :param cluster: its id.
+        :param last: plans of the last update; empty before the first one.
+        :param now: result of :meth:`metalswarm.compose.prepare.Prepared.plan`, also without a normal form.
+        :param notes: of the prepared stacks.
+        """
+        with self._lock:
+            self._stacks[cluster] = StacksUpdate(last, now, tuple(notes))
+
+    def note_change(self, change: Change) -> None:
+        """Note the change of a resource. For a replacement, the engine also asks for a new one, which is no news."""
+        with self._lock:
+            key = (change.host, change.resource, change.hook.name if change.hook else "")
+            if change.operation is not Operation.CREATE or key not in self._changes:
+                self._changes[key] = change
+
+    def note_deployed(
+        self, cluster: str, drifted: Collection[str], tried: Collection[str] | None, *, logins: bool
+    ) -> None:
+        """Add the fields of :class:`StacksUpdate` that only the outputs of the last update show."""
+        with self._lock:
+            if cluster in self._stacks:
+                unfinished = None if tried is None else tuple(tried)
+                self._stacks[cluster] = replace(
+                    self._stacks[cluster], drifted=tuple(drifted), tried=unfinished, logins=logins
+                )
+
+    def note_line(self, line: str) -> None:
+        """Note a line for the end of the summary."""
+        with self._lock:
+            self._lines[line if isinstance(line, Line) else Line(line)] = None
+
+    def note_cluster_change(self, cluster: str, resource: str, keys: Collection[str]) -> None:
+        """Note the update of a resource that belongs to no host.
+
+        :param cluster: its id.
+        :param keys: changed inputs and drifted outputs.
+        """
+        with self._lock:
+            self._clusters[cluster, resource] = tuple(keys)
+
+    def note_contents(self, cluster: str, known: str) -> None:
+        """Note what the last update has seen in a cluster that is deleted."""
+        with self._lock:
+            self._contents[cluster] = known
+
+    def note_installed(self, host: str, installed: Installed) -> None:
+        """Note the system of a host."""
+        with self._lock:
+            self._installed[host] = installed
+
+    def report(self, built: Built | None = None) -> Report:
+        """Describe all changes of this run."""
+        built = built or Built()
+        with self._lock:
+            old, new = self._plan
+            if not new.settings:
+                # With `--target`, the engine may leave out the plan. Every stored resource would then look unwanted.
+                built = Built()
+            last, now = old.fleet, new.fleet
+            edited = last != now
+            drift = [(change.host, key) for change in self._changes.values() for key in change.drift]
+            volumes = {name: read_known(now, name, Path.cwd()) for name in now.clusters}
+            lines = [
+                *summarise_fleet(
+                    old, new, self._changes.values(), self._installed, self._stacks, self._contents, volumes, built
+                ),
+                *describe_clusters(new, self._clusters),
+                *self._lines,
+            ]
+            if not new.settings:
+                lines.append(Line("this summary may be incomplete, because `--target` leaves out the configuration"))
+            if old.settings and edited:
+                lines += map(Line, describe_quiet_settings(last, now, alone=not lines))
+            erased = erased_hosts(
+                last, now, self._changes.values(), self._installed, built.dropped(last, now, OnLeave.REINSTALL)
+            )
+            will = {action for line in lines for action in line.will}
+            return Report(
+                lines=tuple(lines),
+                erased=tuple(host for hosts in erased for host in hosts),
+                drifted={host: tuple(sorted({key for of, key in drift if of == host})) for host, _ in drift},
+                edited=edited or any(update.changed for update in self._stacks.values()),
+                settings=changed_settings(plain_values(last), plain_values(now)) if edited else {},
+                will=tuple(sorted(will)),
+                may=tuple(sorted({action for line in lines for action in line.may} - will)),
+            )

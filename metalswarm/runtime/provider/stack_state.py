@@ -1,0 +1,77 @@
+"""Resources of the stack, which the engine does not show to a provider."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+from collections.abc import Iterable
+from contextlib import suppress
+from functools import cache
+from typing import Any
+
+from metalswarm.errors import SettingsError
+from metalswarm.rollout.unfinished import Built, Resource
+from metalswarm.runtime.command.pulumi_cli import ask_pulumi
+from metalswarm.runtime.command.selected import full_name
+from metalswarm.runtime.provider.process import process
+
+__all__ = ["find_empty", "has_swarm", "read_built"]
+
+_OURS = "pulumi-python:dynamic/metalswarm:"
+_MEMBERS = ("ConsulMember", "SwarmNode")
+
+
+def find_empty(owner: str, clusters: Iterable[str]) -> frozenset[str]:
+    """Return the ids of the clusters that no host had joined before this run.
+
+    Return none of them if the state cannot be read or is incomplete.
+
+    :param owner: `project/stack`.
+    """
+    members = None if process.unsaved.earlier(owner) else _members(owner)
+    return frozenset() if members is None else frozenset(clusters) - {cluster for _, cluster in members}
+
+
+def has_swarm(owner: str, cluster: str) -> bool:
+    """Return False if a cluster is known to have no swarm to lose: none was formed, or its deletion has begun.
+
+    :param cluster: its id.
+    """
+    killed = process.unsaved.earlier(owner).values()
+    if nodes := [one for one in killed if one.kind == "SwarmNode" and one.props.get("cluster") == cluster]:
+        return not any(one.operation == "delete" for one in nodes)
+    members = _members(owner)
+    return members is None or ("SwarmNode", cluster) in members
+
+
+def read_built(owner: str) -> Built:
+    """Return the resources of all hosts. In a preview, the engine does not mention those that it will delete."""
+    killed = tuple(
+        Resource(one.host, one.kind, one.props) for one in process.unsaved.earlier(owner).values() if one.host
+    )
+    if (resources := _resources(owner)) is None:
+        process.session.warn(
+            "the state cannot be read, so this preview may omit removals that an earlier update has left"
+        )
+        return Built(None, killed)
+    outputs = [(kind, one.get("outputs") or {}) for kind, one in resources if one["type"].startswith(_OURS)]
+    stored = tuple(Resource(str(props["host"]), kind, props) for kind, props in outputs if "host" in props)
+    stacks = {str(props["cluster"]): tuple(props["stacks"]) for kind, props in outputs if kind == "DockerStacks"}
+    return Built(stored, killed, stacks)
+
+
+def _members(owner: str) -> frozenset[tuple[str, str]] | None:
+    """Return type and cluster id of the resources that make hosts members. None if the state cannot be read."""
+    if (resources := _resources(owner)) is None:
+        return None
+    return frozenset((kind, str(one["inputs"].get("cluster"))) for kind, one in resources if kind in _MEMBERS)
+
+
+@cache
+def _resources(owner: str) -> list[tuple[str, dict[str, Any]]] | None:
+    """Return type and entry of each resource. None if the state cannot be read."""
+    with suppress(OSError, subprocess.SubprocessError, ValueError, SettingsError):
+        state = json.loads(ask_pulumi("stack", "export", "--stack", full_name(owner.rpartition("/")[2])))
+        resources = (state["deployment"] or {}).get("resources") or ()
+        return [(one["type"].rpartition(":")[2], one) for one in resources]
+    return None

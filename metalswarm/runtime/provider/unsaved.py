@@ -1,0 +1,154 @@
+"""Journal of a run's changes, kept until the engine has saved its state.
+
+Without checkpoints, the engine writes the state at the end of a run. If the engine is killed, the next run finds the
+changes here. It repeats or undoes them, whatever the settings say by then.
+"""
+
+from __future__ import annotations
+
+import json
+import threading
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import asdict
+from pathlib import Path
+from typing import IO, Any
+
+import pulumi
+
+from metalswarm.cluster.preview import names_in_short
+from metalswarm.local_files import check_data, left_behind
+from metalswarm.machine.records import HostRecords
+from metalswarm.machine.unsaved import (
+    Operation,
+    UnsavedChange,
+    await_end,
+    find_erased,
+    read_lines,
+    read_unsaved,
+)
+from metalswarm.runtime.provider.session import Session
+from metalswarm.settings.data_folder import DataFolder
+from metalswarm.settings.spec import Fleet
+from metalswarm.wait import Run
+
+__all__ = ["Unsaved", "warnings"]
+
+
+class Unsaved:
+    """The journal of this process.
+
+    :param data: returns the data folder of a `project/stack`.
+    """
+
+    def __init__(self, data: Callable[[str], DataFolder], session: Session) -> None:
+        self._data, self._session = data, session
+        self._lock = threading.RLock()
+        self._file: IO[str] | None = None
+        self._earlier: dict[str, UnsavedChange] | None = None
+        self._own: dict[str, UnsavedChange] = {}
+        self._failed = False
+        self._settled = False
+        self._held: frozenset[str] = frozenset()
+
+    def earlier(self, owner: str) -> Mapping[str, UnsavedChange]:
+        """Return the changes of killed runs by the resource's id, the oldest first."""
+        with self._lock:
+            if self._earlier is None:
+                self._earlier = read_unsaved(self._data(owner))
+            return self._earlier
+
+    def is_deleted(self, owner: str, id_: str) -> bool:
+        """Return True if a killed run or this one has deleted the resource."""
+        with self._lock:
+            last = self._own.get(id_) or self.earlier(owner).get(id_)
+            return last is not None and last.operation == "delete" and last.ended
+
+    @contextmanager
+    def changing(
+        self, provider: type, operation: Operation, id_: str, props: Mapping[str, Any]
+    ) -> Iterator[dict[str, Any]]:
+        """Note an operation on a resource before and after the block. The block adds the outputs to the yielded map."""
+        name, owner = f"{provider.__module__}:{provider.__qualname__}", str(props["owner"])
+        outputs: dict[str, Any] = {}
+        try:
+            self._write(owner, UnsavedChange(id_, name, operation, False, props))
+            yield outputs
+            self._write(owner, UnsavedChange(id_, name, operation, True, outputs or props))
+        except BaseException:
+            self._failed = True
+            raise
+
+    def settle(self, fleet: Fleet) -> None:
+        """Note that this run compares all resources with the settings. Only hosts on hold keep earlier changes."""
+        with self._lock:
+            self._open(fleet.owner)
+            self._settled = True
+            self._held = frozenset(host for host in (*fleet.hosts, *fleet.unmanaged) if _is_held(fleet, host))
+
+    def _write(self, owner: str, change: UnsavedChange) -> None:
+        with self._lock:
+            self._own[change.id] = change
+            file = self._open(owner)
+            file.write(json.dumps(asdict(change)) + "\n")
+            file.flush()
+
+    def _open(self, owner: str) -> IO[str]:
+        if self._file is None:
+            self.earlier(owner)
+            path = self._data(owner).journal
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.touch(mode=0o600)
+            self._file = path.open("a+", encoding="utf-8")
+            self._file.write("\n")  # a killed run may have left half a line
+            self._session.at_exit(self._end, first=True)
+        return self._file
+
+    def _end(self) -> None:
+        """Forget the changes that the engine saves now. After a kill, all of them stay."""
+        if self._file is None or self._session.is_orphaned():
+            return
+        self._file.seek(0)
+        left = [change for change in read_lines(self._file).values() if self._is_left(change)]
+        path = Path(self._file.name)
+        if left:
+            path.write_text("".join(json.dumps(asdict(change)) + "\n" for change in left), encoding="utf-8")
+        else:
+            path.unlink(missing_ok=True)
+
+    def _is_left(self, change: UnsavedChange) -> bool:
+        """Return True if the next run must still know the change, because the state does not show it."""
+        if change.id in self._own:
+            # The engine remembers its own failed operations, but not the removal of what it does not know.
+            return change.id in (self._earlier or {}) and not self._own[change.id].ended
+        return self._failed or not self._settled or change.host in self._held
+
+
+def _is_held(fleet: Fleet, host: str) -> bool:
+    facts = fleet.facts(host)
+    return bool(facts and facts.hold)
+
+
+def warnings(fleet: Fleet) -> list[str]:
+    """Return a line that names the hosts which a killed run has changed; nothing without any.
+
+    Leaves out hosts that the update refuses, because their errors say what to do.
+
+    :raises SettingsError: this is no preview, and the data folder cannot be used.
+    :raises ClusterError: this is no preview, and another update still runs.
+    """
+    root = Path.cwd()
+    data = fleet.data(root)
+    if not pulumi.runtime.is_dry_run():
+        check_data(data, root)
+        await_end(data, Run(progress=pulumi.log.info))
+    elif left := left_behind(data, root):
+        return [f"{left.problems[0]}. An update will be refused\n  next: {left.next_step}"]
+    changes = read_unsaved(data).values()
+    refused = find_erased(fleet, changes, HostRecords(data.records))
+    hosts = sorted({change.host for change in changes if change.host} - refused.keys())
+    if not hosts:
+        return []
+    whom = "them" if len(hosts) > 1 else "it"
+    names = names_in_short(hosts)
+    return [f"the last run was killed while it changed {names}; `pulumi up` brings {whom} to the present settings"]

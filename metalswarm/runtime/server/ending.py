@@ -1,0 +1,79 @@
+"""Shutdown of the provider server, on a signal or when the engine ends."""
+
+from __future__ import annotations
+
+import os
+import select
+import signal
+import sys
+import threading
+from collections.abc import Callable
+from types import FrameType
+
+from metalswarm.runtime.provider.process import process
+
+__all__ = ["Ending"]
+
+_GRACE = 0.8
+_CLEANUP = 2.0
+
+
+class Ending:
+    """A shutdown that runs once, on a signal or when the engine dies.
+
+    :param wait_idle: waits up to the given seconds until no operation runs.
+    """
+
+    def __init__(self, wait_idle: Callable[[float], bool]) -> None:
+        self._wait_idle = wait_idle
+        self._lock = threading.Lock()
+
+    def on_signals(self) -> None:
+        """End on SIGINT and SIGTERM. The engine kills what has not ended 5 s after SIGINT."""
+        for number in (signal.SIGINT, signal.SIGTERM):
+            signal.signal(number, self._signalled)
+
+    def with_engine(self) -> None:
+        """End with the parent process.
+
+        Otherwise operations of a killed engine could overlap with those of the next run.
+        """
+        threading.Thread(target=self._follow, args=(os.getppid(),), name="engine-watch", daemon=True).start()
+
+    def end(self) -> None:
+        """Cancel all waits, give operations a moment to return, clean up, and exit."""
+        if not self._lock.acquire(blocking=False):
+            return
+        process.session.cancel_event().set()
+        self._wait_idle(_GRACE)
+        worker = threading.Thread(target=_clean_up, daemon=True)
+        worker.start()
+        worker.join(_CLEANUP)
+        sys.stderr.flush()
+        os._exit(0)
+
+    def _signalled(self, number: int, frame: FrameType | None) -> None:
+        if number == signal.SIGINT:
+            process.session.note_stopped()
+        # In a thread, because the main thread may hold a lock that the shutdown needs.
+        threading.Thread(target=self.end, name="ending").start()
+
+    def _follow(self, engine: int) -> None:
+        try:
+            handle = os.pidfd_open(engine)
+        except (AttributeError, OSError):
+            never = threading.Event()
+            while os.getppid() == engine:
+                never.wait(1.0)
+        else:
+            select.select([handle], [], [])
+        process.session.note_orphaned()
+        self.end()
+
+
+def _clean_up() -> None:
+    for callback in process.session.take_cleanups():
+        try:
+            callback()
+        except Exception as error:
+            sys.stderr.write(f"cleaning up: {error}\n")

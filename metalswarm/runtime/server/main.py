@@ -1,0 +1,99 @@
+"""The provider server, started with `python -m metalswarm.providers.server ENGINE`.
+
+The SDK's server handles 4 requests at a time, ignores Cancel and shows raw exceptions. Its module starts serving on
+import. So `grpc.server` is wrapped first, to add more workers and an interceptor.
+"""
+
+from __future__ import annotations
+
+import os
+import runpy
+import sys
+from collections.abc import Mapping, Sequence
+from concurrent.futures import Executor, ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+
+import grpc
+
+from metalswarm.compat.classes import accept_former_names
+from metalswarm.runtime.provider.destroying import look_at_clusters
+from metalswarm.runtime.provider.process import process
+from metalswarm.runtime.provider.stack_state import read_built
+from metalswarm.runtime.server import CONTENTS, DESTROY, LOAD, SETTINGS, SUMMARY
+from metalswarm.runtime.server.ending import Ending
+from metalswarm.runtime.server.engine import EngineLog
+from metalswarm.runtime.server.interceptor import RequestInterceptor
+
+__all__ = ["main", "workers"]
+
+_WORKERS = 256
+
+
+def workers(environment: str | None) -> int:
+    """Return the number of requests that are handled at a time.
+
+    :param environment: value of METALSWARM_WORKERS, if set.
+    :raises ValueError: the value is not a positive number.
+    """
+    count = int(environment) if environment else _WORKERS
+    if count < 1:
+        raise ValueError(f"METALSWARM_WORKERS={environment}: must be a positive number, e.g. {_WORKERS}")
+    return count
+
+
+def _summary(log: EngineLog, owner: str) -> dict[str, Any]:
+    report = process.preview.report(read_built(owner))
+    log.debug(None, report.message())  # `metalswarm plan` reads it in the events of the engine
+    return {"lines": list(report.lines)}
+
+
+def _is_destroy(_: Mapping[str, Any]) -> dict[str, Any]:
+    return {"destroys": process.is_destroy()}
+
+
+def _contents(given: Mapping[str, Any]) -> dict[str, Any]:
+    return look_at_clusters(str(given["owner"]))
+
+
+def _load(given: Mapping[str, Any]) -> dict[str, Any]:
+    if given["clients"]:
+        process.load_clients("metalswarm.swarm.contents")
+    return {}
+
+
+def _take_settings(given: Mapping[str, Any]) -> dict[str, Any]:
+    process.take_settings(str(given["fleet"]))
+    return {}
+
+
+def main() -> None:
+    """Prepare the process and serve until it is stopped."""
+    count = workers(os.environ.get("METALSWARM_WORKERS"))
+    # The project may have dynamic providers of its own. They come last, so that none replaces a module of Python.
+    sys.path.append(str(Path.cwd()))
+    log = EngineLog(sys.argv[-1])
+    functions = {
+        CONTENTS: _contents,
+        DESTROY: _is_destroy,
+        LOAD: _load,
+        SETTINGS: _take_settings,
+        SUMMARY: lambda given: _summary(log, str(given["owner"])),
+    }
+    interceptor = RequestInterceptor(log.debug, functions)
+    ending = Ending(interceptor.wait_idle)
+    stock_server = grpc.server
+
+    def server(pool: Executor, *args: Any, interceptors: Sequence[Any] = (), **options: Any) -> Any:
+        pool.shutdown()
+        wide = ThreadPoolExecutor(count, thread_name_prefix="operation")
+        return stock_server(wide, *args, interceptors=(interceptor, *interceptors), **options)
+
+    # The command line of httpx, whose imports take longer than those of its client.
+    sys.modules["httpx._main"] = None  # type: ignore[assignment]
+    grpc.server = server
+    accept_former_names()
+    process.session.serve_with(log.progress, log.warn)
+    ending.on_signals()
+    ending.with_engine()
+    runpy.run_module("pulumi.dynamic", run_name="__main__", alter_sys=True)
