@@ -14,46 +14,25 @@ import typer
 from typer.core import TyperGroup
 
 from metalswarm.advice import naming_stack
+from metalswarm.cli.help import GROUPS, prepare_help, write_commands
 from metalswarm.errors import InputError, MetalError, SettingsError
 from metalswarm.project.checkout import CHECKOUT
 
 __all__ = ["app", "main"]
 
-# Imported on demand, so a slow or broken module does not affect the other commands.
-_COMMANDS = (
-    "adopt",
-    "backup",
-    "bmc",
-    "ci",
-    "consul",
-    "context",
-    "demo",
-    "discover",
-    "doctor",
-    "heal",
-    "image",
-    "init",
-    "known_hosts",
-    "lab",
-    "measure",
-    "plan",
-    "recover",
-    "report",
-    "restore",
-    "scale",
-    "schema",
-    "ssh",
-    "status",
-    "validate",
-)
 _OF_THE_CHECKOUT = ("demo", "lab")
 
 
 def _commands() -> list[str]:
-    return [name for name in _COMMANDS if CHECKOUT or name not in _OF_THE_CHECKOUT]
+    return [name for group in GROUPS.values() for name in group if CHECKOUT or name not in _OF_THE_CHECKOUT]
 
 
 class _Lazy(TyperGroup):
+    """Commands that are imported on demand, so that a slow or broken module does not affect the others."""
+
+    def format_commands(self, ctx: Any, formatter: Any) -> None:
+        write_commands(formatter, _commands())
+
     def list_commands(self, ctx: Any) -> list[str]:
         return sorted(_commands())
 
@@ -62,6 +41,7 @@ class _Lazy(TyperGroup):
             return None
         command = typer.main.get_command(import_module(f"metalswarm.cli.{cmd_name}").app)
         command.name = cmd_name
+        prepare_help(command, cmd_name)
         return command
 
 
@@ -69,6 +49,8 @@ app = typer.Typer(
     cls=_Lazy,
     no_args_is_help=True,
     pretty_exceptions_enable=False,
+    rich_markup_mode=None,
+    epilog="To apply a change, run `pulumi up`. `metalswarm COMMAND --help` shows options and an example.",
     help="Bare metal as a Pulumi diff: powered-off servers to a running Docker Swarm.",
 )
 
