@@ -9,17 +9,20 @@ from metalswarm.docker.api import DockerApi
 from metalswarm.docker.probe import start_container
 from metalswarm.errors import ClusterError
 from metalswarm.ssh.session import Ssh
-from metalswarm.swarm.listing import read_candidates
-from metalswarm.swarm.placement import MONITOR_SECONDS
+from metalswarm.swarm.listing import read_candidates, service_of
+from metalswarm.swarm.placement import MONITOR_SECONDS, fits
 from metalswarm.swarm.returning import Missing, find_missing
+from metalswarm.swarm.service_state import Phase, examine_service, is_job
 from metalswarm.swarm.services import group_tasks
 from metalswarm.swarm.task_errors import TaskErrors
 from metalswarm.wait import Pending, wait_until
 
-__all__ = ["Unhealthy", "await_container", "await_tasks", "may_collect_logs"]
+__all__ = ["Unhealthy", "await_container", "await_restarts", "await_tasks", "may_collect_logs"]
 
 # Time for a plugin or a log server that starts together with the engine.
 _RETRY_SECONDS = 10.0
+# Time for Swarm to notice a node that is back, and to start tasks after its default delay.
+_RESTART_SECONDS = 30.0
 
 
 class Unhealthy(ClusterError):
@@ -53,6 +56,28 @@ def await_container(ctx: Context, ssh: Ssh) -> None:
         soon=False,
         host=host,
     )
+
+
+def await_restarts(ctx: Context, manager: DockerApi, node: str, *, host: str) -> None:
+    """Give the services time to start on a node whose engine was down.
+
+    It is unknown which of them worked before, so one that does not run is no error.
+    """
+
+    def probe() -> bool | Pending:
+        nodes = read_candidates(manager)
+        own = next((one for one in nodes if one.id == node), None)
+        if own is None:
+            return False  # it was removed, and joins again in a later step
+        if not own.open:
+            return Pending("its node is not ready", last=False)
+        entries = [entry for entry in manager.services() if not is_job(entry) and fits(service_of(entry), own)]
+        tasks = group_tasks(manager, [str(entry["ID"]) for entry in entries])
+        states = {entry["Spec"]["Name"]: examine_service(entry, tasks.get(entry["ID"], ()), nodes) for entry in entries}
+        starting = [f"{name}: {one}" for name, one in states.items() if one.phase in (Phase.STARTS, Phase.WAITS)]
+        return Pending("; ".join(starting), last=False) if starting else True
+
+    wait_until("its services run again", probe, deadline=ctx.run.deadline(_RESTART_SECONDS), host=host)
 
 
 def may_collect_logs(manager: DockerApi, services: Collection[str]) -> bool:

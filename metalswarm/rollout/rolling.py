@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 
 from metalswarm.actions import Action, Verb
@@ -11,7 +11,7 @@ from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
 from metalswarm.errors import Cancelled, ClusterError, MetalError
 from metalswarm.locks import DRAINED_NOTE, Disrupt
-from metalswarm.rollout.check import Unhealthy, await_container, await_tasks, may_collect_logs
+from metalswarm.rollout.check import Unhealthy, await_container, await_restarts, await_tasks, may_collect_logs
 from metalswarm.rollout.handover import hand_over
 from metalswarm.rollout.health import NodeHealth
 from metalswarm.rollout.note import DrainNote, read_drain, write_drain
@@ -161,6 +161,8 @@ class _Disruption:
                         self._restore()
                     elif not self.health.cluster or read_drain(self.health.ssh()) is None:  # else `finish` does it
                         self._check_alone(has_engine=had_engine or self.layer is Layer.ENGINE)
+                        if not had_engine and self.layer is Layer.ENGINE:
+                            self._await_restarts()
         except Cancelled:
             raise
         except MetalError as error:
@@ -348,6 +350,15 @@ class _Disruption:
         if has_engine and self.ctx.fleet.hosts[self.host].purpose.has_docker:
             await_container(self.ctx, self.health.ssh())
         self.ctx.slots.trials.end(self.host, _IN_PLACE, proven=True)
+
+    def _await_restarts(self) -> None:
+        """Wait for the services of a node whose engine was down. The managers may be down too, and start later."""
+        if self.health.cluster and self.ctx.fleet.hosts[self.host].availability.value == "active":
+            self.health.learn()
+            if node := self.health.node:
+                with suppress(EngineSilent, EngineUnready), self.health.manager() as found:
+                    if found:
+                        await_restarts(self.ctx, found[0], node, host=self.host)
 
     def _restore(self) -> None:
         """Wait until the host is back in its swarm, then check and reactivate it."""

@@ -360,6 +360,10 @@ def drain_replaced(
                 for each in found
                 if each.are_last(changing) and not (each.service.id in placed and _is_updated(manager, each.service.id))
             ]
+            # Swarm may put a new task on this node too. If the drain ends it, Swarm takes the update for failed.
+            moving = any(_update_state(manager, service) == "updating" for service in placed)
+            if not last and moving and deadline.remaining > _LAST_PROBE_SECONDS:
+                return Pending("Swarm is still placing replicas")
             if not last:
                 drain()
                 return True
@@ -384,10 +388,11 @@ def drain_replaced(
 
 # Time in which a replica starts on another node. Other hosts wait meanwhile.
 _MOVE_SECONDS = 30.0
+_LAST_PROBE_SECONDS = 10.0
 
 
 def _place_again(ctx: Context, manager: DockerApi, node: str, services: Collection[str], *, host: str) -> None:
-    """Let Swarm place the replicas of services again. Wait until each service also runs on another node.
+    """Let Swarm place the replicas of services again. Wait until it has done so.
 
     Swarm may choose the same node, if no other one has room.
     """
@@ -398,16 +403,20 @@ def _place_again(ctx: Context, manager: DockerApi, node: str, services: Collecti
             replace_tasks(manager, entry)
 
     def moved() -> bool | Pending:
-        found = [each for each in read_replicas(manager, node) if each.service.id in services]
-        left = [each.service.name for each in found if not each.others and not _is_updated(manager, each.service.id)]
+        found = [each.service for each in read_replicas(manager, node) if each.service.id in services]
+        left = [service.name for service in found if _update_state(manager, service.id) in ("", "updating")]
         return Pending(f"not yet: {', '.join(left)}", last=False) if left else True
 
     wait_until("replicas run on another node", moved, deadline=ctx.run.deadline(_MOVE_SECONDS), host=host)
 
 
+def _update_state(manager: DockerApi, service: str) -> str:
+    """Return the state of a service's last update. It is empty for a moment after each change."""
+    return str(((manager.service(service) or {}).get("UpdateStatus") or {}).get("State") or "")
+
+
 def _is_updated(manager: DockerApi, service: str) -> bool:
-    """Return True if the last update of a service is complete. Each update resets its state."""
-    return ((manager.service(service) or {}).get("UpdateStatus") or {}).get("State") == "completed"
+    return _update_state(manager, service) == "completed"
 
 
 def _leader_changes(ctx: Context, cluster: str, manager: DockerApi, host: str) -> bool:

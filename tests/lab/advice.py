@@ -112,7 +112,7 @@ class Person:
             failed = self._follow(advice, look, act, failed.stdout) or self.run(command)
         self.seconds += time.monotonic() - began
         self.said += followed
-        assert steps is None or len(followed) == steps, followed
+        assert steps is None or len(followed) == steps, "\n".join([*followed, *self.stack.said[-4:]])
         return followed
 
     def follow(self, command: str) -> None:

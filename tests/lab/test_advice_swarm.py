@@ -119,6 +119,7 @@ def test_lost_firewall_rules_and_certificates(stack: LabStack, person: Person) -
     person.assert_cured()
 
 
+@pytest.mark.job("services")
 def test_a_service_whose_image_only_the_workstation_has(stack: LabStack, person: Person) -> None:
     """The engine of n1 is the local Docker of the workstation here."""
     stack.ssh("n1", f"docker tag {IMAGE} metalswarm/shop:2")
@@ -133,6 +134,7 @@ def test_a_service_whose_image_only_the_workstation_has(stack: LabStack, person:
     person.assert_cured()
 
 
+@pytest.mark.job("services")
 def test_a_port_that_somebody_else_uses(stack: LabStack, person: Person) -> None:
     """One port is another service's, and the other one that of a program on the only host that may run the service."""
     options = "--detach --no-resolve-image --constraint node.hostname==n5 --publish mode=host,published=81,target=81"
@@ -156,6 +158,7 @@ def test_a_port_that_somebody_else_uses(stack: LabStack, person: Person) -> None
     person.assert_cured()
 
 
+@pytest.mark.job("services")
 def test_a_container_that_keeps_a_host_from_leaving(stack: LabStack) -> None:
     stack.ssh("n4", f"docker run --detach --name batch {IMAGE} /bin/busybox sleep 1d")
     before = copy.deepcopy(stack.fleet)

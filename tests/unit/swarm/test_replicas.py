@@ -22,6 +22,7 @@ class Swarm:
     :ivar running: nodes of the running replicas.
     :ivar closed: nodes that are drained.
     :ivar places: nodes that Swarm chooses when it places the replicas again.
+    :ivar updates_for: number of requests for the service until that is complete.
     """
 
     running: list[str]
@@ -34,15 +35,17 @@ class Swarm:
     host: str = "n1"
     is_global: bool = False
     rejected: list[str] = field(default_factory=list)
+    updates_for: int = 0
 
     def drain(self) -> None:
-        self.drained.append("a")
+        self.drained.append("a, during an update" if self.updates_for > 0 else "a")
 
     def service(self, _: str) -> dict[str, Any]:
         template = {"Placement": {"Constraints": ["node.labels.tier==web"]}}
         spec = {"Name": "shop", "Mode": {"Replicated": {"Replicas": self.replicas}}, "TaskTemplate": template}
         spec |= {"Mode": {"Global": {}}} if self.is_global else {}
-        status = {"UpdateStatus": {"State": "completed"}} if self.forced else {}
+        self.updates_for -= self.forced
+        status = {"UpdateStatus": {"State": "updating" if self.updates_for > 0 else "completed"}} if self.forced else {}
         return {"ID": "s", "Version": {"Index": 1}, "Spec": {**spec, "Labels": self.labels}, **status}
 
     def services(self) -> list[dict[str, Any]]:
@@ -138,6 +141,17 @@ def test_replicas_that_all_run_on_one_node_are_placed_again_first() -> None:
     assert (swarm.forced, swarm.drained) == (1, ["a"]), "Swarm found no other node"
     swarm = empty(Swarm(["a", "a"], labels={"metalswarm.rebalance": "false"}))
     assert (swarm.forced, swarm.drained) == (0, ["a"])
+
+
+@pytest.mark.parametrize("holds_lock", [30.0, 0.0])
+def test_a_drain_waits_for_the_end_of_its_own_update_which_swarm_would_pause(monkeypatch, holds_lock: float) -> None:
+    monkeypatch.setattr("metalswarm.swarm.drain._MOVE_SECONDS", holds_lock)
+    assert empty(Swarm(["a", "a"], places=["b", "a"], updates_for=8), seconds=60).drained == ["a"]
+
+
+def test_a_slow_update_does_not_fail_the_drain(monkeypatch) -> None:
+    monkeypatch.setattr("metalswarm.swarm.drain._MOVE_SECONDS", 0.0)
+    assert empty(Swarm(["a", "a"], places=["b", "a"], updates_for=999), seconds=5).drained == ["a, during an update"]
 
 
 def test_the_last_task_of_a_global_service_stays_until_another_one_runs() -> None:
