@@ -40,6 +40,7 @@ class NodeHealth:
 
     :ivar node: node ID in the swarm; None if the host is in no swarm or its engine does not answer.
     :ivar is_manager: the engine reports that it is a manager.
+    :ivar is_hung: the engine ran at the last look, and did not answer.
     """
 
     def __init__(self, ctx: Context, host: str, access: Access) -> None:
@@ -50,6 +51,7 @@ class NodeHealth:
         self._managers = ReachableManagers(ctx, self.cluster, host=host, access=access)
         self.node: str | None = None
         self.is_manager = False
+        self.is_hung = False
         self._swarm: str | None = None
 
     @property
@@ -72,13 +74,14 @@ class NodeHealth:
 
     def learn(self) -> Local | None:
         """Read the host's swarm membership from its own engine. Return None if the engine does not answer."""
-        ssh = self.ssh()
+        ssh, self.is_hung = self.ssh(), False
         if not observe_unit(ssh, "docker.service").up:
             return None
         try:
             with DockerApi(ssh, timeout=_LOOK_SECONDS) as api:
                 local = observe_local(ssh, api)
         except EngineSilent:
+            self.is_hung = True
             return None
         if local.state is LocalState.ACTIVE:
             self._swarm, self.node, self.is_manager = local.swarm, local.node, local.role is Role.MANAGER
@@ -111,13 +114,19 @@ class NodeHealth:
         own = view.node(self.node)
         if own is not None and own.voter and not may_restart(view.managers, view.reachable, own.id):
             return Pending(f"{len(view.reachable)} of {len(view.managers)} managers are reachable")
+        return self.blocks_consul()
+
+    def blocks_consul(self) -> Pending | None:
+        """Return the reason why this Consul server must stay in service, or None if it may stop for a moment."""
         spec = self._consul()
         if spec is None or not self._is_server:
             return None
         if isinstance(find_leader(self._ctx, spec, deadline=self._consul_deadline()), Pending):
             return None  # without a leader there is no quorum to protect
         asked = self._ask_consul(spec)
-        verdict = decide_restart(self._host, asked[1]) if not isinstance(asked, Pending) else asked
+        if isinstance(asked, Pending):
+            return Pending(f"Consul's voters are unknown: {asked.seen}") if len(spec.servers) > 1 else None
+        verdict = decide_restart(self._host, asked[1])
         return Pending(f"Consul: {verdict.reason}") if isinstance(verdict, Wait) else None
 
     def await_back(self) -> None:

@@ -7,6 +7,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 
 from metalswarm.actions import Action, Verb
+from metalswarm.advice import restart_docker
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
 from metalswarm.errors import Cancelled, ClusterError, MetalError
@@ -46,6 +47,8 @@ _BEGIN_SECONDS = 5.0
 _VOTER_SECONDS = 30.0
 # A swarm elects a new leader within seconds. After this time it counts as leaderless.
 _ELECTION_SECONDS = 30.0
+# Time for a busy engine to answer.
+_HUNG_SECONDS = 30.0
 # Layers whose changes one health check covers. A reinstalled host is checked when it is complete.
 _IN_PLACE = tuple(layer for layer in Layer if layer is not Layer.INSTALL)
 
@@ -142,7 +145,7 @@ class _Disruption:
             yield
             return
         slots = self.ctx.slots
-        had_engine = self.health.learn() is not None
+        had_engine = self._learn()
         edits = edits_of(self.ctx.fleet, self.host, self.layer, why)
         new = [edit.layer for edit in edits if not slots.trials.is_unchecked(self.host, edit.layer)]
         await_slot(self.ctx, replace(self.slot, edits=edits), self._look)
@@ -170,6 +173,31 @@ class _Disruption:
             raise
         finally:
             slots.done(self.host)
+
+    def _learn(self) -> bool:
+        """Read the host's membership, and return whether its engine answers.
+
+        :raises ClusterError: the engine runs and does not answer, so the host cannot be drained.
+        """
+
+        def probe() -> bool | Pending:
+            answers = self.health.learn() is not None
+            # A restart of the engine is the repair.
+            accepted = self.layer is Layer.ENGINE or self._is_repair or self._is_forced()
+            if self.health.is_hung and self.health.cluster:
+                return Pending("it runs, but does not answer", last=False if accepted else ...)
+            return answers
+
+        return wait_until(
+            "Docker Engine answers",
+            probe,
+            deadline=self.ctx.run.deadline(_HUNG_SECONDS),
+            fail=lambda _, seen: ClusterError(
+                "is not changed: it cannot be drained, because its Docker Engine does not answer",
+                next_step=f"{restart_docker(self.host)}; or set `hosts.{self.host}.on_stuck: force` in the stack file",
+            ),
+            host=self.host,
+        )
 
     def admit(self) -> None:
         """Check a reinstalled host."""
@@ -229,7 +257,8 @@ class _Disruption:
     def _look(self) -> Neighbours | Pending:
         """Return the host's neighbours, once the swarm and Consul can spare this host."""
         if not self.health.in_swarm:
-            return Neighbours()
+            # A reboot stops its Consul agent too.
+            return (self.health.blocks_consul() if self.layer is Layer.SYSTEM else None) or Neighbours()
         with self.health.manager() as found:
             if found is None:
                 return self._without_manager()

@@ -8,6 +8,7 @@ from contextlib import contextmanager, nullcontext
 
 from metalswarm.actions import Action, Verb
 from metalswarm.advice import quorum_lost
+from metalswarm.cluster.quorum import Rule, waives
 from metalswarm.cluster.verdict import Wait
 from metalswarm.context import Context, FencedHost
 from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
@@ -309,11 +310,12 @@ class _Leaver:
     def _look(self) -> Iterator[tuple[DockerApi | None, BirthRecord | None, Local | None, _Manager]]:
         """Yield the API of the host's engine, the record, the engine's swarm state, and a manager. Each may be None."""
         record = self._read_record()
-        recorded = record.swarm if record else None
         with DockerApi(self.ssh) if self.ssh is not None and self.engine else nullcontext() as api:
             local = observe_local(self.ssh, api) if api is not None and self.ssh is not None else None
             if local is not None:
                 self.managers.learn(addresses=local.managers)
+            record = record or self._presume_record(local)
+            recorded = record.swarm if record else None
             if record is not None:
                 self.managers.learn(record.founder)
             if recorded is None or self.destroying_cluster:
@@ -321,6 +323,28 @@ class _Leaver:
                 return
             with self.managers.open(recorded) as found:
                 yield api, record, local, found
+
+    def _presume_record(self, local: Local | None) -> BirthRecord | None:
+        """Ask the managers for their swarm, because Consul has no record. Otherwise the host would not be drained.
+
+        :raises ClusterError: the host is in a swarm, and it is unknown whether that is the cluster's.
+        """
+        cluster = self.ctx.fleet.clusters.get(self.spec.cluster)
+        if self.record is None or self.destroying_cluster or cluster is None or waives(cluster.override, Rule.LAST):
+            return None
+        silent = set(cluster.managers) - {self.host}
+        for name, seen in self.managers.locals_of(tuple(one for one in self.managers.names if one in silent)):
+            if seen.state is LocalState.ACTIVE and seen.swarm:
+                return BirthRecord(name, seen.swarm)
+            silent.discard(name)
+        if silent and local is not None and local.state is LocalState.ACTIVE:
+            raise ClusterError(
+                f"is not removed: it is unknown whether its swarm is that of {cluster.name}",
+                host=self.host,
+                seen=f"Consul has no record of the swarm, and Docker does not answer on {', '.join(sorted(silent))}",
+                next_step="run `metalswarm status`, which has the cure for the managers",
+            )
+        return None
 
     def _read_record(self) -> BirthRecord | None:
         try:

@@ -153,6 +153,14 @@ def test_a_worker_whose_address_changed_joins_again(rack: Rack, record: MemoryRe
         ssh.run(["ip", "address", "delete", f"{new.address}/24", "dev", "eth0"])
 
 
+def test_a_worker_is_removed_also_if_consul_has_lost_the_record(rack: Rack, record: MemoryRecord, parts: Parts) -> None:
+    try:
+        remove_node(rack.ctx, rack.node_spec(parts.through), MemoryRecord())
+        assert set(listed(rack, parts.stays)) == set(HOSTS) - {parts.through}
+    finally:
+        ensure(rack, record, parts.through)
+
+
 def test_last_manager_is_not_demoted(rack: Rack, record: MemoryRecord, parts: Parts) -> None:
     rack.want([parts.stays], parts.others)
     limits = replace(rack.ctx.fleet.deadlines, boot=1, ssh=2, ready=0, packages=0, engine=0, consul=0, swarm=2)
