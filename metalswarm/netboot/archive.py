@@ -11,7 +11,6 @@ __all__ = ["boot_program"]
 
 _ROOT = Path(__file__).parents[2]
 _MODULES = (
-    "metalswarm/__init__.py",
     "metalswarm/host/__init__.py",
     "metalswarm/host/hardware.py",
     "metalswarm/netboot/__init__.py",
@@ -34,8 +33,10 @@ def boot_program() -> bytes:
     names = [*_MODULES]
     for folder in _FOLDERS:
         names += sorted(str(path.relative_to(_ROOT)) for path in (_ROOT / folder).glob("*.*"))
+    # The package's own `__init__.py` is for Pulumi programs.
+    texts = {"__main__.py": _MAIN, "metalswarm/__init__.py": "", **{name: (_ROOT / name).read_text() for name in names}}
     made = io.BytesIO()
     with zipfile.ZipFile(made, "w", zipfile.ZIP_DEFLATED) as archive:
-        for name, text in (("__main__.py", _MAIN), *((name, (_ROOT / name).read_text()) for name in names)):
+        for name, text in texts.items():
             archive.writestr(zipfile.ZipInfo(name), text, zipfile.ZIP_DEFLATED)
     return made.getvalue()
