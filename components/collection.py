@@ -23,7 +23,7 @@ from metalswarm.components.program import read_settings, register, stack_setting
 from metalswarm.errors import MetalError, PlanRefused, SettingsError
 from metalswarm.providers.swarm_ready import SwarmReady
 from metalswarm.runtime.command.selected import for_stack
-from metalswarm.runtime.program.exiting import exit_cleanly
+from metalswarm.runtime.program.exiting import exit_cleanly, refuse_early_exit
 from metalswarm.runtime.program.sdk import trim
 from metalswarm.runtime.program.settle import drop_pending
 from metalswarm.runtime.server import SETTINGS
@@ -113,6 +113,7 @@ class _Collection:
         self._mocked = isinstance(sdk.get_monitor(), MockMonitor)
         if not self._mocked:
             trim(os.environ)
+            refuse_early_exit()
         try:
             pulumi.run(self._after_last_line)
         except pulumi.RunError:

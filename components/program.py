@@ -21,7 +21,7 @@ from metalswarm.providers.applied_settings import AppliedSettings
 from metalswarm.runtime.command.selected import for_stack
 from metalswarm.runtime.program.contents import update_contents
 from metalswarm.runtime.program.destroying import describe_destroy
-from metalswarm.runtime.program.exiting import exit_cleanly
+from metalswarm.runtime.program.exiting import exit_cleanly, refuse_early_exit
 from metalswarm.runtime.program.sdk import trim
 from metalswarm.runtime.program.settle import settle
 from metalswarm.runtime.provider.unsaved import warnings
@@ -38,6 +38,7 @@ def run(more: Callable[[BuiltFleet], None] | None = None) -> None:
     :raises pulumi.RunError: the settings are invalid.
     """
     exit_cleanly()
+    refuse_early_exit()
     trim(os.environ)
     fleet, secrets = read_settings(stack_settings())
     path = sys.path.copy()

@@ -18,7 +18,7 @@ def suite_of(item: pytest.Item) -> str:
     in_lab = item.nodeid.startswith("tests/lab/")
     if "full" in marks or (in_lab and "smoke" not in marks):
         return "long"
-    if "quick" in marks:
+    if "quick" in marks and not in_lab:
         return "quick"
     in_engine = item.nodeid.startswith("tests/engine/")
     return "integration" if in_lab or in_engine or marks & _NEEDS_MORE or _PROGRAMS & {*item.fixturenames} else "quick"
@@ -77,6 +77,13 @@ def pytest_make_collect_report():
 class _Results:
     def __init__(self, path: Path) -> None:
         self._path = path
+
+    def pytest_sessionstart(self, session) -> None:
+        self._session = session
+
+    def pytest_runtest_logstart(self) -> None:
+        # The runner compares this number with the results, because a test can end pytest with exit code 0.
+        self._path.with_suffix(".size").write_text(str(self._session.testscollected))
 
     def pytest_runtest_logreport(self, report) -> None:
         if report.when == "call" or not report.passed:

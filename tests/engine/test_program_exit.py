@@ -111,6 +111,14 @@ def test_a_program_can_catch_a_refusal_and_its_exit_handlers_run(stack: Project)
     assert (stack.folder / "ended").exists()
 
 
+@pytest.mark.parametrize("call", ["metalswarm.run()", "metalswarm.DockerHost('n1', address='10.0.0.1', bmc='none')"])
+def test_an_exit_before_the_hosts_are_registered_is_a_failure(stack: Project, call: str) -> None:
+    stack.write(f"import sys, metalswarm\n{call}\nsys.exit(0)\n")
+    refused = stack.preview().expect(ok=False)
+    assert "has called `sys.exit` before its hosts were registered" in refused.output
+    assert "delete" not in refused.changes
+
+
 def test_a_secret_that_is_too_large_for_the_configuration_fits_into_a_file(stack: Project) -> None:
     """The error and the fix in docs/recovery.md."""
     wanted = json.loads(stack.run("config", "get", "metalswarm:fleet", "--stack", "dev").expect().output)

@@ -45,7 +45,13 @@ def run_tests(suites: Sequence[str], *, folder: str | None = None, minutes: floa
     full = suites == SUITES and not minutes
     code = fingerprint(ROOT) if full else ""
     file = usable(_RESULTS) / (f"full-{code}.json" if full else f"{'-'.join(suites)}.json")
-    run = Run(file, usable(LOGS), resume=bool(code), locks=[_lock()])
+    run = Run(
+        file,
+        usable(LOGS),
+        resume=bool(code),
+        is_same_code=lambda: not code or fingerprint(ROOT) == code,
+        locks=[_lock()],
+    )
     if run.results:
         say(f"resuming: {len(run.results)} jobs have passed on this code; to start over, delete {file}")
     elif full and not code:

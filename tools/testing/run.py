@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
@@ -40,16 +40,27 @@ class Run:
     """Results by job.
 
     :param resume: do not repeat the jobs that have passed according to `file`.
+    :param is_same_code: returns False if the code differs from that at the start. The job then counts as failed.
     :param locks: file descriptors that jobs keep open, also after this process was killed.
     """
 
-    def __init__(self, file: Path, logs: Path, *, resume: bool = False, locks: Sequence[int] = ()) -> None:
+    def __init__(
+        self,
+        file: Path,
+        logs: Path,
+        *,
+        resume: bool = False,
+        is_same_code: Callable[[], bool] = lambda: True,
+        locks: Sequence[int] = (),
+    ) -> None:
+        self._is_same_code = is_same_code
         self.results = {name: one for name, one in read_results(file).items() if one.complete} if resume else {}
         self._file, self._logs, self._locks = file, logs, locks
         self._save()
 
     def record(self, name: str, result: Result) -> None:
-        self.results[name] = result
+        changed = [] if self._is_same_code() else [f"{name} has run on changed code"]
+        self.results[name] = replace(result, failed=[*result.failed, *changed])
         self._save()
 
     def check(self, checks: Sequence[Check], *, lanes: int, until: float | None = None) -> None:
@@ -70,10 +81,13 @@ class Run:
         jobs: dict[Job, Check] = {}
         for check in checks:
             name = f"{check.name} again" if again else check.name
-            job = Job(name, check.command, seconds=check.seconds, environment=check.environment, inherits=self._locks)
+            # Options of the user's shell could deselect tests.
+            environment = {**check.environment, "PYTEST_ADDOPTS": ""}
+            job = Job(name, check.command, seconds=check.seconds, environment=environment, inherits=self._locks)
             # The end of a time budget must not hide a job that hangs.
             job.timeout = 120 + 4 * check.seconds if until else _TIMEOUT
             self._rows(job).unlink(missing_ok=True)
+            self._rows(job).with_suffix(".size").write_text("0")
             if "pytest" in job.command:
                 job.command = [*job.command, f"--results={self._rows(job)}"]
             jobs[job] = check
@@ -82,7 +96,8 @@ class Run:
             check, rows = jobs.pop(job), self._rows(job)
             lines = rows.read_text(encoding="utf-8").splitlines() if rows.exists() else []
             result = Result.of(check.name, 0 if job.cut_short else job.code or 0, map(json.loads, lines), job.length)
-            missing = check.size - result.passed - len(result.failed + result.skipped)
+            size = max(check.size, int(rows.with_suffix(".size").read_text() or 0))
+            missing = size - result.passed - len(result.failed + result.skipped)
             if job.cut_short or job.code is None:
                 # Tests have not passed before their fixtures have ended.
                 result = replace(result, passed=0, left_out=missing + result.passed)

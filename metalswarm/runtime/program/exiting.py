@@ -20,7 +20,7 @@ from typing import Any, NoReturn
 
 import pulumi
 
-__all__ = ["exit_cleanly"]
+__all__ = ["exit_cleanly", "refuse_early_exit"]
 
 _SCRIPT = "pulumi-language-python-exec"
 # Tells the language host that the user has seen the reason.
@@ -32,13 +32,36 @@ def exit_cleanly() -> None:
 
     Do nothing in a process that the program does not own, as with the Automation API or in a unit test.
     """
-    if not any(Path(word).name == _SCRIPT for word in sys.orig_argv):
+    if not _owns_process():
         return
     if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
         signal.signal(signal.SIGINT, lambda *_: _exit())
     if program := asyncio.current_task():
         program.remove_done_callback(_exit_if_refused)
         program.add_done_callback(_exit_if_refused)
+
+
+def refuse_early_exit() -> None:
+    """Fail the program if it calls `sys.exit(0)`.
+
+    Hosts are registered after its last line. Pulumi would take the exit for a success, and delete what is missing.
+    """
+    if _owns_process() and (program := asyncio.current_task()):
+        atexit.register(_fail_if_exited, program)
+
+
+def _owns_process() -> bool:
+    return any(Path(word).name == _SCRIPT for word in sys.orig_argv)
+
+
+def _fail_if_exited(program: asyncio.Task[Any]) -> None:
+    error = program.exception() if program.done() and not program.cancelled() else None
+    if isinstance(error, SystemExit) and not error.code:
+        pulumi.log.error(
+            "the program has called `sys.exit` before its hosts were registered\n"
+            "  next: remove that call, so that the program ends after its last line"
+        )
+        os._exit(_REPORTED)
 
 
 def _exit_if_refused(program: asyncio.Task[Any]) -> None:

@@ -111,6 +111,29 @@ def test_exit_code_0_is_not_enough(run, body):
     assert not run.results["test_a.py"].complete
 
 
+@pytest.mark.parametrize("body", ["pytest.exit('early', 0)", "os._exit(0)"])
+def test_a_job_of_unknown_size_that_ends_early_fails(run, body):
+    run.check([module(f"def test_a(): ...\ndef test_b(): {body}\ndef test_c(): assert 0")], lanes=1)
+    assert run.results["test_a.py"].failed == ["test_a.py ended before its last test"]
+
+
+def test_options_of_the_shell_deselect_no_test(run, monkeypatch):
+    monkeypatch.setenv("PYTEST_ADDOPTS", "-k one")
+    run.check([module("def test_one(): ...\ndef test_two(): assert 0")], lanes=1)
+    assert run.results["test_a.py"].failed == ["test_a.py::test_two"]
+
+
+def test_a_job_that_has_passed_on_edited_code_is_not_resumed(run, tmp_path):
+    first = Run(tmp_path / "results.json", tmp_path, is_same_code=lambda: not Path("edited").exists())
+    first.check([shell("before", "true"), shell("after", "touch edited")], lanes=1)
+    assert list(Run(tmp_path / "results.json", tmp_path, resume=True).results) == ["before"]
+
+
+def test_every_test_module_is_in_a_directory_that_the_suites_run():
+    folders = {path.relative_to(ROOT / "tests").parts[0] for path in (ROOT / "tests").rglob("test_*.py")}
+    assert folders == {"bmc", "engine", "lab", "unit"}
+
+
 def test_a_job_that_hangs_fails(run, monkeypatch):
     monkeypatch.setattr("tools.testing.run._TIMEOUT", 0)
     run.check([shell("hangs", "exec sleep 100")], lanes=1)
