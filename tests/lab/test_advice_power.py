@@ -117,7 +117,7 @@ def test_during_an_installation_status_says_that_it_waits(
     stack: LabStack, person: Person, running: list[RunningUp]
 ) -> None:
     stack.fleet["pools"]["web"]["generation"] = 2
-    stack.fleet["limits"] = {"abandon": [f"{WORKER}/diary_diary"]}  # no other host fits
+    stack.fleet["limits"]["abandon"] = [f"{WORKER}/diary_diary"]  # no other host fits
     update = RunningUp(stack)
     running.append(update)
     wait_for("the worker is installed anew", lambda: stack.lab.host(WORKER).status().installs == 2, seconds=300)

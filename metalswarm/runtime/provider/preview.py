@@ -107,8 +107,11 @@ class Preview:
         with self._lock:
             self._installed[host] = installed
 
-    def report(self, built: Built | None = None) -> Report:
-        """Describe all changes of this run."""
+    def report(self, built: Built | None = None, *, is_update: bool = False) -> Report:
+        """Describe all changes of this run.
+
+        :param is_update: the engine has compared resources, which it does not do in a destroy or a refresh.
+        """
         built = built or Built()
         with self._lock:
             old, new = self._plan
@@ -126,7 +129,7 @@ class Preview:
                 *describe_clusters(new, self._clusters),
                 *self._lines,
             ]
-            if not new.settings:
+            if is_update and not new.settings:
                 lines.append(Line("this summary may be incomplete, because `--target` leaves out the configuration"))
             if old.settings and edited:
                 lines += map(Line, describe_quiet_settings(last, now, alone=not lines))

@@ -180,7 +180,9 @@ def test_a_cluster_that_a_failed_update_has_not_deleted_is_named_again(fleet) ->
 def test_a_preview_with_a_target_and_without_the_settings_removes_nothing(fleet) -> None:
     process.preview = Preview()
     process.preview.note_plan(FleetPlan(), FleetPlan())
-    found = process.preview.report(built(fleet(HOOK, {"pools": {"web": {"on_leave": "reinstall"}}})))
+    state = built(fleet(HOOK, {"pools": {"web": {"on_leave": "reinstall"}}}))
+    assert not process.preview.report(state).lines
+    found = process.preview.report(state, is_update=True)
     assert found.lines == ("this summary may be incomplete, because `--target` leaves out the configuration",)
     assert not found.erased
 
