@@ -11,7 +11,7 @@ import subprocess
 import tempfile
 import time
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -19,7 +19,7 @@ from tools.cache import SHARED, ToolError, cached, say
 from tools.gotrim import Trim
 from tools.jobs import WAITING
 
-__all__ = ["COMPILER_FLAGS", "go_program", "module_file"]
+__all__ = ["COMPILER_FLAGS", "go_program"]
 
 COMPILER_FLAGS = "-gcflags=all=-dwarf=false -l -c=1"
 """Leave out debug information, which no program keeps, and inlining, which takes a quarter of the build."""
@@ -36,6 +36,7 @@ def go_program(
     tags: str = "disable_grpc_modules",
     cgo: bool = False,
     beside: Sequence[Path] = (),
+    shipped: Mapping[str, str] | None = None,
     trimmed: bool = False,
     prefix: str = "",
 ) -> Path:
@@ -47,6 +48,7 @@ def go_program(
     :param tags: build tags.
     :param cgo: with the parts in C, which need gcc.
     :param beside: files of this checkout that the program looks for in its own folder.
+    :param shipped: further such files, from the modules that it depends on: the path in each, by the module's name.
     :param trimmed: without the parts that `trim.toml` beside go.mod names.
     :param prefix: start of the name of the program's directory in the cache.
     :raises ToolError: the build failed; with the end of the compiler's output.
@@ -54,10 +56,12 @@ def go_program(
     name, key = module.name, hashlib.sha256()
     for path in sorted(path for path in module.rglob("*") if path.is_file()):
         key.update(path.read_bytes())
+    files = shipped or {}
+    key.update("".join(files.values()).encode())
     flags = f"-ldflags=-s -w -X {version_variable}={version}"
     folder = cached(
         f"{prefix}{name}-{version}-{key.hexdigest()[:12]}",
-        lambda draft: _build(module, package, tags, flags, draft / name, cgo=cgo, trimmed=trimmed),
+        lambda draft: _build(module, package, tags, flags, draft / name, files, cgo=cgo, trimmed=trimmed),
     )
     for path in beside:
         with suppress(FileExistsError):
@@ -66,28 +70,23 @@ def go_program(
     return folder / name
 
 
-def module_file(module: Path, dependency: str, version: str, path: str) -> Path:
-    """Return a copy of a file in a Go module that `module` depends on.
-
-    :param module: folder with go.mod, whose go.sum has the checksum of the dependency.
-    :raises ToolError: the download failed.
-    """
-    name = Path(path).name
-
-    def copy(draft: Path) -> None:
-        go, environment = _go(module.name)
-        found = json.loads("".join(_run([go, "mod", "download", "-json", dependency], module, environment)))
-        shutil.copyfile(Path(found["Dir"], path), draft / name)
-
-    return cached(f"{name}-{version}", copy) / name
-
-
-def _go(program: str, tags: str = "", *, cgo: bool = False) -> tuple[str, dict[str, str]]:
-    """Return the path of `go` and its environment for building a program."""
+def _build(
+    module: Path,
+    package: str,
+    tags: str,
+    flags: str,
+    binary: Path,
+    shipped: Mapping[str, str],
+    *,
+    cgo: bool,
+    trimmed: bool,
+) -> None:
     go = shutil.which("go")
     if go is None:
-        next_step = f"install Go 1.25 or newer (https://go.dev/dl/), or {program} itself, and add its folder to PATH"
-        raise ToolError(f"building {program}", seen="no `go` on PATH", next_step=next_step)
+        next_step = (
+            f"install Go 1.25 or newer (https://go.dev/dl/), or {binary.name} itself, and add its folder to PATH"
+        )
+        raise ToolError(f"building {binary.name}", seen="no `go` on PATH", next_step=next_step)
     environment = {
         **os.environ,
         "CGO_ENABLED": str(int(cgo)),
@@ -100,12 +99,10 @@ def _go(program: str, tags: str = "", *, cgo: bool = False) -> tuple[str, dict[s
     if not os.access(home, os.W_OK):
         # Go keeps its files there.
         environment |= {"GOCACHE": str(SHARED / "go" / "build"), "GOMODCACHE": str(SHARED / "go" / "modules")}
-    return go, environment
-
-
-def _build(module: Path, package: str, tags: str, flags: str, binary: Path, *, cgo: bool, trimmed: bool) -> None:
-    go, environment = _go(binary.name, tags, cgo=cgo)
     say("fetching Go modules")
+    for dependency, path in shipped.items():
+        source = Path(_download(go, dependency, module, environment)["Dir"], path)
+        shutil.copyfile(source, binary.with_name(source.name))
     with tempfile.TemporaryDirectory(dir=binary.parent) as work, (SHARED / "go-build.lock").open("w") as lock:
         if trimmed:
             module = _trimmed(go, module, Path(work), environment)
@@ -120,12 +117,17 @@ def _build(module: Path, package: str, tags: str, flags: str, binary: Path, *, c
 def _trimmed(go: str, module: Path, work: Path, environment: dict[str, str]) -> Path:
     """Return a copy of `module` in `work` that builds from trimmed sources."""
     trim = Trim.read(module / "trim.toml")
-    found = json.loads("".join(_run([go, "mod", "download", "-json", trim.module], work, environment)))
+    found = _download(go, trim.module, work, environment)
     copy = work / module.name
     shutil.copytree(module, copy)
     trim.copy(Path(found["Dir"]), found["Sum"], copy / "source")
     _run([go, "mod", "edit", f"-replace={found['Path']}=./source"], copy, environment)
     return copy
+
+
+def _download(go: str, module: str, folder: Path, environment: dict[str, str]) -> dict[str, str]:
+    """Fetch a module, and return its path, folder and checksum as `go` names them."""
+    return dict(json.loads("".join(_run([go, "mod", "download", "-json", module], folder, environment))))
 
 
 def _run(command: list[str], folder: Path, environment: dict[str, str], total: int = 0) -> list[str]:

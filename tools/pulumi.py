@@ -13,7 +13,7 @@ import urllib.request
 from pathlib import Path
 
 from tools.cache import ROOT, ToolError, cached, is_cached, say
-from tools.gobuild import go_program, module_file
+from tools.gobuild import go_program
 
 __all__ = ["pulumi"]
 
@@ -48,14 +48,13 @@ def pulumi(*, complete: bool = False) -> Path:
             return cached(official, lambda folder: unpack_release(url, release[1], folder)) / "pulumi"
         except OSError as error:
             say(f"Pulumi {VERSION} cannot be downloaded ({error}): building it instead")
-    module = ROOT / "tools" / "go" / "pulumi"
-    script = module_file(module, "github.com/pulumi/pulumi/sdk/v3", f"v{VERSION}", f"python/cmd/{_LANGUAGE_HOST}-exec")
     return go_program(
-        module,
+        ROOT / "tools" / "go" / "pulumi",
         "github.com/pulumi/pulumi/pkg/v3/cmd/pulumi",
         f"v{VERSION}",
         version_variable="github.com/pulumi/pulumi/sdk/v3/go/common/version.Version",
-        beside=[script, *(ROOT / "tools" / path for path in _STAND_INS)],
+        beside=[ROOT / "tools" / path for path in _STAND_INS],
+        shipped={"github.com/pulumi/pulumi/sdk/v3": f"python/cmd/{_LANGUAGE_HOST}-exec"},
         trimmed=not complete,
         prefix=prefix,
     )

@@ -92,7 +92,9 @@ class Thing(dynamic.Resource, module="probe", name="Thing"):
 
 
 def program(kind: str, count: int = 1) -> str:
-    return f"import parts\nfor i in range({count}):\n    parts.Thing(f'thing{{i}}', parts.{kind}())\n"
+    # As `metalswarm.run` and the components do.
+    start = "from metalswarm.runtime.program.exiting import exit_cleanly\nexit_cleanly()\n"
+    return f"{start}import parts\nfor i in range({count}):\n    parts.Thing(f'thing{{i}}', parts.{kind}())\n"
 
 
 @pytest.fixture
