@@ -113,6 +113,7 @@ class _Collection:
         self._mocked = isinstance(sdk.get_monitor(), MockMonitor)
         if not self._mocked:
             trim(os.environ)
+            exit_cleanly()
             refuse_early_exit()
         try:
             pulumi.run(self._after_last_line)
@@ -181,7 +182,6 @@ class _Collection:
 
 def _open_collection() -> _Collection:
     """Return the collection of this run. The stack holds it, because one process can run several programs."""
-    exit_cleanly()
     stack = sdk.get_root_resource()
     if not isinstance(stack, pulumi.ComponentResource):
         raise pulumi.RunError(

@@ -79,11 +79,13 @@ class _Results:
         self._path = path
 
     def pytest_sessionstart(self, session) -> None:
-        self._session = session
+        self._uncounted = session
 
     def pytest_runtest_logstart(self) -> None:
         # The runner compares this number with the results, because a test can end pytest with exit code 0.
-        self._path.with_suffix(".size").write_text(str(self._session.testscollected))
+        if self._uncounted:
+            self._path.with_suffix(".size").write_text(str(self._uncounted.testscollected))
+            self._uncounted = None
 
     def pytest_runtest_logreport(self, report) -> None:
         if report.when == "call" or not report.passed:

@@ -29,7 +29,7 @@ from metalswarm.wait import Run
 
 __all__ = ["app"]
 
-app = typer.Typer(rich_markup_mode=None)
+app = typer.Typer()
 
 # Temporary profile name of the key; the settings use the name in --profile.
 PROFILE = "adopt"

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 __all__ = ["app"]
 
-app = typer.Typer(rich_markup_mode=None)
+app = typer.Typer()
 
 _LABELS = {"bmc": "BMC", "boot": "boot override", "ssh": "SSH"}
 

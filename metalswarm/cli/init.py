@@ -13,6 +13,7 @@ from metalswarm.cli.arguments import check_name
 from metalswarm.errors import InputError
 from metalswarm.local_files import create_files, refuse_existing
 from metalswarm.manual import settings_page
+from metalswarm.project import server_list
 from metalswarm.project.ci_files import ci_files, repository_steps
 from metalswarm.project.new_project import complete_project, new_project
 from metalswarm.project.pulumi_cli import find_project
@@ -28,7 +29,7 @@ from metalswarm.settings.validate import natural
 
 __all__ = ["app"]
 
-app = typer.Typer(rich_markup_mode=None)
+app = typer.Typer()
 
 _INVENTORY_NOTES = {"defaults": "For BMCs with Redfish, set `protocol: redfish`."}
 _STACK_NOTES = {
@@ -70,9 +71,6 @@ def init(
 
     In a folder without a Pulumi project, it creates one. In another one, it adds what Metalswarm needs.
     """
-    # Imported here, because `metalswarm --help` loads this module too.
-    from metalswarm.project import server_list
-
     check_name("--stack", stack)
     project = find_project(Path.cwd())
     root = Path(os.path.relpath(project or Path.cwd()))

@@ -12,7 +12,7 @@ from metalswarm.cli.interrupt import begin_run
 
 __all__ = ["app"]
 
-app = typer.Typer(rich_markup_mode=None)
+app = typer.Typer()
 
 Speeds = Mapping[str, Mapping[str, int]]
 

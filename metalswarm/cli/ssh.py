@@ -26,7 +26,7 @@ _POLL_SECONDS = 0.1
 # A person waits for the answer, so a host that is off is reported sooner than in an update.
 _CONNECT_SECONDS = 20.0
 
-app = typer.Typer(rich_markup_mode=None)
+app = typer.Typer()
 
 
 @app.command(context_settings={"allow_interspersed_args": False})

@@ -26,7 +26,6 @@ from metalswarm.swarm.drain import (
     await_empty,
     await_whole,
     drain_replaced,
-    read_steady,
     services_whole_on,
 )
 from metalswarm.swarm.managers import ReachableManagers
@@ -35,6 +34,7 @@ from metalswarm.swarm.placement import stuck_policy
 from metalswarm.swarm.plan import LocalState
 from metalswarm.swarm.returning import is_global
 from metalswarm.swarm.state import View
+from metalswarm.swarm.steady import read_steady
 from metalswarm.trials import Layer
 from metalswarm.volumes.binding import bind_before_drain
 from metalswarm.wait import Pending, wait_until
@@ -182,9 +182,9 @@ class _Disruption:
 
         def probe() -> bool | Pending:
             answers = self.health.learn() is not None
-            # A restart of the engine is the repair.
-            accepted = self.layer is Layer.ENGINE or self._is_repair or self._is_forced()
             if self.health.is_hung and self.health.cluster:
+                # A restart of the engine is the repair.
+                accepted = self.layer is Layer.ENGINE or self._is_repair or self._is_forced()
                 return Pending("it runs, but does not answer", last=False if accepted else ...)
             return answers
 

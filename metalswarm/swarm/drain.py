@@ -5,34 +5,32 @@ from __future__ import annotations
 import shlex
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from datetime import datetime
 from typing import Any
 
 from metalswarm.advice import on_host, restart_docker
 from metalswarm.consul.register import SERF_CHECK
 from metalswarm.context import Context
-from metalswarm.docker.api import DockerApi, EngineRefused
+from metalswarm.docker.api import DockerApi
 from metalswarm.errors import ClusterError, PlanRefused
 from metalswarm.locks import cluster_lock
 from metalswarm.settings.spec import OnStuck
 from metalswarm.swarm.advice import advise, read_swarm
-from metalswarm.swarm.listing import read_candidates, read_services, read_tasks, service_of, task_of
+from metalswarm.swarm.listing import read_candidates, read_services, read_tasks, task_of
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.nodes import change
 from metalswarm.swarm.placement import (
     Stuck,
-    Task,
     cause_of,
     left_on,
     not_elsewhere,
     only_here,
     stuck_policy,
 )
-from metalswarm.swarm.replicas import Replicas, count_replicas
-from metalswarm.swarm.returning import is_global, restarted, steady_on
+from metalswarm.swarm.replicas import Replicas
 from metalswarm.swarm.services import replace_tasks
 from metalswarm.swarm.spec import DRAINED_LABEL, HOST_LABEL, NodeSpec, SwarmRecord
 from metalswarm.swarm.state import observe_view
+from metalswarm.swarm.steady import read_replicas
 from metalswarm.wait import Deadline, Pending, wait_until
 
 __all__ = [
@@ -45,8 +43,6 @@ __all__ = [
     "drain",
     "drain_replaced",
     "read_replicas",
-    "read_steady",
-    "read_steady_globals",
     "refuse_needed",
     "refuse_needed_host",
     "returns",
@@ -280,51 +276,6 @@ def _following_policy(ctx: Context, spec: NodeSpec, manager: DockerApi, node: st
         raise
 
 
-def read_replicas(manager: DockerApi, node: str) -> tuple[Replicas, ...]:
-    """Read the running replicas of all services that run on a node, except those that keep crashing there."""
-    entries, tasks = _running_on(manager, node)
-    crashing = {task.service for task in restarted(tasks) if task.node == node}
-    if crashing:
-        crashing -= steady_on(tasks, node, _clock(manager))
-    services = [service_of(entry) for entry in entries if entry["ID"] not in crashing]
-    everywhere = {str(entry["ID"]) for entry in entries if is_global(entry)}
-    return count_replicas(services, tasks, read_candidates(manager), node, everywhere) if services else ()
-
-
-def read_steady(manager: DockerApi, node: str) -> frozenset[str]:
-    """Read the IDs of the services that work on a node."""
-    _, tasks = _running_on(manager, node)
-    return steady_on(tasks, node, _clock(manager)) if tasks else frozenset()
-
-
-def read_steady_globals(manager: DockerApi) -> tuple[str, ...]:
-    """Read the IDs of the global services that work on some node."""
-    ids = [str(entry["ID"]) for entry in manager.services() if is_global(entry)]
-    if not ids:
-        return ()
-    tasks, now = read_tasks(manager, ids), _clock(manager)
-    by_node: dict[str | None, list[Task]] = {}
-    for task in tasks:
-        by_node.setdefault(task.node, []).append(task)
-    return tuple(sorted({id_ for node, own in by_node.items() if node for id_ in steady_on(own, node, now)}))
-
-
-def _running_on(manager: DockerApi, node: str) -> tuple[list[Mapping[str, Any]], tuple[Task, ...]]:
-    """Read the services that run on a node, and their tasks on all nodes."""
-    ids = {task.get("ServiceID") for task in manager.tasks(node) if task["Status"]["State"] == "running"}
-    entries = [entry for entry in manager.services() if entry["ID"] in ids] if ids else []
-    try:
-        return entries, read_tasks(manager, [entry["ID"] for entry in entries])
-    except EngineRefused as error:
-        if error.status != 404:
-            raise
-        return _running_on(manager, node)  # one of them was removed meanwhile
-
-
-def _clock(manager: DockerApi) -> datetime:
-    return datetime.fromisoformat(manager.info()["SystemTime"])
-
-
 def drain_replaced(
     ctx: Context,
     cluster: str,
@@ -355,14 +306,10 @@ def drain_replaced(
             # After a restart of the leader, nodes are unknown until they report to it or count as down.
             if closed and any(entry["Status"]["State"] == "unknown" for entry in manager.nodes()):
                 changing |= closed
-            last = [
-                each
-                for each in found
-                if each.are_last(changing) and not (each.service.id in placed and _is_updated(manager, each.service.id))
-            ]
+            updates = {service: _update_state(manager, service) for service in placed}
+            last = [each for each in found if each.are_last(changing) and updates.get(each.service.id) != "completed"]
             # Swarm may put a new task on this node too. If the drain ends it, Swarm takes the update for failed.
-            moving = any(_update_state(manager, service) == "updating" for service in placed)
-            if not last and moving and deadline.remaining > _LAST_PROBE_SECONDS:
+            if not last and "updating" in updates.values() and deadline.remaining > _LAST_PROBE_SECONDS:
                 return Pending("Swarm is still placing replicas")
             if not last:
                 drain()
@@ -413,10 +360,6 @@ def _place_again(ctx: Context, manager: DockerApi, node: str, services: Collecti
 def _update_state(manager: DockerApi, service: str) -> str:
     """Return the state of a service's last update. It is empty for a moment after each change."""
     return str(((manager.service(service) or {}).get("UpdateStatus") or {}).get("State") or "")
-
-
-def _is_updated(manager: DockerApi, service: str) -> bool:
-    return _update_state(manager, service) == "completed"
 
 
 def _leader_changes(ctx: Context, cluster: str, manager: DockerApi, host: str) -> bool:

@@ -19,7 +19,6 @@ from metalswarm.errors import ClusterError, PlanRefused
 from metalswarm.locks import Disrupt, at_once, cluster_lock, timeout
 from metalswarm.settings.access import with_port
 from metalswarm.swarm.addresses import observe_move
-from metalswarm.swarm.drain import read_steady_globals
 from metalswarm.swarm.engine import await_local, initialise, join, join_addresses, leave
 from metalswarm.swarm.gates import before_demotion
 from metalswarm.swarm.images import copy_recorded
@@ -42,6 +41,7 @@ from metalswarm.swarm.plan import (
 )
 from metalswarm.swarm.spec import NodeResult, NodeSpec, SwarmRecord, merged_labels
 from metalswarm.swarm.state import Local, Node, OwnEngine, View, observe_view
+from metalswarm.swarm.steady import read_steady_globals
 from metalswarm.wait import Deadline, Pending, wait_until
 
 __all__ = ["change_role", "ensure_node"]

@@ -50,9 +50,7 @@ def read_built(owner: str) -> Built:
         Resource(one.host, one.kind, one.props) for one in process.unsaved.earlier(owner).values() if one.host
     )
     if (resources := _resources(owner)) is None:
-        process.session.warn(
-            "the state cannot be read, so this preview may omit removals that an earlier update has left"
-        )
+        process.warn("the state cannot be read, so this preview may omit removals that an earlier update has left")
         return Built(None, killed)
     outputs = [(kind, one.get("outputs") or {}) for kind, one in resources if one["type"].startswith(_OURS)]
     stored = tuple(Resource(str(props["host"]), kind, props) for kind, props in outputs if "host" in props)
