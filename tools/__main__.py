@@ -16,7 +16,7 @@ from tools.gobuild import go_program
 from tools.jobs import run_jobs
 from tools.machine import require
 from tools.prepare import preparation
-from tools.pulumi import pulumi
+from tools.pulumi import newest_pulumi, pulumi
 from tools.testing.commands import SUITES, run_tests, summarize
 
 CONSUL_VERSION = "1.15.4"
@@ -75,6 +75,7 @@ def demo(*options: str) -> None:
 COMMANDS: Mapping[str, Callable[[], Path | None]] = {
     "pulumi": lambda: pulumi(complete=True),
     "lab-pulumi": pulumi,
+    "newest-pulumi": newest_pulumi,
     "docker": docker_plugin,
     "docker-plugin": build_docker_plugin,
     "gitea": gitea,

@@ -15,9 +15,10 @@ from pathlib import Path
 from tools.cache import ROOT, ToolError, cached, is_cached, say
 from tools.gobuild import go_program
 
-__all__ = ["pulumi"]
+__all__ = ["newest_pulumi", "pulumi"]
 
 VERSION = "3.259.0"
+NEWEST_VERSION = "3.280.0"
 
 # Published with the release.
 RELEASES = {
@@ -48,14 +49,26 @@ def pulumi(*, complete: bool = False) -> Path:
             return cached(official, lambda folder: unpack_release(url, release[1], folder)) / "pulumi"
         except OSError as error:
             say(f"Pulumi {VERSION} cannot be downloaded ({error}): building it instead")
+    return _built("pulumi", VERSION, prefix, trimmed=not complete)
+
+
+def newest_pulumi() -> Path:
+    """Return the path of the newest CLI that is tested, built from its Go module.
+
+    :raises ToolError: the build failed.
+    """
+    return _built("newest/pulumi", NEWEST_VERSION, "lab-", trimmed=True)
+
+
+def _built(module: str, version: str, prefix: str, *, trimmed: bool) -> Path:
     return go_program(
-        ROOT / "tools" / "go" / "pulumi",
+        ROOT / "tools" / "go" / module,
         "github.com/pulumi/pulumi/pkg/v3/cmd/pulumi",
-        f"v{VERSION}",
+        f"v{version}",
         version_variable="github.com/pulumi/pulumi/sdk/v3/go/common/version.Version",
         beside=[ROOT / "tools" / path for path in _STAND_INS],
         shipped={"github.com/pulumi/pulumi/sdk/v3": f"python/cmd/{_LANGUAGE_HOST}-exec"},
-        trimmed=not complete,
+        trimmed=trimmed,
         prefix=prefix,
     )
 

@@ -146,7 +146,7 @@ def _long(run: Run, folder: str | None, minutes: float | None, since: float | No
     jobs = preparation(for_tests=True, emulated=True)
     if not (minutes or folder):
         # A test would otherwise spend the minutes of its job on these builds.
-        jobs += [tool(name, name, seconds=300) for name in ("gitea", "gitea-runner", "docker-plugin")]
+        jobs += [tool(name, name, seconds=300) for name in ("gitea", "gitea-runner", "docker-plugin", "newest-pulumi")]
     if _prepared(run, jobs):
         checks = [_of_group(group) for group in groups]
         until = (since or time.monotonic()) + minutes * 60 if minutes else None

@@ -11,9 +11,9 @@ __all__ = ["create_stack"]
 _ENTRY = "from tests.engine.fakemetal.links import name_program\n\nname_program()\n"
 
 
-def create_stack(folder: Path, pulumi: Path, name: str = "dev") -> Project:
+def create_stack(folder: Path, pulumi: Path, name: str = "dev", virtualenv: Path = Project.virtualenv) -> Project:
     """Create a stack; its inventory and its fleet document are left to the caller."""
-    project = Project(folder, pulumi, "metalswarm", stack=name)
+    project = Project(folder, pulumi, "metalswarm", stack=name, virtualenv=virtualenv)
     project.environment |= {
         "FAKE_METAL": str(folder),
         "PULUMI_CONTINUE_ON_ERROR": "true",
