@@ -89,6 +89,17 @@ def stack(lab: Lab, pulumi_bin: Path, tmp_path_factory: pytest.TempPathFactory) 
 @pytest.fixture
 def shop(stack: LabStack) -> dict[str, Any]:
     """Return the service `web` of the Compose file, to be edited before :func:`deploy`."""
+    return write_stacks(stack)
+
+
+@pytest.fixture(scope="module")
+def deployed(stack: LabStack) -> None:
+    """Deploy the stacks, for the tests that run without the first ones."""
+    write_stacks(stack)
+    stack.up().expect()
+
+
+def write_stacks(stack: LabStack) -> dict[str, Any]:
     document = copy.deepcopy(SHOP)
     stack.fleet["clusters"]["blue"]["stacks"] = {"shop": "stacks/shop.yml", "base": "stacks/base.yml"}
     write(stack, "base.yml", BASE)
@@ -202,6 +213,8 @@ def test_what_was_changed_by_hand_is_named_and_mended(stack: LabStack, shop: dic
     assert set(stack.up().expect().changes) == {"same"}
 
 
+@pytest.mark.job("deployed")
+@pytest.mark.usefixtures("deployed")
 def test_a_network_is_replaced_while_its_services_are_stopped(stack: LabStack, shop: dict[str, Any]) -> None:
     base = copy.deepcopy(BASE)
     base["networks"]["public"]["ipam"]["config"][0]["subnet"] = "172.31.9.0/24"
@@ -213,6 +226,8 @@ def test_a_network_is_replaced_while_its_services_are_stopped(stack: LabStack, s
     stack.up().expect()
 
 
+@pytest.mark.job("deployed")
+@pytest.mark.usefixtures("deployed")
 def test_services_of_others_are_never_changed(stack: LabStack, shop: dict[str, Any]) -> None:
     before = tasks(stack)
     template = {"ContainerSpec": {"Image": IMAGE}}
@@ -228,6 +243,8 @@ def test_services_of_others_are_never_changed(stack: LabStack, shop: dict[str, A
     stack.up().expect()
 
 
+@pytest.mark.job("deployed")
+@pytest.mark.usefixtures("deployed")
 def test_a_stack_of_somebody_else_is_taken_over_only_with_all_of_its_services(
     stack: LabStack, shop: dict[str, Any]
 ) -> None:
@@ -261,6 +278,8 @@ def test_a_stack_of_somebody_else_is_taken_over_only_with_all_of_its_services(
     assert "monitoring_agent" not in services(stack)
 
 
+@pytest.mark.job("deployed")
+@pytest.mark.usefixtures("deployed")
 def test_a_refresh_without_a_manager_keeps_what_is_known(stack: LabStack, shop: dict[str, Any]) -> None:
     stack.ssh("n1", "systemctl stop docker.socket docker")
     try:
@@ -273,6 +292,8 @@ def test_a_refresh_without_a_manager_keeps_what_is_known(stack: LabStack, shop: 
     assert set(tasks(stack)) == {"n2", "n3"}
 
 
+@pytest.mark.job("deployed")
+@pytest.mark.usefixtures("deployed")
 def test_a_machine_without_the_docker_command_leaves_the_check_to_a_manager(
     stack: LabStack, shop: dict[str, Any]
 ) -> None:
@@ -295,6 +316,8 @@ def test_a_machine_without_the_docker_command_leaves_the_check_to_a_manager(
     assert set(stack.up().expect().changes) == {"same"}
 
 
+@pytest.mark.job("deployed")
+@pytest.mark.usefixtures("deployed")
 def test_data_of_services_of_release_4067d1b_stays(stack: LabStack) -> None:
     label = {OWNER_LABEL: "metalswarm/dev"}
     secret = secret_name("db-password", PASSWORD.encode(), base64.b64decode(SEED))
@@ -340,6 +363,8 @@ def test_data_of_services_of_release_4067d1b_stays(stack: LabStack) -> None:
     del stack.fleet["clusters"]["blue"]["workloads"]
 
 
+@pytest.mark.job("deployed")
+@pytest.mark.usefixtures("deployed")
 def test_removed_stacks_leave_nothing_behind(stack: LabStack) -> None:
     stack.fleet["clusters"]["blue"].pop("stacks", None)
     stack.up().expect()
