@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -187,6 +187,8 @@ class Context:
     :ivar fleet: all settings, resolved.
     :ivar credentials: secrets by profile.
     :ivar run: cancellation and progress of this operation.
+    :ivar known_guid: returns the GUID of a host's BMC in the stack's state, or an empty string. Raises
+        :class:`SettingsError` if the state cannot be read.
     """
 
     fleet: Fleet
@@ -196,6 +198,7 @@ class Context:
     _pins: Mapping[str, str] = field(default_factory=dict, repr=False, compare=False)
     _replaced: Collection[str] = field(default=(), repr=False, compare=False)
     _settled: Collection[str] = field(default=(), repr=False, compare=False)
+    known_guid: Callable[[str], str] = field(default=lambda host: "", repr=False, compare=False)
 
     @classmethod
     def open(
@@ -208,6 +211,7 @@ class Context:
         replaced: Collection[str] = (),
         settled: Collection[str] = (),
         folder: Path | None = None,
+        known_guid: Callable[[str], str] = lambda host: "",
     ) -> Context:
         """Make a context. Connections are made at first use.
 
@@ -218,7 +222,7 @@ class Context:
         :param folder: project folder; None for the current one.
         """
         pools = _Pools(fleet, credentials, folder or Path.cwd())
-        return cls(fleet, credentials, run, pools, {} if pins is None else pins, replaced, settled)
+        return cls(fleet, credentials, run, pools, {} if pins is None else pins, replaced, settled, known_guid)
 
     @property
     def ssh(self) -> SshPool:

@@ -21,7 +21,7 @@ from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
 from metalswarm.docker.data import data_folder
 from metalswarm.errors import SILENT, BmcError, HostError, PlanRefused
 from metalswarm.host.service import start, stop
-from metalswarm.machine.power import read_power
+from metalswarm.machine.power import other_machine, read_power
 from metalswarm.settings.access import with_port
 from metalswarm.swarm.contents import is_empty
 from metalswarm.swarm.engine import control_listen, leave
@@ -280,8 +280,11 @@ def _fence(ctx: Context, name: str) -> None:
     facts = ctx.fleet.facts(name)
     assert facts is not None
     assert facts.bmc is not None
-    ctx.run.progress(f"{name}: is powered off, because it runs but does not answer")
     with ctx.bmcs.open(facts.bmc, deadline=ctx.run.deadline(ctx.fleet.deadlines.power)) as bmc:
+        if other := other_machine(ctx, facts.bmc, bmc):
+            next_step = f"correct `hosts.{name}.bmc` in the inventory"
+            raise PlanRefused(f"is not switched off: {other}", host=name, next_step=next_step)
+        ctx.run.progress(f"{name}: is powered off, because it runs but does not answer")
         bmc.power_off(soft=0)
 
 

@@ -8,7 +8,8 @@ from typing import TypeVar
 
 from metalswarm.actions import Action, Verb
 from metalswarm.advice import continue_or_read_log
-from metalswarm.cluster.verdict import Wait
+from metalswarm.cluster.quorum import Rule, waives
+from metalswarm.cluster.verdict import Refuse, Wait
 from metalswarm.consul import spec as paths
 from metalswarm.consul.api import ConsulApi, ConsulRefused, ConsulSilent
 from metalswarm.consul.connect import dialable_servers, find_leader, leader_api, member_api
@@ -39,7 +40,7 @@ from metalswarm.consul.state import (
 )
 from metalswarm.consul.stopped import start_stopped_on
 from metalswarm.context import Context
-from metalswarm.errors import ClusterError
+from metalswarm.errors import ClusterError, PlanRefused
 from metalswarm.host.data import DataFolder, record_data, refuse_lost_data
 from metalswarm.host.failure import refuse_damaged
 from metalswarm.host.service import ensure_active
@@ -191,9 +192,9 @@ class _Ensuring:
         if self._is_current(files) and not self._birth_changed(files):
             self._settle()
             return
-        others = {} if files.formed else observe_others(self.ctx, self.spec)
-        wanted = tuple(dialable_servers(self.ctx, self.spec))
-        decision = decide_start(StartState(self.spec.host, wanted, files.formed, others))
+        decision = decide_start(self._start_state(files))
+        if isinstance(decision, Refuse):
+            raise PlanRefused(decision.reason, host=self.spec.host, next_step=decision.next_step)
         self.ctx.run.progress(f"{self.spec.host}: {decision.reason}")
         if files.active and isinstance(decision, Birth | JoinServers):
             self.ctx.run.record(Action(Verb.RESTART_CONSUL, self.spec.host))
@@ -209,6 +210,15 @@ class _Ensuring:
             write_config(self.ssh, self.installed, birth=False)
             self._start(restarted=False, deadline=self._deadline())
             self._settle()
+
+    def _start_state(self, files: LocalFiles) -> StartState:
+        ctx, spec = self.ctx, self.spec
+        asked = {} if files.formed else observe_others(ctx, spec)
+        others = {name: seen for name, seen in asked.items() if seen}
+        # The hosts of a new cluster do not answer while they are installed.
+        had_cluster = spec.known and not waives(ctx.fleet.overrides_of(spec.host), Rule.LAST)
+        silent = tuple(sorted(asked.keys() - others.keys())) if had_cluster else ()
+        return StartState(spec.host, tuple(dialable_servers(ctx, spec)), files.formed, others, silent)
 
     def _is_current(self, files: LocalFiles) -> bool:
         """Return True if the running agent needs no restart and shares the cluster's gossip key."""

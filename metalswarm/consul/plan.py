@@ -55,12 +55,14 @@ class StartState:
     :ivar wanted: wanted servers that are neither on hold nor lost, including this host.
     :ivar own_formed: this host has Raft data of an existing cluster.
     :ivar others: states of other hosts of the cluster that answered.
+    :ivar silent: hosts that did not answer, if this one was a client of a cluster that is not given up.
     """
 
     host: str
     wanted: tuple[str, ...]
     own_formed: bool
     others: Mapping[str, ServerState]
+    silent: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -85,13 +87,21 @@ class Resume:
     reason: str
 
 
-def decide_start(state: StartState) -> Birth | JoinServers | Resume:
+def decide_start(state: StartState) -> Birth | JoinServers | Resume | Refuse:
     """Decide how to start this server's agent."""
     if state.own_formed:
         return Resume("rejoining its Consul cluster")
     formed = sorted(name for name, seen in state.others.items() if name != state.host and seen.formed)
     if formed:
         return JoinServers(f"joining the Consul cluster of {', '.join(formed)}")
+    # With several servers, a bootstrap needs all of them, so a silent one prevents it.
+    if state.silent and len(state.wanted) == 1:
+        names = ", ".join(state.silent)
+        return Refuse(
+            f"does not start a new Consul cluster, because its former one may still run on {names}",
+            f"run `metalswarm doctor {state.silent[0]}`, which shows why it does not answer. If it is dead, set "
+            f"`hosts.{state.silent[0]}.lost: true` in the inventory",
+        )
     return Birth(len(state.wanted), f"bootstrapping a new Consul cluster of {len(state.wanted)} servers")
 
 

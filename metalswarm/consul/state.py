@@ -164,8 +164,8 @@ def refuse_foreign(ssh: Ssh, files: LocalFiles) -> None:
     )
 
 
-def observe_others(ctx: Context, spec: MemberSpec) -> dict[str, ServerState]:
-    """Ask other hosts if the cluster exists already. Hosts that do not answer in time are left out.
+def observe_others(ctx: Context, spec: MemberSpec) -> dict[str, ServerState | None]:
+    """Ask other hosts if the cluster exists already. None for those that do not answer in time.
 
     If only one server is wanted, every host of the cluster is asked, because there is no other server.
     """
@@ -177,8 +177,7 @@ def observe_others(ctx: Context, spec: MemberSpec) -> dict[str, ServerState]:
     if not names:
         return {}
     with ThreadPoolExecutor(max_workers=min(8, len(names))) as pool:
-        seen = dict(zip(names, pool.map(lambda name: _formed(ctx, spec, name), names), strict=True))
-    return {name: state for name, state in seen.items() if state is not None}
+        return dict(zip(names, pool.map(lambda name: _formed(ctx, spec, name), names), strict=True))
 
 
 def _formed(ctx: Context, spec: MemberSpec, host: str) -> ServerState | None:

@@ -14,7 +14,7 @@ from metalswarm.ssh.session import Ssh
 if TYPE_CHECKING:  # the client asks for the folder too
     from metalswarm.docker.api import DockerApi
 
-__all__ = ["data_folder", "read_data_folder", "refuse_lost_membership", "swarm_folder"]
+__all__ = ["data_folder", "read_data_folder", "refuse_lost_membership", "stranded_volumes", "swarm_folder"]
 
 
 # With userns-remap, an engine keeps its data in `<data-root>/<user>.<group>`. It writes to its swarm folder when it
@@ -27,6 +27,14 @@ last=$(cat -- "$3" 2>/dev/null || :)
 last=${last:-$root}
 latest=$(ls -td "$root/swarm" "$root"/[0-9]*.[0-9]*/swarm "$last/swarm" 2>/dev/null | head -n 1)
 printf %s "${latest:-$last/swarm}"
+"""
+
+
+_STRANDED = """
+[ -e "$1/swarm/docker-state.json" ] || exit 0
+for data in "$1"/volumes/*/_data; do
+  [ ! -d "$data" ] || [ -z "$(ls -A "$data")" ] || basename "${data%/_data}"
+done
 """
 
 
@@ -46,6 +54,14 @@ def data_folder(ssh: Ssh, data_root: str) -> DataFolder:
     :param data_root: see :func:`swarm_folder`.
     """
     return _data(str(PurePosixPath(swarm_folder(ssh, data_root)).parent))
+
+
+def stranded_volumes(ssh: Ssh, data_root: str) -> list[str]:
+    """Return the volumes with data on a host whose stopped engine is still in a swarm.
+
+    :param data_root: see :func:`swarm_folder`.
+    """
+    return ssh.script(_STRANDED, data_folder(ssh, data_root).path).stdout.split()
 
 
 def read_data_folder(api: DockerApi) -> DataFolder:

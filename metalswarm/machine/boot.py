@@ -108,6 +108,8 @@ def observe_boot(ctx: Context, spec: MachineSpec, records: HostRecords, *, probe
     """Read the data for the boot decision: power, ownership marker and host records."""
     on = spec.bmc is None or observe_power(ctx, spec.bmc) is Power.ON
     remembered = records.read(spec.host)
+    # The note of a probe is no comparison with the state.
+    confirmed = records.is_confirmed(spec.host) and not (remembered and remembered.probing)
     return BootState(
         host=spec.host,
         power_on=on,
@@ -120,7 +122,7 @@ def observe_boot(ctx: Context, spec: MachineSpec, records: HostRecords, *, probe
         has_bmc=spec.bmc is not None,
         remembered=remembered.installed if remembered else None,
         released_here=remembered is not None,
-        outdated=remembered is not None and not (remembered.armed or records.is_confirmed(spec.host)),
+        outdated=remembered is not None and not (remembered.armed or confirmed),
         wipe_remembered=bool(remembered and remembered.wipe),
         # An interrupted run may have started the host for its probe.
         probed=probed or bool(remembered and remembered.probing),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from metalswarm.context import Context, FencedHost
 from metalswarm.errors import SILENT, BmcError, HostError, HostFault
-from metalswarm.machine.power import switch_off
+from metalswarm.machine.power import other_machine, switch_off
 from metalswarm.settings.access import Access
 from metalswarm.ssh.session import Ssh
 
@@ -56,6 +56,8 @@ def _fence(ctx: Context, host: str) -> FencedHost:
     ctx.run.progress(f"{host}: does not answer; cutting its power before others replace it")
     try:
         with ctx.bmcs.open(facts.bmc, deadline=ctx.run.deadline(ctx.fleet.deadlines.power)) as bmc:
+            if other := other_machine(ctx, facts.bmc, bmc):
+                return FencedHost(f"does not answer, and {other}", proven=False)
             # A system that does not answer would not shut down either.
             switch_off(ctx, host, bmc, soft=False)
     except BmcError as error:

@@ -194,7 +194,9 @@ def _decide(state: BootState, ours: _Ours | None) -> Decision:
     if state.generation == 0:
         return _as_it_is(state, ours)
     installs = ours is not None and (ours.wipe or ours.generation < state.generation)
-    if installs and state.outdated and not (state.power_on or state.probed):
+    if installs and state.outdated and isinstance(state.marker, MissingMarker):
+        if state.power_on or state.probed:
+            return _running_unknown(state)
         return Probe("is off, and another workstation may have installed it since its last update here")
     if ours and ours.wipe:
         return Install("left its last pool with on_leave: reinstall", cycle=state.power_on)

@@ -6,8 +6,10 @@ from dataclasses import replace
 
 from metalswarm.actions import Action, Verb
 from metalswarm.bmc.interface import Bmc, BootTarget, Power, restoring
+from metalswarm.cluster.quorum import Rule, waives
 from metalswarm.context import Context
-from metalswarm.errors import HostError, HostFault
+from metalswarm.errors import HostError, HostFault, SettingsError
+from metalswarm.host.identity import accept_metal, other_bmc
 from metalswarm.host.marker import Marker
 from metalswarm.machine.boot_device import request_boot, request_network_boot
 from metalswarm.machine.install import await_install, boot_installer, end_install
@@ -21,6 +23,7 @@ from metalswarm.wait import Pending, wait_until
 
 __all__ = [
     "keep_power",
+    "other_machine",
     "power_off_seconds",
     "reach_power",
     "read_power",
@@ -51,6 +54,38 @@ def switch_off(ctx: Context, host: str, bmc: Bmc, *, soft: bool = True) -> None:
     bmc.power_off(soft=ctx.fleet.deadlines.shutdown if soft else 0)
 
 
+def other_machine(ctx: Context, address: BmcAddress, bmc: Bmc) -> str:
+    """Return a reason if another machine's BMC answers at this address, as after a change of DHCP leases.
+
+    :raises HostError: the stack's state, which has the GUID to compare with, cannot be read.
+    """
+    seen = bmc.guid()
+    if not seen or waives(ctx.fleet.overrides_of(address.host), Rule.IDENTITY):
+        return ""
+    try:
+        other = other_bmc(ctx.known_guid(address.host), seen, address=address.address)
+    except SettingsError as error:
+        raise HostError(
+            f"its power is not changed: it is unknown whether the BMC at {address.address} is still its own",
+            fault=HostFault.NOT_OURS,
+            host=address.host,
+            seen=error.problems[0],
+            next_step="make `pulumi stack export` work, or switch the host by hand",
+        ) from None
+    return other.reason if other else ""
+
+
+def _refuse_other_machine(ctx: Context, spec: MachineSpec, address: BmcAddress, bmc: Bmc) -> None:
+    if other := other_machine(ctx, address, bmc):
+        raise HostError(
+            f"{other}; its power is not changed",
+            fault=HostFault.NOT_OURS,
+            host=spec.host,
+            next_step=f"correct `hosts.{spec.host}.bmc` in the inventory. If the server, its mainboard or its BMC was "
+            f"replaced, {accept_metal(spec.host, spec.assignment)}",
+        )
+
+
 def _visit_seconds(ctx: Context, spec: MachineSpec) -> float:
     return power_off_seconds(ctx) if spec.power is PowerState.OFF else ctx.fleet.deadlines.power
 
@@ -74,15 +109,16 @@ def keep_power(ctx: Context, spec: MachineSpec, records: HostRecords, *, moved: 
         return PowerState.ON.value
     with ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(_visit_seconds(ctx, spec))) as bmc:
         now = bmc.power()
-        if moved:
+        if moved or now.value == spec.power.value:
             return now.value
-        if spec.power is PowerState.ON and now is Power.OFF:
+        _refuse_other_machine(ctx, spec, spec.bmc, bmc)
+        if now is Power.OFF:
             record = records.read(spec.host)
             if bmc.boot_device().installs and not (record and record.armed == spec.incarnation):
                 ctx.run.progress(f"{spec.host}: its BMC had a pending network boot, which was removed")
                 request_boot(ctx, bmc, spec, BootTarget(spec.boot_device.value), once=False)
             switch_on(ctx, spec.host, bmc)
-        elif spec.power is PowerState.OFF and now is Power.ON:
+        else:
             switch_off(ctx, spec.host, bmc)
     return spec.power.value
 
@@ -140,6 +176,7 @@ def release_power(ctx: Context, spec: MachineSpec, what: OnLeave) -> None:
 
     :param what: keep the power, switch it off (soft, then hard), or reinstall the host and leave it running.
     :raises BmcError: the BMC does not answer, unless the inventory sets `lost: true`.
+    :raises HostError: NOT_OURS: the BMC that should reinstall the host belongs to another machine.
     """
     if spec.bmc is None or what is OnLeave.KEEP or spec.lost:
         return
@@ -147,12 +184,24 @@ def release_power(ctx: Context, spec: MachineSpec, what: OnLeave) -> None:
     if death is not None and death.other_system:
         ctx.run.progress(f"{spec.host}: {death.how}; its power is not changed")
         return
-    if what is OnLeave.REINSTALL:
-        boot_installer(ctx, spec)
     with ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(power_off_seconds(ctx))) as bmc:
+        other = other_machine(ctx, spec.bmc, bmc)
         if what is OnLeave.OFF:
-            switch_off(ctx, spec.host, bmc)
+            if other:
+                ctx.run.progress(f"{spec.host}: {other}; its power is not changed")
+            else:
+                switch_off(ctx, spec.host, bmc)
             return
+    if other:
+        raise HostError(
+            f"{other}, so it is not reinstalled",
+            fault=HostFault.NOT_OURS,
+            host=spec.host,
+            next_step=f"give the BMC of {spec.host} its former address. To remove the host without erasing its disks, "
+            f"set `hosts.{spec.host}.lost: true` in the inventory",
+        )
+    boot_installer(ctx, spec)
+    with ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(power_off_seconds(ctx))) as bmc:
         request_network_boot(ctx, bmc, spec)
         if bmc.power() is Power.ON:
             bmc.power_cycle()

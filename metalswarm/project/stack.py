@@ -34,6 +34,7 @@ from metalswarm.status.last_update import (
     compared_fleet,
     deployed_services,
     fleet_of_program,
+    saved_guid,
     saved_host_keys,
 )
 from metalswarm.wait import Run
@@ -226,7 +227,9 @@ def open_context(fleet: Fleet, credentials: Credentials, run: Run, stack: Stack 
     data = fleet.data(stack.folder)
     check_data(data, stack.folder)
     keys = _host_keys(stack, fleet, HostRecords(data.records))
-    return Context.open(fleet, credentials, run, folder=stack.folder, pins=keys)
+    return Context.open(
+        fleet, credentials, run, folder=stack.folder, pins=keys, known_guid=lambda host: saved_guid(stack.state(), host)
+    )
 
 
 def _host_keys(stack: Stack, fleet: Fleet, records: HostRecords) -> HostKeys:

@@ -20,6 +20,7 @@ __all__ = [
     "deployed_services",
     "fleet_of_program",
     "resource_outputs",
+    "saved_guid",
     "saved_host_keys",
     "was_updated",
 ]
@@ -68,6 +69,12 @@ def saved_host_keys(state: Mapping[str, Any]) -> dict[str, str]:
     """
     ready = resource_outputs(state, "HostReady")
     return {found["host"]: found["host_key"] for found in ready if found.get("host_key")}
+
+
+def saved_guid(state: Mapping[str, Any], host: str) -> str:
+    """Return the GUID that the last update found on a host's BMC; empty if there is none."""
+    found = (one.get("bmc_guid") for one in resource_outputs(state, "BootDevice") if one.get("host") == host)
+    return str(next(found, None) or "")
 
 
 def resource_outputs(state: Mapping[str, Any], kind: str) -> Iterator[Mapping[str, Any]]:

@@ -7,13 +7,14 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
 
 from metalswarm.actions import Action, Verb
-from metalswarm.advice import quorum_lost
+from metalswarm.advice import on_host, quorum_lost
 from metalswarm.cluster.quorum import Rule, waives
 from metalswarm.cluster.verdict import Wait
 from metalswarm.context import Context, FencedHost
 from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
 from metalswarm.docker.config import remove_swarm_port
-from metalswarm.errors import Cancelled, ClusterError, MetalError
+from metalswarm.docker.data import stranded_volumes
+from metalswarm.errors import Cancelled, ClusterError, MetalError, PlanRefused
 from metalswarm.host.service import observe_unit
 from metalswarm.locks import cluster_lock, timeout
 from metalswarm.machine.fencing import connect_or_fence
@@ -183,6 +184,7 @@ class _Leaver:
         recorded = record.swarm if record else None
         if view is None and recorded is not None and not self.destroying_cluster:
             if self.abandon_data and (local is None or local.state is LocalState.INACTIVE):
+                self._refuse_stranded()
                 return ()
             return self._no_manager(recorded)
         self.unanswered = None
@@ -214,6 +216,17 @@ class _Leaver:
             if waits:
                 return Pending(waits)
         return planned
+
+    def _refuse_stranded(self) -> None:
+        """Refuse to give up the only manager while it has volumes, which move only if its engine runs."""
+        if self.ssh and (names := stranded_volumes(self.ssh, self.ctx.fleet.docker.data_root)):
+            raise PlanRefused(
+                "its Docker Engine does not run, so its volumes cannot move to another host",
+                host=self.host,
+                seen=f"volumes with data: {', '.join(names)}",
+                next_step=f"run {on_host(self.host, 'systemctl start docker')}. To give up this data, set "
+                f"`hosts.{self.host}.lost: true` in the inventory",
+            )
 
     def _no_manager(self, swarm: str) -> Pending:
         """Return Pending for the deadline `swarm`, which is long enough for a leader election. Then raise an error."""

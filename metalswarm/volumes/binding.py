@@ -14,7 +14,7 @@ from metalswarm.volumes.copies import Volume, find_copies, off_limits
 from metalswarm.volumes.hosts import RunNotes, list_hosts
 from metalswarm.volumes.move import finish_moves
 from metalswarm.volumes.observe import Seen
-from metalswarm.volumes.plan import Doubt, find_groups, give_up, is_abandoned, locate
+from metalswarm.volumes.plan import Doubt, find_groups, give_up, is_abandoned, locate, locate_outside
 from metalswarm.volumes.record import Record
 from metalswarm.volumes.spec import Binding, Copy, Group
 
@@ -96,7 +96,10 @@ def _confirm(record: Record, seen: Seen, groups: Mapping[str, Group], hosts: Col
 def _search(record: Record, seen: Seen, groups: Mapping[str, Group]) -> dict[str, Doubt]:
     """Look for volumes on all hosts, and record those that exist. Return the doubts by volume."""
     ctx, doubts = record.ctx, {}
-    hosts = {host.name: host for host in list_hosts(ctx, record.cluster, seen) if host.node}
+    members = list_hosts(ctx, record.cluster, seen)
+    hosts = {host.name: host for host in members if host.node}
+    # A deployment waits for the hosts that are about to join.
+    outside = [host for host in members if host.keeps and not (host.node or host.comes or off_limits(ctx, host.name))]
     for name, copies in find_copies(ctx, hosts, groups).items():
         group, binding = groups[name], seen.bindings.get(name)
         writers = {one.name for one in seen.consumers if name in one.written}
@@ -108,6 +111,9 @@ def _search(record: Record, seen: Seen, groups: Mapping[str, Group]) -> dict[str
         excluded = {host for host in hosts if off_limits(ctx, host) or not hosts[host].fits(group.consumers)} - used
         asked = {host: copy for host, copy in copies.items() if copy is not Copy.UNKNOWN or host not in excluded}
         found = locate(name, binding, asked, used, ctx.fleet.limits.abandon)
+        if found is None and not binding:
+            fitting = [host.name for host in outside if host.fits(group.consumers)]
+            found = locate_outside(name, find_copies(ctx, fitting, [name])[name], ctx.fleet.limits.abandon)
         if isinstance(found, Doubt):
             doubts[name] = found
             continue

@@ -17,6 +17,7 @@ __all__ = [
     "give_up",
     "is_abandoned",
     "locate",
+    "locate_outside",
     "refusal",
     "released",
     "unbound_data",
@@ -111,6 +112,17 @@ def locate(
         host = (binding.host,)
         return Doubt(f"is no longer on {binding.host}", f"restore it on {binding.host} from a backup", host, host)
     return found[0] if found else None
+
+
+def locate_outside(volume: str, copies: Mapping[str, Copy], abandon: Collection[str]) -> Doubt | None:
+    """Return a doubt if a volume that no node has may be on a member that is not in the swarm.
+
+    :param copies: by such a member.
+    """
+    kept = sorted(host for host in copies if not is_abandoned(abandon, host, [volume]))
+    hosts = tuple(host for host in kept if copies[host] in (Copy.DATA, Copy.UNKNOWN))
+    why = f"may be on {', '.join(hosts)}, which is not in the swarm"
+    return Doubt(why, "run `pulumi up --refresh`, which joins it", hosts, hosts) if hosts else None
 
 
 def choose_hosts(

@@ -6,13 +6,14 @@ import selectors
 import shutil
 import socket
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
 from lab.api import Lab
+from lab.bmc.client import PowerAct
 from tests.engine.project import Outcome
 from tests.lab.labs import fresh_hosts, small_lab
 from tests.lab.stack import LabStack, failure, marker, ready_stack
@@ -23,8 +24,8 @@ COVERS = ("metalswarm/machine", "metalswarm/host", "providers")
 
 
 @contextmanager
-def moved_bmc(address: str, target: tuple[str, int]) -> Iterator[int]:
-    """Forward datagrams between a free port of `address` and the BMC at `target`; yield the port.
+def moved_bmc(address: str, target: Callable[[], tuple[str, int]]) -> Iterator[int]:
+    """Forward datagrams between a free port of `address` and the BMC that `target` returns; yield the port.
 
     :param address: loopback address.
     """
@@ -46,7 +47,7 @@ def moved_bmc(address: str, target: tuple[str, int]) -> Iterator[int]:
                     data, peer = front.recvfrom(65535)
                     if peer not in by_peer:
                         by_peer[peer] = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-                        by_peer[peer].connect(target)
+                        by_peer[peer].connect(target())
                         back[by_peer[peer]] = peer
                         poll.register(by_peer[peer], selectors.EVENT_READ)
                     by_peer[peer].send(data)
@@ -101,7 +102,7 @@ def test_a_bmc_moves_in_place_and_other_metal_needs_a_raised_generation(lab: Lab
     login = lab.bmc_login
     stack.project.environment["METALSWARM_BMC_MOVED"] = f"{login.user}:{login.password}"
     spec = lab.spec.machine("n1")
-    with moved_bmc("127.0.70.99", (str(spec.bmc), spec.bmc_port)) as port:
+    with moved_bmc("127.0.70.99", lambda: (str(spec.bmc), spec.bmc_port)) as port:
         bmc = {"address": "127.0.70.99", "port": port, "credentials": "moved"}
         stack.inventory["hosts"] = {"n1": entry_of(lab, "n1", bmc=bmc)}
         moved = stack.up().expect()
@@ -138,6 +139,21 @@ def test_a_bmc_moves_in_place_and_other_metal_needs_a_raised_generation(lab: Lab
         assert outputs(stack, "BootDevice", "n1")["bmc_guid"] not in ("", guid)
         assert set(stack.up().expect().changes) == {"same"}
         stack.destroy().expect()
+
+
+def test_a_machine_that_has_taken_the_address_of_a_bmc_is_not_switched_off(lab: Lab, tmp_path: Path) -> None:
+    fresh_hosts(lab)
+    stack = ready_stack(tmp_path / "project", lab, "n1")
+    for pool in stack.fleet["pools"].values():
+        pool["on_destroy"] = "off"
+    holder = lab.spec.machine("n1")
+    with moved_bmc("127.0.70.97", lambda: (str(holder.bmc), holder.bmc_port)) as port:
+        stack.inventory["hosts"] = {"n1": entry_of(lab, "n1", bmc={"address": "127.0.70.97", "port": port})}
+        stack.up().expect()
+        holder = lab.spec.machine("n3")
+        lab.host("n3").power(PowerAct.ON)
+        assert said(stack.destroy().expect(), "its power is not changed")
+    assert lab.host("n3").status().power
 
 
 @pytest.fixture
@@ -191,7 +207,7 @@ def test_a_dead_worker_makes_room_for_other_metal_and_the_only_manager_is_given_
     stack.inventory["hosts"]["n2"]["macs"] = ["52:54:00:99:99:99"]
     assert "n2: the inventory describes another server under this name" in stack.preview().output
     stack.inventory["hosts"]["n2"]["macs"] = [spec.mac]
-    with moved_bmc("127.0.70.98", (str(spec.bmc), spec.bmc_port)) as port:
+    with moved_bmc("127.0.70.98", lambda: (str(spec.bmc), spec.bmc_port)) as port:
         stack.inventory["hosts"]["n2"]["bmc"] |= {"address": "127.0.70.98", "port": port}
         stack.fleet["hosts"] = {"n2": {"generation": 2}}
         stack.up().expect()

@@ -11,6 +11,7 @@ import threading
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -44,6 +45,13 @@ class _Contact:
 
     known: threading.Event = field(default_factory=threading.Event)
     condition: str = ""
+
+
+def _saved_guid(owner: str, host: str) -> str:
+    from metalswarm.runtime.command.saved_state import read_state
+    from metalswarm.status.last_update import saved_guid
+
+    return saved_guid(read_state(owner), host)
 
 
 class ProviderProcess:
@@ -154,6 +162,7 @@ class ProviderProcess:
                     replaced=self._replaced,
                     settled=self._settled,
                     folder=Path.cwd(),
+                    known_guid=partial(_saved_guid, owner),
                 )
                 self.session.at_exit(self._ctx.close)
                 serving = [one.name for one in fleet.hosts.values() if one.power == "on" and not (one.hold or one.lost)]

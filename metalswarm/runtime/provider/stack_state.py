@@ -2,17 +2,12 @@
 
 from __future__ import annotations
 
-import json
-import subprocess
 from collections.abc import Iterable
-from contextlib import suppress
-from functools import cache
 from typing import Any
 
 from metalswarm.errors import SettingsError
 from metalswarm.rollout.unfinished import Built, Resource
-from metalswarm.runtime.command.pulumi_cli import ask_pulumi
-from metalswarm.runtime.command.selected import full_name
+from metalswarm.runtime.command.saved_state import read_state
 from metalswarm.runtime.provider.process import process
 
 __all__ = ["find_empty", "has_swarm", "read_built"]
@@ -65,11 +60,10 @@ def _members(owner: str) -> frozenset[tuple[str, str]] | None:
     return frozenset((kind, str(one["inputs"].get("cluster"))) for kind, one in resources if kind in _MEMBERS)
 
 
-@cache
 def _resources(owner: str) -> list[tuple[str, dict[str, Any]]] | None:
     """Return type and entry of each resource. None if the state cannot be read."""
-    with suppress(OSError, subprocess.SubprocessError, ValueError, SettingsError):
-        state = json.loads(ask_pulumi("stack", "export", "--stack", full_name(owner.rpartition("/")[2])))
-        resources = (state["deployment"] or {}).get("resources") or ()
-        return [(one["type"].rpartition(":")[2], one) for one in resources]
-    return None
+    try:
+        resources = (read_state(owner)["deployment"] or {}).get("resources") or ()
+    except SettingsError:
+        return None
+    return [(one["type"].rpartition(":")[2], one) for one in resources]

@@ -1,3 +1,5 @@
+from dataclasses import replace
+
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -113,3 +115,10 @@ def test_a_waived_quorum_waits_for_nobody_and_never_takes_the_last() -> None:
     assert isinstance(decide_removal("n3", voters, wanted=wanted, dead=False), Wait)
     assert isinstance(decide_removal("n3", voters, wanted=wanted, dead=False, waived=True), Proceed)
     assert isinstance(decide_removal("n3", voters, wanted=frozenset(), dead=False, waived=True), Refuse)
+
+
+def test_a_single_server_starts_no_second_cluster_while_its_former_one_may_run():
+    state = StartState("n2", ("n2",), False, {}, silent=("n1",))
+    assert "may still run on n1" in decide_start(state).reason
+    assert isinstance(decide_start(replace(state, others={"n3": ServerState(True)})), JoinServers)
+    assert isinstance(decide_start(replace(state, silent=())), Birth)

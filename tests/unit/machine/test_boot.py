@@ -149,3 +149,19 @@ def test_a_host_that_another_workstation_may_have_installed_is_started_before_it
     machine.disk = marker(generation=generation)
     assert arm_boot(ctx, spec(generation=2), records).installed == 2
     assert (machine.device, machine.acts) == (device, ["on"])
+
+
+@pytest.mark.parametrize("power", list(Power))
+@pytest.mark.parametrize("disk", [None, MissingMarker.ABSENT])
+def test_a_record_of_an_earlier_run_does_not_allow_erasing_an_unknown_system(
+    ctx, machine, records, monkeypatch, power, disk
+) -> None:
+    records.write("n1", Entry(1))
+    monkeypatch.setattr(HostRecords, "_confirmed", set())
+    machine.power, machine.disk = power, disk
+    with pytest.raises(HostError) as caught:
+        arm_boot(ctx, spec(generation=2), records)
+    assert (caught.value.fault, machine.device) == (HostFault.NOT_OURS, DEFAULT)
+    machine.disk = None
+    arm_boot(ctx, spec(generation=2, lost=True), records)
+    assert machine.device == PXE_ONCE

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +15,7 @@ from metalswarm.errors import BmcError, BmcFault, HostError, HostFault
 from metalswarm.machine.fencing import connect_or_fence
 from metalswarm.settings.credentials import Credentials
 from metalswarm.wait import Run
+from tests.unit.machine.machine import GUID
 from tests.unit.small_fleet import small_fleet
 
 SILENT = HostError("does not answer", fault=HostFault.UNREACHABLE, host="n1", seen="no answer in time")
@@ -40,6 +42,9 @@ class Metal:
         if self.bmc_error:
             raise self.bmc_error
         yield self
+
+    def guid(self) -> str:
+        return GUID
 
     def power_off(self, *, soft: float) -> None:
         assert soft == 0
@@ -112,3 +117,10 @@ def test_a_host_given_up_is_asked_nothing(metal: Metal, tmp_path: Path, facts: d
     assert isinstance(death, FencedHost)
     assert death.proven
     assert (metal.asked, metal.power) == (0, Power.ON)
+
+
+def test_another_machine_at_the_address_of_the_bmc_is_not_switched_off(metal: Metal, tmp_path: Path) -> None:
+    here = replace(ctx(metal, tmp_path), known_guid=lambda host: "c3" * 8 + "d4" * 8)
+    death = connect_or_fence(here, here.access("n1"))
+    assert "belongs to another machine" in death.how
+    assert (death.proven, metal.power) == (False, Power.ON)

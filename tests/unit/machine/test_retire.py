@@ -6,14 +6,15 @@ from dataclasses import replace
 
 import pytest
 
+from metalswarm.backup import recover
 from metalswarm.bmc.interface import BootDevice, BootTarget, Power
-from metalswarm.errors import BmcError, HostError, HostFault
+from metalswarm.errors import BmcError, HostError, HostFault, PlanRefused, SettingsError
 from metalswarm.host.spec import ReadySpec
 from metalswarm.machine.boot import disarm_boot, keep_boot
 from metalswarm.machine.lifecycle import end_incarnation
-from metalswarm.machine.power import keep_power
+from metalswarm.machine.power import keep_power, release_power
 from metalswarm.machine.records import Entry
-from metalswarm.settings.spec import HostFacts, PowerState
+from metalswarm.settings.spec import HostFacts, OnLeave, PowerState
 from tests.unit.machine.machine import ACCESS, BMC, GUID, OWNER, spec
 
 OTHER = "c3" * 8 + "d4" * 8
@@ -115,3 +116,36 @@ def test_a_life_on_metal_that_is_gone_ends_without_it(ctx, records, monkeypatch,
     assert records.read("n1") is None
     with pytest.raises(HostError):
         end_incarnation(ctx, ACCESS, ready, records, **more)
+
+
+@pytest.fixture
+def moved(ctx, machine):
+    """A run in which the state has another GUID than the BMC at the host's address."""
+    machine.power = Power.ON
+    return replace(stands(ctx, "n1", BMC), known_guid=lambda host: OTHER)
+
+
+def test_another_machine_is_not_switched_when_the_host_leaves_or_drifts(moved, machine, records) -> None:
+    release_power(moved, spec(), OnLeave.OFF)
+    with pytest.raises(HostError, match="so it is not reinstalled"):
+        release_power(moved, spec(), OnLeave.REINSTALL)
+    with pytest.raises(HostError, match="belongs to another machine"):
+        keep_power(moved, spec(power=PowerState.OFF), records, moved=False)
+    assert (machine.acts, machine.device.target) == ([], BootTarget.DEFAULT)
+    release_power(replace(moved, known_guid=lambda host: GUID), spec(), OnLeave.OFF)
+    assert machine.acts == ["soft off"]
+
+
+def test_a_recovery_does_not_switch_another_machine_off(moved, machine) -> None:
+    with pytest.raises(PlanRefused, match="belongs to another machine"):
+        recover._fence(moved, "n1")
+    assert machine.acts == []
+
+
+def test_without_the_state_a_bmc_with_a_guid_is_not_switched(moved, machine) -> None:
+    def unreadable(host):
+        raise SettingsError(["pulumi stack export: access denied"])
+
+    with pytest.raises(HostError, match="unknown whether the BMC") as caught:
+        release_power(replace(moved, known_guid=unreadable), spec(), OnLeave.OFF)
+    assert (caught.value.seen, machine.acts) == ("pulumi stack export: access denied", [])

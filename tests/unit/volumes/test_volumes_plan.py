@@ -9,7 +9,7 @@ import pytest
 from metalswarm.compose.volumes import Consumer, consumers_in, with_volumes
 from metalswarm.swarm.placement import NodeCandidate, Service, only_here
 from metalswarm.volumes.observe import consumer_of
-from metalswarm.volumes.plan import Doubt, choose_hosts, find_groups, locate, unbound_data
+from metalswarm.volumes.plan import Doubt, choose_hosts, find_groups, locate, locate_outside, unbound_data
 from metalswarm.volumes.spec import Binding, Copy, Group, Host
 
 DB = Consumer("db", volumes=("data",), written=("data",))
@@ -113,3 +113,9 @@ def test_no_volume_moves_to_a_host_without_room_for_its_service(need):
 def test_a_binding_does_not_count_as_a_placement_that_needs_the_host():
     home = replace(NODES[0], labels={"metalswarm.volume.data": "here"})
     assert not only_here([Service("1", "db", 1, with_volumes((), ["data"]))], [home, NODES[1]], "n1")
+
+
+def test_a_member_outside_the_swarm_that_may_have_a_volume_is_a_doubt_until_it_is_given_up():
+    copies = {"n1": Copy.ABSENT, "n2": Copy.DATA, "n3": Copy.UNKNOWN, "n4": Copy.STALE}
+    assert locate_outside("data", copies, ()).others == ("n2", "n3")
+    assert locate_outside("data", copies, ["n2/data", "n3/data"]) is None
