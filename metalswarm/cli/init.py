@@ -57,6 +57,13 @@ def init(
             "For a stack with settings, it adds the new ones to the inventory.",
         ),
     ] = None,
+    column: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="FIELD=TITLE", help="Take a field from this column, as in 'address=Admin IP'; repeatable."
+        ),
+    ] = None,
+    resolve: Annotated[bool, typer.Option("--resolve", help="Look up the list's missing addresses in DNS.")] = False,
     login: Annotated[
         str, typer.Option(metavar="PROFILE", help="Only print the BMC login of this profile in the list.")
     ] = "",
@@ -67,18 +74,21 @@ def init(
         bool, typer.Option("--ci", help="Write workflows for pull requests too; in a project, HOST is then optional.")
     ] = False,
 ) -> None:
-    """Write a valid stack file for the hosts, and their inventory, and list the next steps. Contacts nothing.
+    """Write a valid stack file for the hosts, and their inventory, and list the next steps. Contacts no server.
 
     In a folder without a Pulumi project, it creates one. In another one, it adds what Metalswarm needs.
     """
     check_name("--stack", stack)
+    if (column or resolve) and not source:
+        raise InputError([f"{'--column' if column else '--resolve'}: has no list to read; allowed: with --from"])
+    how = server_list.Reading(column or (), resolve)
     project = find_project(Path.cwd())
     root = Path(os.path.relpath(project or Path.cwd()))
     stack_file, new_inventory = root / f"Pulumi.{stack}.yaml", root / "inventory" / f"{stack}.yaml"
     if source and not (entries or inventory):
         known = server_list.inventories_of(stack_file, root) if project else []
         if login:
-            typer.echo(server_list.login_of(source, login, known, root))
+            typer.echo(server_list.login_of(source, login, known, root, how))
             return
         if known and (cluster or user or ci):
             raise InputError(
@@ -86,7 +96,7 @@ def init(
                 next_step=f"`metalswarm init --from {source} --stack {stack}`",
             )
         if known:
-            typer.echo(server_list.add_servers(source, known, root, stack))
+            typer.echo(server_list.add_servers(source, known, root, stack, how))
             return
     texts, commands = complete_project(root) if project else new_project(root)
     texts |= ci_files(root) if ci else {}
@@ -115,7 +125,7 @@ def init(
     described: list[str] = []
     logins: set[str] = set()
     if not inventory:
-        content, logins, described = server_list.first_inventory(source or entries or [], user or "root")
+        content, logins, described = server_list.first_inventory(source or entries or [], user or "root", how)
         texts[new_inventory] = settings_text("inventory", content, new_inventory, head, notes=_INVENTORY_NOTES)
         with TemporaryDirectory(prefix="metalswarm-") as folder:
             # Errors name the file, so it has the name of the argument.
@@ -133,7 +143,7 @@ def init(
     create_files(texts)
     if source:
         file = source if root == Path() else source.resolve()
-        commands += server_list.setup_with_logins(stack, missing, logins, file)
+        commands += server_list.setup_with_logins(stack, missing, logins, file, how)
     else:
         commands += setup_commands(stack, missing)
     steps = _next_steps(stack, fleet, document["inventory"], commands)

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import ast
 import re
 import shlex
+import warnings
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from graphlib import CycleError, TopologicalSorter
@@ -11,16 +13,18 @@ from itertools import chain
 from typing import Any
 
 from metalswarm.errors import InputError
-from metalswarm.lists.rows import Row, ServerList, flatten
+from metalswarm.lists.rows import Row, ServerList, flatten, ip_in
 from metalswarm.settings.inventory import MOST_HOSTS
 
-__all__ = ["expand", "is_ansible", "read_groups", "read_ini"]
+__all__ = ["expand", "is_ansible", "is_ini", "read_groups", "read_ini"]
 
 _KIND = "an Ansible inventory"
 _PARTS = {"children", "hosts", "vars"}
 _RANGE = re.compile(r"\[(\w+):(\w+)(?::(\d+))?\]")
 # The name may have ranges in brackets, and a port behind it.
 _HOST = re.compile(r"((?:[\w.-]|\[[\w:]+\])+)(?::(\d+))?", re.ASCII)
+_IPV6 = re.compile(r"\[([^\]]+)\]:(\d+)")
+_SECTION = re.compile(r"\[([^\]:\s\"{,]+)(?::(hosts|vars|children))?\]\s*(?:[#;].*)?")
 
 
 @dataclass
@@ -33,6 +37,21 @@ class _Group:
     hosts: dict[str, Mapping[str, Any]] = field(default_factory=dict)
     variables: dict[str, Any] = field(default_factory=dict)
     children: set[str] = field(default_factory=set)
+
+    def add(self, text: str, variables: Mapping[str, Any]) -> bool:
+        """Add a host, which may have a port or be listed already. Return False if the text is no host."""
+        found = _IPV6.fullmatch(text) or _HOST.fullmatch(text)
+        if found is None and not ip_in(text):
+            return False
+        name, port = found.groups() if found else (text, None)
+        self.hosts[name] = {**self.hosts.get(name, {}), **({"ansible_port": port} if port else {}), **variables}
+        return True
+
+    @property
+    def priority(self) -> int:
+        """Order among groups of the same depth. The variables of the higher one win."""
+        given = str(self.variables.get("ansible_group_priority", 1))
+        return int(given) if re.fullmatch(r"-?\d{1,9}", given, re.ASCII) else 1
 
 
 def expand(pattern: str) -> Iterator[str]:
@@ -54,6 +73,27 @@ def expand(pattern: str) -> Iterator[str]:
         yield from expand(pattern[: found.start()] + part + pattern[found.end() :])
 
 
+def is_ini(text: str) -> bool:
+    """Return True if a text has a section, and at most hosts before it."""
+    for line in map(str.strip, text.splitlines()):
+        if _SECTION.fullmatch(line):
+            return True
+        first = line.split()[0] if line else "#"
+        if first == "---" or not (first[0] in "#;" or _Group().add(first, {})):
+            return False
+    return False
+
+
+def _literal(text: str) -> Any:
+    """Return a value of an INI file, which Ansible reads as Python if it can. A number keeps its spelling."""
+    try:
+        with warnings.catch_warnings(action="ignore"):
+            value = ast.literal_eval(text)
+    except (ValueError, SyntaxError, TypeError, MemoryError, RecursionError):
+        return text
+    return value if isinstance(value, str | list | tuple | dict) else text.partition("#")[0].strip()
+
+
 def read_ini(text: str, file: str) -> ServerList:
     """Read an inventory in INI.
 
@@ -66,7 +106,7 @@ def read_ini(text: str, file: str) -> ServerList:
         line = line.strip()
         if not line or line[0] in "#;":
             continue
-        if section := re.fullmatch(r"\[([^\]:\s]+)(?::(vars|children))?\]\s*(?:[#;].*)?", line):
+        if section := _SECTION.fullmatch(line):
             name, part = section[1], section[2] or "hosts"
             groups.setdefault(name, _Group())
             continue
@@ -79,14 +119,13 @@ def read_ini(text: str, file: str) -> ServerList:
             group.children.add(words[0])
         elif part == "vars" and "=" in line:
             key, _, value = line.partition("=")
-            group.variables[key.strip()] = value.strip().strip("'\"")
-        elif (
-            part == "hosts" and words and (host := _HOST.fullmatch(words[0])) and all("=" in each for each in words[1:])
+            group.variables[key.strip()] = _literal(value.strip())
+        elif not (
+            part == "hosts"
+            and words
+            and all("=" in each for each in words[1:])
+            and group.add(words[0], {key: _literal(value) for key, _, value in (w.partition("=") for w in words[1:])})
         ):
-            port = {"ansible_port": host[2]} if host[2] else {}
-            values = dict(each.partition("=")[::2] for each in words[1:])
-            group.hosts[host[1]] = {**group.hosts.get(host[1], {}), **port, **values}
-        else:
             raise InputError(
                 [
                     f"{file}: line {number}: is no part of a list of servers; allowed: a table with titles of columns, "
@@ -112,15 +151,17 @@ def read_groups(data: Mapping[str, Any], file: str) -> ServerList:
 
     def add(name: str, content: Any) -> None:
         group = groups.setdefault(name, _Group())
-        content = content if isinstance(content, Mapping) else {}
-        hosts, children = content.get("hosts") or {}, content.get("children") or {}
+        content = content if isinstance(content, Mapping) else {"hosts": content}
+        hosts, children, variables = (content.get(part) or {} for part in ("hosts", "children", "vars"))
+        hosts, children = ([each] if isinstance(each, str) else each for each in (hosts, children))
+        if not (isinstance(hosts, dict | list) and isinstance(children, dict | list) and isinstance(variables, dict)):
+            raise InputError([f"{file}: {name}: is no group; allowed: maps below `hosts`, `children` and `vars`"])
         for host in hosts:
-            # Without the text, which may be a map with passwords.
-            if not isinstance(host, str | int) or not _HOST.fullmatch(str(host)):
-                raise InputError([f"{file}: {name}.hosts: has an entry that is no name; allowed: names of hosts"])
             own = hosts[host] if isinstance(hosts, Mapping) else None
-            group.hosts[str(host)] = own if isinstance(own, Mapping) else {}
-        group.variables |= content.get("vars") or {}
+            if not (isinstance(host, str | int) and group.add(str(host), own if isinstance(own, Mapping) else {})):
+                # Without the text, which may be a map with passwords.
+                raise InputError([f"{file}: {name}.hosts: has an entry that is no name; allowed: names of hosts"])
+        group.variables |= variables
         group.children |= {str(child) for child in children}
         if isinstance(children, Mapping):
             for child, inner in children.items():
@@ -132,7 +173,7 @@ def read_groups(data: Mapping[str, Any], file: str) -> ServerList:
             add(str(name), content)
     if known:
         groups.setdefault("all", _Group()).hosts |= {str(host): values or {} for host, values in known.items()}
-    return ServerList(_KIND, _rows(groups, file))
+    return ServerList(_KIND, _rows(groups, file), is_complete="_meta" in data)
 
 
 def _rows(groups: dict[str, _Group], file: str) -> tuple[Row, ...]:
@@ -169,7 +210,8 @@ def _rows(groups: dict[str, _Group], file: str) -> tuple[Row, ...]:
     rows = []
     for host, values in own.items():
         merged: dict[str, Any] = {}
-        for name in sorted(member[host], key=lambda name: (depths[name], name)):
+        for name in sorted(member[host], key=lambda name: (depths[name], groups[name].priority, name)):
             merged |= groups[name].variables
-        rows.append(Row(host, flatten({"inventory_hostname": host, **merged, **values})))
+        texts = flatten({"inventory_hostname": host, **merged, **values})
+        rows.append(Row(host, {title.removesuffix(".__ansible_unsafe"): text for title, text in texts.items()}))
     return tuple(rows)

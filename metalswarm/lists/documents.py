@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from metalswarm.errors import InputError
 from metalswarm.lists.ansible import is_ansible, read_groups
+from metalswarm.lists.columns import Field, Named, field_of
 from metalswarm.lists.rows import Row, ServerList, flatten
 
-__all__ = ["read_document"]
+__all__ = ["read_document", "read_documents"]
 
 # Paths of the list, and a key of its entries or of the document that tells the program.
 _PLACES = ("nodes", "spec.hosts", "hosts", "machines", "servers", "devices", "results", "items", "")
+_METAL3 = "BareMetalHost"
 _KINDS = {
     "pm_addr": "a list of nodes for OpenStack",
     "system_id": "a list of machines from MAAS",
@@ -20,7 +22,23 @@ _KINDS = {
 }
 
 
-def read_document(data: Any, file: str) -> ServerList:
+def read_documents(documents: Sequence[Any], file: str, named: Named | None = None) -> ServerList:
+    """Read the documents of a YAML file: one list, or a resource of Metal3 for each server.
+
+    :raises InputError: they are neither.
+    """
+    kinds = [str(data.get("kind")) if isinstance(data, Mapping) else "list" for data in documents]
+    if _METAL3 in kinds:
+        numbered = enumerate(zip(kinds, documents, strict=True), 1)
+        rows = tuple(Row(f"document {at}", flatten(data)) for at, (kind, data) in numbered if kind == _METAL3)
+        others = ", ".join(sorted({*kinds} - {_METAL3}))
+        return ServerList("resources of Metal3", rows, notes=(f"left out: documents of kind {others}",) * bool(others))
+    if len(documents) > 1:
+        raise InputError([f"{file}: has {len(documents)} YAML documents; allowed: one, or resources of kind {_METAL3}"])
+    return read_document(documents[0], file, named)
+
+
+def read_document(data: Any, file: str, named: Named | None = None) -> ServerList:
     """Read the list of servers in a document.
 
     :param file: its name, for messages.
@@ -42,7 +60,26 @@ def read_document(data: Any, file: str) -> ServerList:
             if isinstance(data, Mapping) and str(data.get("apiVersion", "")).startswith("k0sctl"):
                 kind = "a configuration of k0sctl"
             rows = (Row(f"{place}[{number}]", flatten(entry)) for number, entry in enumerate(found))
-            return ServerList(kind or "a list of servers", tuple(rows))
+            return ServerList(kind or "a list of servers", tuple(rows), notes=_other_pages(data, len(found)))
+        if isinstance(found, Mapping) and (by_name := _by_name(found, named)):
+            return ServerList("a map of servers", by_name)
     raise InputError(
         [f"{file}: has no list of servers; allowed: a list of maps, at the top or below {', '.join(_PLACES[:-1])}"]
     )
+
+
+def _by_name(found: Mapping[Any, Any], named: Named | None) -> tuple[Row, ...]:
+    """Return the servers of a map with their names as keys; nothing for another map."""
+    if not all(isinstance(entry, Mapping) for entry in found.values()):
+        return ()
+    rows = tuple(Row(str(name), flatten({"name": name, **entry})) for name, entry in found.items())
+    titles = {title for row in rows for title in row.values}
+    return rows if {field_of(title, named) for title in titles} & {Field.ADDRESS, Field.BMC, Field.MAC} else ()
+
+
+def _other_pages(data: Any, count: int) -> tuple[str, ...]:
+    """Return a note if the document is one page of an API's answer."""
+    total = data.get("count") if isinstance(data, Mapping) else None
+    if not isinstance(total, int) or total <= count:
+        return ()
+    return (f"the file has only {count} of {total} entries; export the other pages, and import each of them",)

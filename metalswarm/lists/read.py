@@ -5,12 +5,14 @@ from __future__ import annotations
 import json
 import re
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 from metalswarm.errors import InputError, SettingsError
-from metalswarm.lists.ansible import read_ini
-from metalswarm.lists.documents import read_document
+from metalswarm.lists.ansible import is_ini, read_ini
+from metalswarm.lists.columns import Named
+from metalswarm.lists.documents import read_document, read_documents
 from metalswarm.lists.rows import ServerList
 from metalswarm.lists.tables import read_table, read_workbook
 from metalswarm.settings.inventory import MOST_HOSTS
@@ -24,7 +26,7 @@ _WORKBOOKS = (b"PK\x03\x04", b"\xd0\xcf\x11\xe0")
 _CONTROL = re.compile("[\0-\x08\x0e-\x1f]")
 
 
-def read_list(path: Path) -> ServerList:
+def read_list(path: Path, named: Named | None = None) -> ServerList:
     """Read a list of servers in any known format.
 
     :raises InputError: it cannot be read, or has none.
@@ -42,13 +44,18 @@ def read_list(path: Path) -> ServerList:
         raise InputError([f"{path}: cannot be read ({error.strerror}); allowed: a list of servers"]) from None
     if len(content) > _LARGEST:
         raise InputError([f"{path}: is too large; allowed: at most {_LARGEST >> 20} MiB"])
-    found = (
-        read_workbook(content, file) if content.startswith(_WORKBOOKS) else _read_text(decode_list(content, file), file)
-    )
+    if content.startswith(_WORKBOOKS):
+        found = read_workbook(content, file, named)
+    else:
+        found = _read_text(decode_list(content, file), file, named)
     if not found.rows:
         raise InputError([f"{file}: has no servers; allowed: a list with at least one"])
     if len(found.rows) > MOST_HOSTS:
         raise InputError([f"{file}: has {len(found.rows)} servers; allowed: at most {MOST_HOSTS}"])
+    beside = [name for name in ("group_vars", "host_vars") if (path.parent / name).is_dir()]
+    if beside and "inventory_hostname" in found.rows[0].values and not found.is_complete:
+        note = f"{' and '.join(beside)} are not read; to include them, import the output of `ansible-inventory --list`"
+        return replace(found, notes=(*found.notes, note))
     return found
 
 
@@ -71,24 +78,37 @@ def decode_list(content: bytes, file: str) -> str:
     raise InputError([f"{file}: is no text; allowed: a workbook, or text in UTF-8, UTF-16 or Windows-1252"])
 
 
-def _read_text(text: str, file: str) -> ServerList:
+def _read_text(text: str, file: str, named: Named | None) -> ServerList:
     # Old spreadsheets end lines with a carriage return. Text from a chat may have marks around it.
     text = re.sub(r"^```.*$", "", text.replace("\r\n", "\n").replace("\r", "\n"), flags=re.MULTILINE)
-    start = re.sub(r"^\s*(#|//).*$", "", text, flags=re.MULTILINE).lstrip()[:1]
-    if start == "{" or (start == "[" and not re.match(r"\s*\[[\w.:-]+\]\s*([#;].*)?$", text, re.MULTILINE)):
-        return read_document(_json(text, file), file)
-    if table := read_table(text, file):
+    if is_ini(text):
+        return read_ini(text, file)
+    if re.sub(r"^[ \t]*(#|//).*$", "", text, flags=re.MULTILINE).lstrip()[:1] in ("{", "["):
+        return read_document(_json(text, file), file, named)
+    if table := read_table(text, file, named):
         return table
-    data, error = None, None
     try:
-        data, _ = load_yaml(text, ForeignLoader)
-    except SettingsError as raised:
-        error = raised
-    if isinstance(data, dict | list):
-        return read_document(data, file)
-    if error and re.search(r"^[\w.-]+:(\s|$)", text, re.MULTILINE):
-        raise InputError([f"{file}: {problem}" for problem in error.problems])
+        documents = _yaml(text)
+    except SettingsError as error:
+        if re.search(r"^[\w.-]+:(\s|$)", text, re.MULTILINE):
+            raise InputError([f"{file}: {problem}" for problem in error.problems]) from None
+        documents = []
+    if documents and all(isinstance(data, dict | list) for data in documents):
+        return read_documents(documents, file, named)
     return read_ini(text, file)
+
+
+def _yaml(text: str) -> list[Any]:
+    """Return the documents that are not empty."""
+    documents, line = [], 0
+    for part in re.split(r"^(?=---(?:\s|$))", text, flags=re.MULTILINE):
+        try:
+            documents.append(load_yaml(part, ForeignLoader)[0])
+        except SettingsError:
+            load_yaml("\n" * line + part, ForeignLoader)  # raises it again, with the line in the whole file
+            raise
+        line += part.count("\n")
+    return [data for data in documents if data is not None]
 
 
 def _json(text: str, file: str) -> Any:
@@ -97,7 +117,7 @@ def _json(text: str, file: str) -> Any:
     except json.JSONDecodeError as error:
         # YAML also has comments and commas after the last entry.
         with suppress(SettingsError):
-            return load_yaml(re.sub(r"^\s*//.*$", "", text, flags=re.MULTILINE), ForeignLoader)[0]
+            return load_yaml(re.sub(r"^[ \t]*//.*$", "", text, flags=re.MULTILINE), ForeignLoader)[0]
         what = f"{file}: line {error.lineno}: is not JSON: {error.msg}"
         raise InputError([f"{what}; allowed: the output of the program, unchanged"]) from None
     except RecursionError:

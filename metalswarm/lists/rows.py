@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import ipaddress
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-__all__ = ["Row", "ServerList", "flatten", "text_of"]
+__all__ = ["Notes", "Row", "ServerList", "flatten", "ip_in", "text_of"]
 
 _NOTHING = frozenset(("", "-", "--", "\u2013", "\u2014", "?", "n/a", "nil", "none", "null", "tbd", "unknown"))
 
@@ -30,12 +31,30 @@ class ServerList:
     :ivar kind: what the file is, as in "an Ansible inventory".
     :ivar is_table: people have written it, so that it may have rows that are no servers.
     :ivar notes: parts that are left out.
+    :ivar is_complete: `ansible-inventory` has written it, with the variables of all files.
     """
 
     kind: str
     rows: tuple[Row, ...]
     is_table: bool = False
     notes: tuple[str, ...] = ()
+    is_complete: bool = False
+
+
+class Notes:
+    """Notes with the servers that they concern."""
+
+    def __init__(self) -> None:
+        self._found: dict[str, list[str]] = {}
+
+    def add(self, what: str, server: str) -> None:
+        self._found.setdefault(what, []).append(server)
+
+    def lines(self) -> tuple[str, ...]:
+        return tuple(
+            f"{what}: {', '.join(servers[:5])}{f' and {len(servers) - 5} more' if len(servers) > 5 else ''}"
+            for what, servers in self._found.items()
+        )
 
 
 def text_of(value: Any) -> str:
@@ -47,9 +66,17 @@ def text_of(value: Any) -> str:
     return "" if text.lower() in _NOTHING else text
 
 
+def ip_in(text: str) -> str:
+    """Return the address in a text, which may have the length of its network's prefix. Empty for another text."""
+    try:
+        return str(ipaddress.ip_interface(text.strip("[]")).ip)
+    except ValueError:
+        return ""
+
+
 def flatten(data: Mapping[Any, Any]) -> dict[str, tuple[str, ...]]:
     """Return the texts of nested maps and lists by their path, as in `ssh.address`."""
-    found: dict[str, tuple[str, ...]] = {}
+    found: dict[str, list[str]] = {}
 
     def add(path: str, value: Any) -> None:
         if isinstance(value, Mapping):
@@ -59,7 +86,7 @@ def flatten(data: Mapping[Any, Any]) -> dict[str, tuple[str, ...]]:
             for inner in value:
                 add(path, inner)
         elif text := text_of(value):
-            found[path] = (*found.get(path, ()), text)
+            found.setdefault(path, []).append(text)
 
     add("", data)
-    return found
+    return {path: tuple(texts) for path, texts in found.items()}

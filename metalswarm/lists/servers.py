@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-import ipaddress
 import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache
 from typing import Any
-from urllib.parse import urlsplit
 
 from pydantic import TypeAdapter, ValidationError
 
-from metalswarm.lists.columns import Field, choose_titles
-from metalswarm.lists.rows import Row, ServerList
+from metalswarm.lists.bmc_address import split_bmc
+from metalswarm.lists.columns import Field, Named, choose_titles
+from metalswarm.lists.rows import Notes, Row, ServerList, ip_in
 from metalswarm.settings.access import BmcProtocol
 from metalswarm.settings.credentials import BmcLogin
 from metalswarm.settings.fields import Address, Endpoint, Login, Mac, Port, Serial, Text, Uuid, is_name
@@ -31,6 +30,22 @@ _PROTOCOLS = (
 )
 # States of a device in NetBox and MAAS.
 _AWAY = re.compile("broken|decommission|failed|inventory|offline|planned|retired")
+_SSH = re.compile(r"(ansible\.builtin\.)?(ssh|smart|paramiko(_ssh)?)|.*\{\{.*")
+_JUMP = re.compile(r"(^|\s)-J|Proxy(Jump|Command)", re.IGNORECASE)
+_SINGLE = (
+    "address",
+    "bmc",
+    "protocol",
+    "bmc_port",
+    "system",
+    "plain_http",
+    "login",
+    "serial",
+    "uuid",
+    "rack",
+    "user",
+    "ssh_port",
+)
 _SHORTENED = re.compile(r"\d([.,]\d+)?E\+\d+")
 
 
@@ -40,7 +55,9 @@ class Server:
 
     :ivar place: where the list has it.
     :ivar full_name: name as written.
+    :ivar dns_name: name that may have its address.
     :ivar bmc: address of the BMC.
+    :ivar system: its Redfish ID on that BMC.
     :ivar protocol: None if the list does not tell, or the BMC has one that Metalswarm does not speak.
     """
 
@@ -58,6 +75,9 @@ class Server:
     rack: str = ""
     user: str = ""
     ssh_port: int = 0
+    dns_name: str = ""
+    system: str = ""
+    plain_http: bool = False
 
 
 @dataclass(frozen=True)
@@ -85,59 +105,54 @@ def _label(text: str) -> str:
     return re.sub("[^a-z0-9]+", "-", text.lower()).strip("-")[:63].strip("-")
 
 
-class _Notes:
-    """Notes with the servers that they concern."""
-
-    def __init__(self) -> None:
-        self._found: dict[str, list[str]] = {}
-
-    def add(self, what: str, server: str) -> None:
-        self._found.setdefault(what, []).append(server)
-
-    def lines(self) -> tuple[str, ...]:
-        return tuple(
-            f"{what}: {', '.join(servers[:5])}{f' and {len(servers) - 5} more' if len(servers) > 5 else ''}"
-            for what, servers in self._found.items()
-        )
-
-
-def take_servers(found: ServerList, file: str) -> Taken:
+def take_servers(found: ServerList, file: str, named: Named | None = None) -> Taken:
     """Return the servers of a list.
 
     :param file: its name, for messages.
     :raises SettingsError: a value is invalid, or two rows contradict each other.
     """
-    titles, problems, notes = choose_titles(found.rows), Problems(), _Notes()
+    titles, problems, notes = choose_titles(found.rows, named), Problems(), Notes()
     if not {Field.NAME, Field.ADDRESS, Field.BMC, Field.MAC} & titles.keys():
         shown = ", ".join(dict.fromkeys(title for row in found.rows for title in row.values))
-        problems.add("", "names no server", "a column such as `name`, `ip` or `bmc_ip`", value=shown, file=file)
+        problems.add(
+            "", "names no server", "a column such as `name`, `ip` or `bmc_ip`, or `--column`", value=shown, file=file
+        )
     servers = [_Reader(row, titles, problems, notes, file).read() for row in _servers_only(found, titles, notes)]
     problems.raise_if_any()
-    named = _merge(_name(servers, notes), problems, file)
+    merged = _merge(_name(servers, notes), problems, file)
     problems.raise_if_any()
     used = {title for several in titles.values() for title in several}
     unused = dict.fromkeys(title for row in found.rows for title in row.values if title not in used)
-    return Taken(found.kind, tuple(named), titles, tuple(unused), (*found.notes, *notes.lines()))
+    return Taken(found.kind, tuple(merged), titles, tuple(unused), (*found.notes, *notes.lines()))
 
 
-def _servers_only(found: ServerList, titles: Mapping[Field, Sequence[str]], notes: _Notes) -> Iterable[Row]:
+def _servers_only(found: ServerList, titles: Mapping[Field, Sequence[str]], notes: Notes) -> Iterable[Row]:
     """Yield the rows without sums, remarks and the workstation itself."""
     telling = [title for field, several in titles.items() if field is not Field.NAME for title in several]
     for row in found.rows:
         name = next((text for title in titles.get(Field.NAME, ()) for text in row.values.get(title, ())), "")
+        connection = _first(row, "ansible_connection") or "ssh"
         if found.is_table and telling and not any(title in row.values for title in telling):
             notes.add("left out, because nothing tells a server", row.place)
         elif found.is_table and name.startswith("#"):
             notes.add("left out, because the name begins with #", row.place)
-        elif "localhost" in row.values.get("inventory_hostname", ()) or "local" in row.values.get(
-            "ansible_connection", ()
-        ):
+        elif "localhost" in row.values.get("inventory_hostname", ()) or connection.endswith("local"):
             notes.add("left out, because it is this computer", row.place)
+        elif not _SSH.fullmatch(connection) or "ansible_network_os" in row.values:
+            notes.add("left out, because Ansible does not reach it as a Linux server by SSH", row.place)
         else:
-            status = next((text for title in row.values if title.lower() == "status" for text in row.values[title]), "")
+            status = _first(row, "status", "status.value")
+            if _JUMP.search(" ".join(_first(row, f"ansible_ssh_{part}args") for part in ("", "common_", "extra_"))):
+                notes.add(
+                    "behind a jump host, which you must add to `jumps` and `ssh.jump` in the inventory", row.place
+                )
             if _AWAY.search(status.lower()):
                 notes.add(f"taken, although its status is {status}", name or row.place)
             yield row
+
+
+def _first(row: Row, *titles: str) -> str:
+    return next((text for title in row.values if title.lower() in titles for text in row.values[title]), "")
 
 
 @cache
@@ -149,7 +164,7 @@ class _Reader:
     """Reader of one row. Adds a problem for each invalid value."""
 
     def __init__(
-        self, row: Row, titles: Mapping[Field, Sequence[str]], problems: Problems, notes: _Notes, file: str
+        self, row: Row, titles: Mapping[Field, Sequence[str]], problems: Problems, notes: Notes, file: str
     ) -> None:
         self._row, self._titles, self._problems, self._notes, self._file = row, titles, problems, notes, file
         self._label = row.place
@@ -157,13 +172,14 @@ class _Reader:
 
     def read(self) -> Server:
         name = self._text(Field.NAME)
-        address = self._address()
-        if _ip(name):  # a host of Ansible may have no other name
-            name, address = "", address or _ip(name)
+        address, dns_name = self._address()
+        if ip_in(name):  # a host of Ansible may have no other name
+            name, address = "", address or ip_in(name)
         server = Server(
             self._row.place,
             full_name=name,
             address=address,
+            dns_name=dns_name or name,
             macs=self._macs(),
             serial=self._value(Field.SERIAL, Serial, own_serial),
             uuid=self._value(Field.UUID, Uuid, own_uuid),
@@ -173,15 +189,25 @@ class _Reader:
         )
         return self._with_bmc(server)
 
+    def _filled(self, field: Field) -> list[str]:
+        """Return the columns of a field that have a value in this row. For a BMC, those of its maker come first."""
+        found = [title for title in self._titles.get(field, ()) if title in self._row.values]
+        if len(found) > 1 and field.name.startswith("BMC_") and (bmc := self._filled(Field.BMC)):
+            return [next((title for title in found if title[:3].lower() == bmc[0][:3].lower()), found[0])]
+        return found
+
     def _texts(self, field: Field) -> tuple[str, ...]:
-        found = [text for title in self._titles.get(field, ()) for text in self._row.values.get(title, ())]
+        found = [text for title in self._filled(field) for text in self._row.values[title]]
         solved = tuple(text for text in found if "{{" not in text)
         if len(solved) < len(found):
             self._notes.add("templates of Ansible, which are left out", f"{self._label} ({field})")
         return solved
 
     def _text(self, field: Field) -> str:
-        return next(iter(self._texts(field)), "")
+        texts = self._texts(field)
+        if len(set(texts)) > 1:
+            self._notes.add("the first of several values is used", f"{self._label} ({field})")
+        return next(iter(texts), "")
 
     def _value(self, field: Field, kind: Any, own: Callable[[str], str] = str) -> Any:
         """Return the normal form of a value.
@@ -203,23 +229,25 @@ class _Reader:
             return ""
 
     def _refuse(self, field: Field, text: Any, what: str) -> None:
-        title = next(title for title in self._titles[field] if title in self._row.values)
+        title = self._filled(field)[0]
         place = self._row.place if self._label == self._row.place else f"{self._row.place} ({self._label})"
         # In a row whose cells have moved, any value may be the password.
-        shown = ... if Field.BMC_PASSWORD in self._titles else str(text)
+        shown = ... if Field.BMC_PASSWORD in self._titles or "@" in str(text) else str(text)
         self._problems.add(f"{place}: {title}", what, value=shown, file=self._file)
 
-    def _address(self) -> str:
+    def _address(self) -> tuple[str, str]:
+        """Return the address, or the DNS name in its place."""
         parts = [part for text in self._texts(Field.ADDRESS) for part in re.split(r"[\s,;|]+", text) if part]
-        found = sorted(filter(None, map(_ip, parts)), key=lambda each: ":" in each)
+        found = sorted(filter(None, map(ip_in, parts)), key=lambda each: ":" in each)
         if not found and parts:
             if re.search("[g-z]", parts[0].lower()):
-                self._notes.add("names instead of addresses, which are left out", f"{self._label} ({parts[0]})")
-                return ""
+                self._notes.add("names instead of addresses", f"{self._label} ({parts[0]})")
+                return "", parts[0]
             self._checked(Field.ADDRESS, parts[0], Address)
-        elif len(found) > 1:
-            self._notes.add("the first of several addresses is used", f"{self._label} ({found[0]})")
-        return str(self._checked(Field.ADDRESS, found[0], Address)) if found else ""
+        elif len(parts) > 1:
+            what = "the first of several addresses is used" if len(found) > 1 else "text beside the address is left out"
+            self._notes.add(what, f"{self._label} ({found[0]})")
+        return str(self._checked(Field.ADDRESS, found[0], Address)) if found else "", ""
 
     def _macs(self) -> tuple[str, ...]:
         texts: list[str] = []
@@ -246,32 +274,31 @@ class _Reader:
         if kind and protocol is None:
             self._notes.add("without a BMC, because Metalswarm does not speak its protocol", f"{self._label} ({kind})")
             return server
-        host, port = text, self._port(Field.BMC_PORT)
-        if "://" in text:
-            url = urlsplit(text)
-            host, port = url.hostname or "", port or url.port or 0
-            protocol = protocol or (BmcProtocol.IPMI if url.scheme == "ipmi" else BmcProtocol.REDFISH)
-        elif found := re.fullmatch(r"([^:]+):(\d+)", text):
-            host, port = found[1], port or int(found[2])
+        try:
+            place = split_bmc(text)
+        except ValueError:
+            self._refuse(Field.BMC, text, "is not a URL; allowed: one such as redfish://10.9.0.11:443")
+            return server
+        protocol = protocol or place.protocol
+        if protocol is BmcProtocol.IPMI and (place.system or place.plain_http):
+            place = replace(place, system="", plain_http=False, dropped=(*place.dropped, "those for Redfish"))
+        if place.dropped:
+            self._notes.add("parts of the BMC's URL that are left out", f"{self._label} ({' '.join(place.dropped)})")
+        if place.plain_http:
+            self._notes.add("with `plain_http`, so their BMC password is sent unencrypted", self._label)
         return replace(
             server,
-            bmc=str(self._checked(Field.BMC, _ip(host) or host, Endpoint)),
+            bmc=str(self._checked(Field.BMC, ip_in(place.host) or place.host, Endpoint)),
             protocol=protocol,
-            bmc_port=port,
+            bmc_port=self._port(Field.BMC_PORT) or (place.port and self._checked(Field.BMC, place.port, Port)) or 0,
             # Some programs export stars instead of a password.
-            login=BmcLogin(user, password) if user and password.strip("*\u2022") else None,
+            login=BmcLogin(user, password) if user and password.strip("*\u2022") else place.login,
+            system=place.system,
+            plain_http=place.plain_http,
         )
 
 
-def _ip(text: str) -> str:
-    """Return the address in a text, which may have the length of its network's prefix. Empty for another text."""
-    try:
-        return str(ipaddress.ip_interface(text.strip("[]")).ip)
-    except ValueError:
-        return ""
-
-
-def _name(servers: Sequence[Server], notes: _Notes) -> list[Server]:
+def _name(servers: Sequence[Server], notes: Notes) -> list[Server]:
     """Give each server a name for the inventory."""
     full = {server.full_name.lower().rstrip(".") for server in servers if server.full_name}
     often = Counter(host_name(name) for name in full)
@@ -282,7 +309,8 @@ def _name(servers: Sequence[Server], notes: _Notes) -> list[Server]:
         name = short if often[short] < 2 else _label(server.full_name)
         if not name:
             where = server.address or "".join(server.macs[:1])
-            name = _label(server.serial or (f"bmc-{server.bmc}" if server.bmc else f"host-{where or server.place}"))
+            bmc = server.bmc and f"bmc-{server.bmc}-{server.system}"
+            name = _label(server.serial or bmc or f"host-{where or server.place}")
             notes.add("without a name, so they have a new one", f"{server.place} ({name})")
         elif name != server.full_name:
             notes.add("shortened names", f"{server.full_name} ({name})")
@@ -303,7 +331,7 @@ def _merge(servers: Iterable[Server], problems: Problems, file: str) -> list[Ser
         if first is server:
             continue
         merged = first
-        for part in ("address", "bmc", "protocol", "bmc_port", "login", "serial", "uuid", "rack", "user", "ssh_port"):
+        for part in _SINGLE:
             one, other = getattr(first, part), getattr(server, part)
             if one and other and one != other:
                 what = f"{server.name} is already in {first.place}, with another {part.replace('_', ' ')}"
@@ -316,7 +344,7 @@ def _merge(servers: Iterable[Server], problems: Problems, file: str) -> list[Ser
 
 def lacking(servers: Sequence[Server]) -> tuple[str, ...]:
     """Return a line for each value that servers lack."""
-    notes, racks = _Notes(), any(server.rack for server in servers)
+    notes, racks = Notes(), any(server.rack for server in servers)
     missing: Mapping[str, Callable[[Server], bool]] = {
         "without an address, so on hold": lambda server: not server.address,
         "without a BMC": lambda server: not server.bmc,

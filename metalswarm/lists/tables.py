@@ -11,7 +11,7 @@ from io import BytesIO, StringIO
 from itertools import islice
 
 from metalswarm.errors import InputError
-from metalswarm.lists.columns import Field, field_of
+from metalswarm.lists.columns import Field, Named, field_of
 from metalswarm.lists.rows import Row, ServerList, text_of
 
 __all__ = ["read_table", "read_workbook"]
@@ -26,13 +26,13 @@ Line = tuple[str, Sequence[str]]
 """Place and cells of a line."""
 
 
-def read_table(text: str, file: str) -> ServerList | None:
+def read_table(text: str, file: str, named: Named | None = None) -> ServerList | None:
     """Read a table of text; None if no line has titles of columns.
 
     :param file: its name, for messages.
     :raises InputError: quotes are not closed, or a line has more cells than titles.
     """
-    known = {mark: _header([*islice(_lines(text, mark), _ABOVE)])[1] for mark in _DELIMITERS}
+    known = {mark: _header([*islice(_lines(text, mark), _ABOVE)], named)[1] for mark in _DELIMITERS}
     mark = max(known, key=lambda mark: known[mark])
     if not known[mark]:
         return None
@@ -40,7 +40,7 @@ def read_table(text: str, file: str) -> ServerList | None:
         lines = list(_lines(text, mark, strict=True))
     except csv.Error as error:
         raise InputError([f"{file}: {error}; allowed: quotes in pairs, around whole cells"]) from None
-    return ServerList(f"a table with {_DELIMITERS[mark]}", _below_header(lines, file) or (), is_table=True)
+    return ServerList(f"a table with {_DELIMITERS[mark]}", _below_header(lines, file, named) or (), is_table=True)
 
 
 def _lines(text: str, delimiter: str, *, strict: bool = False) -> Iterator[Line]:
@@ -48,33 +48,34 @@ def _lines(text: str, delimiter: str, *, strict: bool = False) -> Iterator[Line]
     first = 1
     try:
         for cells in reader:
-            yield f"line {first}", [text_of(cell) for cell in cells]
+            # The second line of a table in Markdown has only hyphens and colons.
+            if not all(re.fullmatch(r"[\s:-]*", cell) for cell in cells):
+                yield f"line {first}", [text_of(cell) for cell in cells]
             first = reader.line_num + 1
     except csv.Error as error:
         if strict:
             raise csv.Error(f"line {first}: {error}") from None
 
 
-def _header(lines: Sequence[Line]) -> tuple[int, int]:
+def _header(lines: Sequence[Line], named: Named | None) -> tuple[int, int]:
     """Return the line with the titles of the columns, and how many of them are known; 0 without such a line."""
     best = (0, 0)
     for number, (_, cells) in enumerate(lines[:_ABOVE]):
-        known = sum(field_of(cell) is not None for cell in cells)
+        known = sum(field_of(cell, named) is not None for cell in cells)
         # A list of names has one column. `[server]` is a section of Ansible, `server:` a key in YAML.
         if known > best[1] and (known > 1 or re.fullmatch(r"[\w -]+", "".join(cells))):
             best = number, known
     return best
 
 
-def _below_header(lines: Sequence[Line], file: str) -> tuple[Row, ...] | None:
+def _below_header(lines: Sequence[Line], file: str, named: Named | None) -> tuple[Row, ...] | None:
     """Return the rows below the titles of the columns; None without titles."""
-    number, known = _header(lines)
+    number, known = _header(lines, named)
     if not known:
         return None
     titles = lines[number][1]
-    twice = [
-        title for title, often in Counter(titles).items() if often > 1 and field_of(title) not in (None, Field.MAC)
-    ]
+    repeated = (title for title, often in Counter(titles).items() if often > 1)
+    twice = [title for title in repeated if field_of(title, named) not in (None, Field.MAC)]
     if twice:
         what = f"two columns are titled {twice[0]}; allowed: titles such as `IP` and `BMC IP`"
         raise InputError([f"{file}: {lines[number][0]}: {what}"])
@@ -87,7 +88,7 @@ def _below_header(lines: Sequence[Line], file: str) -> tuple[Row, ...] | None:
                     "allowed: a title for each cell, and quotes around text with a delimiter"
                 ]
             )
-        if sorted(cells) == sorted(titles):
+        if len(cells) == len(titles) and sorted(cells) == sorted(titles):
             # Some programs repeat the titles on each page. Tables that were joined may have another order.
             titles = cells
         elif any(cells):
@@ -99,7 +100,7 @@ def _below_header(lines: Sequence[Line], file: str) -> tuple[Row, ...] | None:
     return tuple(rows)
 
 
-def read_workbook(content: bytes, file: str) -> ServerList:
+def read_workbook(content: bytes, file: str, named: Named | None = None) -> ServerList:
     """Read all sheets of a workbook that have titles of columns.
 
     :param file: its name, for messages.
@@ -128,7 +129,7 @@ def read_workbook(content: bytes, file: str) -> ServerList:
     for name, cells in sheets.items():
         where = f"sheet {name}, " if len(sheets) > 1 else ""
         lines = [(f"{where}line {number}", [text_of(cell) for cell in line]) for number, line in enumerate(cells, 1)]
-        below = _below_header(lines, file)
+        below = _below_header(lines, file, named)
         rows += below or ()
         if below is None and cells:
             left_out.append(f"left out, because no line has titles of columns: sheet {name}")

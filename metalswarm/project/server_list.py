@@ -5,12 +5,15 @@ from __future__ import annotations
 import json
 import shlex
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
 from metalswarm.discover.write import add_entries, check_texts
 from metalswarm.errors import InputError, SettingsError
 from metalswarm.lists.arguments import read_arguments
+from metalswarm.lists.columns import read_named
+from metalswarm.lists.dns import resolve_names
 from metalswarm.lists.entries import first_document, host_entry, profiles_of
 from metalswarm.lists.read import read_list
 from metalswarm.lists.servers import Server, Taken, lacking, take_servers
@@ -26,18 +29,47 @@ from metalswarm.settings.render import inline, one_line, scalar
 from metalswarm.settings.spec import HostFacts
 from metalswarm.settings.yaml_files import read_yaml
 
-__all__ = ["add_servers", "first_inventory", "inventories_of", "login_of", "refuse_lists", "setup_with_logins"]
+__all__ = [
+    "Reading",
+    "add_servers",
+    "first_inventory",
+    "inventories_of",
+    "login_of",
+    "refuse_lists",
+    "setup_with_logins",
+]
 
 # With more logins, one loop stores them all.
 _FEW = 3
 
 
-def _take(file: Path) -> Taken:
+@dataclass(frozen=True)
+class Reading:
+    """Options for reading a list.
+
+    :ivar columns: values of `--column`.
+    :ivar resolve: look up the addresses of DNS names.
+    """
+
+    columns: Sequence[str] = ()
+    resolve: bool = False
+
+
+_USUAL = Reading()
+
+
+def _take(file: Path, how: Reading) -> Taken:
     """Read the servers of a list.
 
     :raises SettingsError: it has none, or a value is invalid.
     """
-    return take_servers(read_list(file), file.name)
+    named = read_named(how.columns)
+    taken = take_servers(read_list(file, named), file.name, named)
+    if how.resolve:
+        return resolve_names(taken)
+    if any(server.dns_name and not server.address for server in taken.servers):
+        return replace(taken, notes=(*taken.notes, "`--resolve` looks up missing addresses in DNS"))
+    return taken
 
 
 def _describe(taken: Taken, file: Path) -> list[str]:
@@ -49,7 +81,7 @@ def _describe(taken: Taken, file: Path) -> list[str]:
         lines.append("  with passwords: do not commit this file")
     if taken.unused:
         more = f" and {len(taken.unused) - 8} more" if len(taken.unused) > 8 else ""
-        lines.append(f"  not used: {', '.join(taken.unused[:8])}{more}")
+        lines.append(f"  not used: {', '.join(taken.unused[:8])}{more}; `--column` selects one")
     return [one_line(line) for line in (*lines, *(f"  {note}" for note in (*taken.notes, *lacking(taken.servers))))]
 
 
@@ -83,7 +115,9 @@ def refuse_lists(files: Iterable[Path]) -> None:
         )
 
 
-def first_inventory(source: Path | Sequence[str], user: str) -> tuple[dict[str, Any], set[str], list[str]]:
+def first_inventory(
+    source: Path | Sequence[str], user: str, how: Reading = _USUAL
+) -> tuple[dict[str, Any], set[str], list[str]]:
     """Return the content of a new inventory, the profiles whose logins the list has, and its description.
 
     :param source: a list, or hosts as :func:`metalswarm.lists.arguments.read_arguments` takes them.
@@ -91,7 +125,7 @@ def first_inventory(source: Path | Sequence[str], user: str) -> tuple[dict[str, 
     :raises SettingsError: a value is invalid.
     """
     if isinstance(source, Path):
-        taken = _take(source)
+        taken = _take(source, how)
         described = [*_describe(taken, source), ""]
     else:
         taken = take_servers(read_arguments(source), "HOST")
@@ -101,29 +135,29 @@ def first_inventory(source: Path | Sequence[str], user: str) -> tuple[dict[str, 
     return first_document(taken.servers, profiles, user), logins, described
 
 
-def login_of(source: Path, profile: str, files: Sequence[str], root: Path) -> str:
+def login_of(source: Path, profile: str, files: Sequence[str], root: Path, how: Reading = _USUAL) -> str:
     """Return the BMC login of a profile in a list, as its secret has it.
 
     :param files: inventory files of the stack, relative to `root`.
     :raises SettingsError: the list has none, or several.
     """
-    return _Known(_take(source).servers, files, root).login(profile)
+    return _Known(_take(source, how).servers, files, root).login(profile)
 
 
-def add_servers(source: Path, files: Sequence[str], root: Path, stack: str) -> str:
+def add_servers(source: Path, files: Sequence[str], root: Path, stack: str, how: Reading = _USUAL) -> str:
     """Add the new servers of a list to the inventory of a stack. Return what was done, and what is left to do.
 
     :param files: inventory files of the stack, relative to `root`.
     :raises SettingsError: a value or a file is invalid. Nothing was written.
     """
-    taken = _take(source)
+    taken = _take(source, how)
     known = _Known(taken.servers, files, root)
     file, new = known.add()
     stored = (root / f"Pulumi.{stack}.yaml").read_text(encoding="utf-8")
     logins = {known.profiles[server.name] for server in taken.servers if server.login}
     needed = (profile for name, profile in known.profiles.items() if name in new or profile in logins)
     secrets = [f"bmc-{profile}" for profile in dict.fromkeys(needed) if f"metalswarm:bmc-{profile}:" not in stored]
-    _, *commands = setup_with_logins(stack, secrets, logins, source)
+    _, *commands = setup_with_logins(stack, secrets, logins, source, how)
     if new:
         done = f"added to {file}: {', '.join(new)}"
         commands = [f"add them to `hosts` of a pool in Pulumi.{stack}.yaml", *commands]
@@ -222,7 +256,9 @@ def _traits(server: Server) -> Iterator[tuple[str, str]]:
     yield "serial", serial_key(server.serial)
     yield "uuid", uuid_key(server.uuid)
     # Virtual servers have their BMCs at one address, with different ports.
-    yield "BMC", with_port(server.bmc, server.bmc_port) if server.bmc_port else server.bmc
+    bmc = with_port(server.bmc, server.bmc_port) if server.bmc_port else server.bmc
+    # An entry without `system` stands for the whole BMC.
+    yield from ((f"BMC{system}", bmc) for system in (server.system, ""))
     yield from (("MAC", mac) for mac in server.macs)
 
 
@@ -232,21 +268,24 @@ def _traits_there(host: HostFacts) -> Iterator[tuple[str, str]]:
         "serial": serial_key(host.serial),
         "uuid": uuid_key(host.uuid),
         "address": host.access.address,
-        "BMC": host.bmc.address if host.bmc else "",
     }
     yield from ((kind, text) for kind, text in traits.items() if text)
     if host.bmc:
-        yield "BMC", with_port(host.bmc.address, host.bmc.port)
+        yield f"BMC{host.bmc.system}", host.bmc.address
+        yield f"BMC{host.bmc.system}", with_port(host.bmc.address, host.bmc.port)
     yield from (("MAC", mac) for mac in host.macs)
 
 
-def setup_with_logins(stack: str, secrets: Collection[str], logins: Collection[str], file: Path) -> list[str]:
+def setup_with_logins(
+    stack: str, secrets: Collection[str], logins: Collection[str], file: Path, how: Reading = _USUAL
+) -> list[str]:
     """Return the commands of :func:`setup_commands`, and those that store the logins of a list.
 
     :param logins: profiles whose logins the list has.
     """
     listed = {f"bmc-{profile}": profile for profile in sorted(logins) if f"bmc-{profile}" in secrets}
-    read = f"metalswarm init --from {shlex.quote(str(file))} --stack {stack} --login"
+    columns = "".join(f" --column {shlex.quote(column)}" for column in how.columns)
+    read = f"metalswarm init --from {shlex.quote(str(file))}{columns} --stack {stack} --login"
 
     def store(profile: str) -> str:
         # In a pipe, Pulumi would replace the secret by an empty one if the first command fails.

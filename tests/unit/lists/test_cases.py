@@ -1,0 +1,153 @@
+"""`metalswarm init --from` with the lists in `cases`, which are modelled on public ones."""
+
+import socket
+from pathlib import Path
+
+import pytest
+import yaml
+from typer.testing import CliRunner
+
+from metalswarm.cli.init import app
+from metalswarm.errors import SettingsError
+
+CASES = Path(__file__).with_name("cases")
+
+
+@pytest.fixture(autouse=True)
+def project(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def init(file, *options):
+    """Import a case by its name, or a text."""
+    if "\n" in file:
+        Path("list").write_text(file)
+    path = "list" if "\n" in file else str(CASES / file)
+    return CliRunner().invoke(app, ["--from", path, *options], catch_exceptions=False).output
+
+
+def hosts():
+    return yaml.safe_load(Path("inventory/prod.yaml").read_text())["hosts"]
+
+
+def column(key):
+    return {name: entry.get(key) for name, entry in hosts().items()}
+
+
+@pytest.mark.parametrize(
+    ("file", "key", "values"),
+    [
+        ("comment-first.ini", "address", {"web1": "10.1.0.11", "web2": "10.1.0.12"}),
+        ("group-named-server.ini", "address", {"m1": "10.1.0.11", "w1": "10.1.0.21", "w2": "10.1.0.22"}),
+        ("group-twice.yml", "address", {"web1": "10.1.0.11"}),
+        ("group-twice.yml", "ssh", {"web1": {"port": 2222}}),
+        ("licence-column.csv", "bmc", {"b1": "10.9.0.11", "b2": "10.9.0.12"}),
+        ("name,ip,iDRAC\nb1,10.1.0.11,Enterprise\n", "bmc", {"b1": "none"}),
+        ("name,Address,IP Addresses\nb1,Main Street 4,10.1.0.11\n", "address", {"b1": "10.1.0.11"}),
+        ("two-makers.csv", "bmc", {"d1": "10.9.0.11", "h1": "10.9.0.12"}),
+        ("other-titles.csv", "address", {"web1": "10.1.0.11"}),
+        ("other-titles.csv", "macs", {"web1": ["00:00:5e:00:53:01"]}),
+        ("other-titles.csv", "bmc", {"web1": "10.9.0.11"}),
+        ("name,bmc_ip,Gateway IP,Mgmt IP\nb1,10.9.0.1,10.1.0.1,10.8.0.1\n", "macs", {"b1": None}),
+        ("blades.csv", "bmc", {f"b{at}": {"address": "10.9.0.11", "system": str(at)} for at in (1, 2)}),
+        ("netbox.json", "rack", {"n1": "R1"}),
+        ("map-by-name.yml", "bmc", {"web1": "10.9.0.11"}),
+        ("map-by-name.yml", "macs", {"web1": ["00:00:5e:00:53:01"]}),
+        ("several-documents.yml", "bmc", {"web1": "10.9.0.11", "web2": "10.9.0.12"}),
+        ("wiki.md", "address", {"web1": "10.1.0.11"}),
+    ],
+)
+def test_a_list_gives_the_right_values(file, key, values):
+    init(file)
+    assert column(key) == values
+
+
+@pytest.mark.parametrize(
+    ("file", "note"),
+    [
+        ("netbox.json", "the file has only 1 of 120 entries"),
+        ("netbox.json", "taken, although its status is decommissioning: n1"),
+        ("dns-names.ini", "`--resolve` looks up missing addresses in DNS"),
+        ("name,bmc_ip,Admin IP,Storage IP\nb1,10.9.0.1,10.1.0.1,10.2.0.1\n", "not used: Admin IP, Storage IP"),
+        ("name,bmc_ip,Gateway IP,Mgmt IP\nb1,10.9.0.1,10.1.0.1,10.8.0.1\n", "not used: Gateway IP, Mgmt IP"),
+        ("name,ip\nb1,10.1.0.1 (old)\n", "text beside the address is left out: b1"),
+        ("name,ip,bmc_url\nb1,10.1.0.1,http://10.9.0.1/login.html\n", "are left out: b1 (http:// /login.html)"),
+        ("name,ip,iDRAC IP,iLO IP\nb1,10.1.0.1,10.9.0.1,10.9.0.2\n", "the first of several values is used: b1 (BMC)"),
+    ],
+)
+def test_what_is_not_imported_is_reported(file, note):
+    assert note in init(file)
+
+
+def test_a_url_gives_system_port_and_plain_http():
+    assert "their BMC password is sent unencrypted: b2" in init("bmc-urls.csv")
+    assert column("bmc") == {
+        "b1": {"address": "10.9.0.11", "system": "2"},
+        "b2": {"address": "10.9.0.12", "system": "1", "plain_http": True, "port": 8000},
+    }
+
+
+def test_another_blade_of_a_known_bmc_is_added():
+    init("".join((CASES / "blades.csv").read_text().splitlines(keepends=True)[:2]))
+    init("blades.csv")
+    assert list(hosts()) == ["b1", "b2"]
+
+
+def test_only_a_pair_of_quotes_is_removed_from_a_password():
+    assert init("password-quote.ini", "--login", "default") == 'admin:ab1"\n'
+
+
+def test_each_maker_has_its_own_login():
+    table = "name,iDRAC IP,iDRAC user,iDRAC password,iLO IP,iLO user,iLO password\nh1,,root,a,10.9.0.2,admin,b\n"
+    assert init(table, "--login", "default") == "admin:b\n"
+
+
+def test_switches_and_windows_are_left_out_and_a_jump_host_is_named():
+    said = init("switches.ini", "--cluster", "blue")
+    assert list(hosts()) == ["web1"]
+    assert "as a Linux server by SSH: sw1, ad1" in said
+    assert "`ssh.jump` in the inventory: web1" in said
+
+
+def test_names_are_resolved_on_request(monkeypatch):
+    def look_up(name, port):
+        if name != "web2.example.net":
+            raise socket.gaierror
+        return [(0, 0, 0, "", (address, 0)) for address in ("2001:db8::12", "10.1.0.12", "127.0.1.1")]
+
+    monkeypatch.setattr(socket, "getaddrinfo", look_up)
+    assert "not found in DNS: web1.example.net" in init("dns-names.ini", "--resolve")
+    assert hosts()["web2"] == {"address": "10.1.0.12", "bmc": "none"}
+    assert hosts()["web1"]["hold"]
+
+
+def test_columns_can_be_named_and_the_printed_commands_name_them_too():
+    table = "Rechner;Adresse;Karte;Wer;Wort\nr1;10.0.0.1;10.9.0.1;admin;geheim\n"
+    named = ["name=Rechner", "address=adresse", "bmc=Karte", "bmc-user=Wer", "bmc-password=Wort"]
+    said = init(table, *(f"--column={one}" for one in named))
+    assert hosts() == {"r1": {"address": "10.0.0.1", "bmc": "10.9.0.1"}}
+    assert "--column bmc-password=Wort --stack prod --login default" in said
+
+
+@pytest.mark.parametrize(
+    ("file", "options", "told"),
+    [
+        ("bad-port.csv", [], "line 2 (b1): bmc_url = "),
+        ("name,bmc_url\nb1,https://admin:geheim@10.9.0.1:x/\n", [], "line 2 (b1): bmc_url: is not a URL"),
+        ("wiki.md", ["--column=ip=IP"], "allowed: FIELD=TITLE, once for each of name, address"),
+        ("wiki.md", ["--column=rack=Row"], "has no values below this title; allowed: Name, IP, BMC"),
+        ("nodes: [{name: a}]\n---\nnodes: [{name: b}]\n", [], "has 2 YAML documents"),
+        ("kind: BareMetalHost\n---\nkind: BareMetalHost\nspec: {a: ]\n", [], "line 4"),
+    ],
+)
+def test_a_wrong_list_or_option_is_refused_and_nothing_is_written(file, options, told):
+    with pytest.raises(SettingsError) as refused:
+        init(file, *options)
+    assert told in str(refused.value)
+    assert "geheim" not in str(refused.value)
+    assert not Path("inventory").exists()
+
+
+@pytest.mark.parametrize("file", ["wiki.md", "comment-first.ini", "netbox.json", "map-by-name.yml"])
+def test_a_list_is_found_behind_very_many_empty_lines(file):
+    assert "wrote inventory/prod.yaml" in init("\n" * 300_000 + (CASES / file).read_text())
