@@ -10,7 +10,8 @@ import json
 import os
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from pathlib import Path
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
+from pathlib import Path, PurePath
 from typing import Any
 
 import pulumi
@@ -59,9 +60,15 @@ class Component(pulumi.ComponentResource):
                 f"{kind} {name}: {strangers[0]._given} was registered before this component was created\n"
                 "  next: create all components in the same test, without a blocking call of Pulumi between them"
             )
+        if opts and opts.retain_on_delete and kind is not Kind.SWARM:
+            raise pulumi.RunError(
+                f"{kind} {name}: `retain_on_delete` would not keep its hosts as they are\n"
+                "  next: remove that option. `protect` refuses the removal of the hosts"
+            )
         super().__init__(SWARM if kind is Kind.SWARM else f"{COMPONENT_TYPE}{kind}", name, None, opts)
         opts = opts or pulumi.ResourceOptions()
-        self._given: Declared = Declared(kind, name, arguments, bool(opts.protect))
+        # The SDK has added the protection of a parent.
+        self._given: Declared = Declared(kind, name, arguments, bool(self._protect))
         self._below: set[Component] = {each for one in below for each in (one, *one._below)}
         self._depends_on = _without(opts.depends_on, self._below)
         self._outputs: dict[str, pulumi.Output[Any]] = {}
@@ -231,12 +238,21 @@ def _check_parallel(fleet: Fleet, waits: Waits, parallel: int | None) -> None:
         )
 
 
+def _with_texts(value: Any) -> Any:
+    """Replace paths and addresses by their texts, as the stack file has them."""
+    if isinstance(value, Mapping):
+        return {key: _with_texts(inner) for key, inner in value.items()}
+    if isinstance(value, list):
+        return [_with_texts(inner) for inner in value]
+    return str(value) if isinstance(value, PurePath | IPv4Address | IPv6Address | IPv4Network | IPv6Network) else value
+
+
 async def _known(name: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
     """Return arguments with the values of their outputs.
 
     :raises SettingsError: one is not known yet.
     """
-    given: pulumi.Output[Any] = pulumi.Output.from_input(arguments)
+    given: pulumi.Output[Any] = pulumi.Output.from_input(_with_texts(arguments))
     known = asyncio.ensure_future(given.is_known())
     await asyncio.wait([known], timeout=_QUIET)
     if not known.done():

@@ -212,9 +212,15 @@ def _without_state(folder: Path, stack: str | None, cause: SettingsError) -> tup
 def _fleet(stack: Stack, config: Mapping[str, str]) -> tuple[Fleet, Credentials]:
     credentials = Credentials.from_config(config, os.environ)
     document = json.loads(config.get("metalswarm:fleet") or "null")
-    if not gives_hosts(document, stack.folder) and (fleet := fleet_of_program(stack.state())):
+    in_program = not gives_hosts(document, stack.folder)
+    if in_program and (fleet := fleet_of_program(stack.state())):
         return fleet, credentials
-    return load_fleet(document, root=stack.folder, owner=stack.owner), credentials
+    try:
+        return load_fleet(document, root=stack.folder, owner=stack.owner), credentials
+    except SettingsError as error:
+        if in_program and document:
+            error.next_step = "if the program defines the hosts, run `pulumi up` first: commands use its last update"
+        raise
 
 
 def open_context(fleet: Fleet, credentials: Credentials, run: Run, stack: Stack | None = None) -> Context:

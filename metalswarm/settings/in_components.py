@@ -54,6 +54,7 @@ def components_document(components: Sequence[Declared]) -> dict[str, Any]:
     """
     counted = Counter(map(str, components))
     problems = [f"{one}: is defined twice; allowed: each name once" for one, times in counted.items() if times > 1]
+    problems += [line for one in components for line in _unknown_arguments(one)]
     hosts, consuls, swarms, engines = (
         {one.name: one for one in components if one.kind is kind}
         for kind in (Kind.DOCKER_HOST, Kind.CONSUL_CLUSTER, Kind.SWARM_CLUSTER, Kind.STACKENGINE)
@@ -88,6 +89,21 @@ def components_document(components: Sequence[Declared]) -> dict[str, Any]:
         "clusters": clusters,
         "pools": pools,
     }
+
+
+def _unknown_arguments(one: Declared) -> list[str]:
+    """Name the arguments that the document would lose, or report among the keys of only one of its sections."""
+    if one.kind is Kind.DOCKER_HOST:
+        known = sorted({"pool", *HostModel.model_fields, *_OF_HOST, *_OF_POOL})
+        return [
+            f"{one}: {key}: unknown argument; allowed: {', '.join(known)}" for key in one.arguments if key not in known
+        ]
+    reserved = {Kind.SWARM_CLUSTER: ("swarm",), Kind.STACKENGINE: ("driver", "nodes")}.get(one.kind, ())
+    return [
+        f"{one}: {key}: unknown argument; allowed: those in its documentation"
+        for key in reserved
+        if key in one.arguments
+    ]
 
 
 def _members(swarm: Declared, consul: Declared, problems: list[str]) -> list[str]:

@@ -6,6 +6,7 @@ import asyncio
 import contextvars
 import json
 from collections.abc import Callable
+from ipaddress import ip_address
 from pathlib import Path
 from typing import Any
 from unittest import mock
@@ -239,7 +240,10 @@ def same_name_as_a_swarm() -> Any:
 @pytest.mark.parametrize(
     ("program", "error"),
     [
-        (lambda: host(1, adress="x").address, "the program: hosts.n1.adress"),
+        (lambda: host(1, adress="x").address, "DockerHost n1: adress: unknown argument; allowed: address, "),
+        (lambda: host(1, lables={}).address, " labels, "),
+        (lambda: blue(host(1), swarm="x").nodes, "SwarmCluster blue: swarm: unknown argument"),
+        (lambda: host(1, opts=pulumi.ResourceOptions(retain_on_delete=True)), "would not keep its hosts"),
         (lambda: host(1, generation=-1).address, "hosts.n1.generation = -1"),
         (lambda: blue(host(1), port="x").nodes, 'clusters.blue.swarm.port = "x"'),
         (lambda: [host(1).address, host(1).address], "DockerHost n1: is defined twice"),
@@ -285,3 +289,13 @@ def test_a_swarm_has_a_provider_for_docker_objects(run) -> None:
     run.config["metalswarm:seed"] = "QUJD" * 10 + "QUI="
     assert run(lambda: blue(host(1)).docker.host) == "tcp://10.0.0.1:2475"
     assert "SwarmNode n1" in run.told["docker blue"].after
+
+
+def test_a_host_inherits_the_protection_of_its_parent_and_takes_an_address_object(run) -> None:
+    def program() -> Any:
+        rack = pulumi.ComponentResource("shop:index:Rack", "r1", None, pulumi.ResourceOptions(protect=True))
+        opts = pulumi.ResourceOptions(parent=rack)
+        return metalswarm.DockerHost("n1", address=ip_address("10.0.0.1"), bmc="none", opts=opts).endpoint
+
+    assert run(program) == "tcp://10.0.0.1:2376"
+    assert run.told["BootDevice n1"].protect
