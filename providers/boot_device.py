@@ -48,6 +48,7 @@ class BootDeviceProvider(HostResource):
             report = keep_boot(ctx, spec, int(before["installed"]), guid=str(before.get("bmc_guid") or ""))
         else:
             report = arm_boot(ctx, spec, process.records(owner))
+        process.learn_guid(spec.host, report.guid)
         # A killed run may have finished the installation. Only its journal then has the name of the system.
         killed = process.unsaved.earlier(owner).get(self.identity(props))
         known = killed.props if killed and killed.operation == "create" else before

@@ -19,9 +19,10 @@ from metalswarm.consul.state import observe_files, read_voters
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
 from metalswarm.docker.data import data_folder
-from metalswarm.errors import SILENT, BmcError, HostError, PlanRefused
+from metalswarm.errors import SILENT, HostError, PlanRefused
 from metalswarm.host.service import start, stop
-from metalswarm.machine.power import other_machine, read_power
+from metalswarm.machine.identity import refuse_other_machine
+from metalswarm.machine.observe import own_power
 from metalswarm.settings.access import with_port
 from metalswarm.swarm.contents import is_empty
 from metalswarm.swarm.engine import control_listen, leave
@@ -270,10 +271,8 @@ def _power(ctx: Context, name: str) -> str:
     facts = ctx.fleet.facts(name)
     if facts is None or facts.bmc is None:
         return ""
-    try:
-        return read_power(ctx, facts.bmc)
-    except BmcError:
-        return ""
+    power = own_power(ctx, facts.bmc)
+    return power.value if power else ""
 
 
 def _fence(ctx: Context, name: str) -> None:
@@ -281,9 +280,7 @@ def _fence(ctx: Context, name: str) -> None:
     assert facts is not None
     assert facts.bmc is not None
     with ctx.bmcs.open(facts.bmc, deadline=ctx.run.deadline(ctx.fleet.deadlines.power)) as bmc:
-        if other := other_machine(ctx, facts.bmc, bmc):
-            next_step = f"correct `hosts.{name}.bmc` in the inventory"
-            raise PlanRefused(f"is not switched off: {other}", host=name, next_step=next_step)
+        refuse_other_machine(ctx, facts.bmc, bmc)
         ctx.run.progress(f"{name}: is powered off, because it runs but does not answer")
         bmc.power_off(soft=0)
 

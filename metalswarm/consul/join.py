@@ -217,7 +217,8 @@ class _Ensuring:
         others = {name: seen for name, seen in asked.items() if seen}
         # The hosts of a new cluster do not answer while they are installed.
         had_cluster = spec.known and not waives(ctx.fleet.overrides_of(spec.host), Rule.LAST)
-        silent = tuple(sorted(asked.keys() - others.keys())) if had_cluster else ()
+        held = {one.name for one in ctx.fleet.members(spec.cluster) if one.hold and not one.given_up}
+        silent = tuple(sorted((asked.keys() | held) - others.keys())) if had_cluster else ()
         return StartState(spec.host, tuple(dialable_servers(ctx, spec)), files.formed, others, silent)
 
     def _is_current(self, files: LocalFiles) -> bool:

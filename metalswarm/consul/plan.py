@@ -55,7 +55,7 @@ class StartState:
     :ivar wanted: wanted servers that are neither on hold nor lost, including this host.
     :ivar own_formed: this host has Raft data of an existing cluster.
     :ivar others: states of other hosts of the cluster that answered.
-    :ivar silent: hosts that did not answer, if this one was a client of a cluster that is not given up.
+    :ivar silent: hosts that did not answer or are on hold, if this one was a client of a cluster that is not given up.
     """
 
     host: str
@@ -99,8 +99,8 @@ def decide_start(state: StartState) -> Birth | JoinServers | Resume | Refuse:
         names = ", ".join(state.silent)
         return Refuse(
             f"does not start a new Consul cluster, because its former one may still run on {names}",
-            f"run `metalswarm doctor {state.silent[0]}`, which shows why it does not answer. If it is dead, set "
-            f"`hosts.{state.silent[0]}.lost: true` in the inventory",
+            f"run `metalswarm doctor {state.silent[0]}`, which shows why it does not answer, and end its `hold` if "
+            f"it has one. If it is dead, set `hosts.{state.silent[0]}.lost: true` in the inventory",
         )
     return Birth(len(state.wanted), f"bootstrapping a new Consul cluster of {len(state.wanted)} servers")
 

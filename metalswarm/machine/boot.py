@@ -122,10 +122,10 @@ def observe_boot(ctx: Context, spec: MachineSpec, records: HostRecords, *, probe
         has_bmc=spec.bmc is not None,
         remembered=remembered.installed if remembered else None,
         released_here=remembered is not None,
-        outdated=remembered is not None and not (remembered.armed or confirmed),
+        outdated=remembered is not None and not (remembered.armed == spec.incarnation or confirmed),
         wipe_remembered=bool(remembered and remembered.wipe),
         # An interrupted run may have started the host for its probe.
-        probed=probed or bool(remembered and remembered.probing),
+        probed=probed or bool(on and remembered and remembered.probing),
         armed=bool(remembered and remembered.armed == spec.incarnation),
         started=bool(remembered and remembered.armed == spec.incarnation != remembered.missed and remembered.started),
     )

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from metalswarm.context import Context, FencedHost
 from metalswarm.errors import SILENT, BmcError, HostError, HostFault
-from metalswarm.machine.power import other_machine, switch_off
+from metalswarm.machine.identity import other_machine
+from metalswarm.machine.power import switch_off
 from metalswarm.settings.access import Access
 from metalswarm.ssh.session import Ssh
 

@@ -6,12 +6,13 @@ from metalswarm.bmc.interface import BootDevice, BootTarget, Power
 from metalswarm.context import Context
 from metalswarm.errors import SILENT, BmcError, HostError, HostFault
 from metalswarm.host.marker import Marker, read_marker
+from metalswarm.machine.identity import other_machine
 from metalswarm.machine.plan import MissingMarker
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.settings.access import Access, BmcAddress
 from metalswarm.wait import Deadline
 
-__all__ = ["LOOK", "is_off", "netboot_tried", "observe_marker", "observe_power", "tell_netboot"]
+__all__ = ["LOOK", "is_off", "netboot_tried", "observe_marker", "observe_power", "own_power", "tell_netboot"]
 
 
 # A running host answers in well under a second. This limits the wait for one that does not.
@@ -44,12 +45,18 @@ def observe_marker(ctx: Context, access: Access, *, deadline: Deadline | None = 
         raise
 
 
-def is_off(ctx: Context, bmc: BmcAddress) -> bool:
-    """Return True if the BMC reports the power as off. False if it does not answer."""
+def own_power(ctx: Context, bmc: BmcAddress) -> Power | None:
+    """Read the chassis power. None if the BMC does not answer, or may belong to another machine."""
     try:
-        return observe_power(ctx, bmc) is Power.OFF
-    except BmcError:
-        return False
+        with ctx.bmcs.open(bmc, deadline=ctx.run.deadline(ctx.fleet.deadlines.bmc)) as session:
+            return None if other_machine(ctx, bmc, session) else session.power()
+    except (BmcError, HostError):
+        return None
+
+
+def is_off(ctx: Context, bmc: BmcAddress) -> bool:
+    """Return True if the host's own BMC reports the power as off."""
+    return own_power(ctx, bmc) is Power.OFF
 
 
 LOOK = (

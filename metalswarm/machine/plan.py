@@ -195,9 +195,7 @@ def _decide(state: BootState, ours: _Ours | None) -> Decision:
         return _as_it_is(state, ours)
     installs = ours is not None and (ours.wipe or ours.generation < state.generation)
     if installs and state.outdated and isinstance(state.marker, MissingMarker):
-        if state.power_on or state.probed:
-            return _running_unknown(state)
-        return Probe("is off, and another workstation may have installed it since its last update here")
+        return _maybe_installed_elsewhere(state)
     if ours and ours.wipe:
         return Install("left its last pool with on_leave: reinstall", cycle=state.power_on)
     if ours and ours.generation < state.generation:
@@ -209,6 +207,20 @@ def _decide(state: BootState, ours: _Ours | None) -> Decision:
     if ours:
         return BootDisk(f"is off and ours (generation {ours.generation})")
     return _off_unknown(state)
+
+
+def _maybe_installed_elsewhere(state: BootState) -> Decision:
+    """Decide on an install that only a record of an earlier run asks for."""
+    if not (state.power_on or state.probed):
+        return Probe("is off, and another workstation may have installed it since its last update here")
+    if state.marker is MissingMarker.UNREACHABLE:
+        return _running_unknown(state)
+    if state.probed and state.blank:
+        return Install("has no ownership marker on its disk, and is declared blank", cycle=True)
+    return Refuse(
+        "runs a system without our ownership marker, which may have been installed since its last update here",
+        f"switch it off and set `hosts.{state.host}.blank: true` in the inventory, which erases its disks",
+    )
 
 
 def _as_it_is(state: BootState, ours: _Ours | None) -> Decision:

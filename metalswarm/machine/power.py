@@ -6,12 +6,11 @@ from dataclasses import replace
 
 from metalswarm.actions import Action, Verb
 from metalswarm.bmc.interface import Bmc, BootTarget, Power, restoring
-from metalswarm.cluster.quorum import Rule, waives
 from metalswarm.context import Context
-from metalswarm.errors import HostError, HostFault, SettingsError
-from metalswarm.host.identity import accept_metal, other_bmc
+from metalswarm.errors import HostError, HostFault
 from metalswarm.host.marker import Marker
 from metalswarm.machine.boot_device import request_boot, request_network_boot
+from metalswarm.machine.identity import other_machine, refuse_other_machine
 from metalswarm.machine.install import await_install, boot_installer, end_install
 from metalswarm.machine.observe import LOOK, netboot_tried, observe_marker
 from metalswarm.machine.plan import MissingMarker
@@ -23,7 +22,6 @@ from metalswarm.wait import Pending, wait_until
 
 __all__ = [
     "keep_power",
-    "other_machine",
     "power_off_seconds",
     "reach_power",
     "read_power",
@@ -54,38 +52,6 @@ def switch_off(ctx: Context, host: str, bmc: Bmc, *, soft: bool = True) -> None:
     bmc.power_off(soft=ctx.fleet.deadlines.shutdown if soft else 0)
 
 
-def other_machine(ctx: Context, address: BmcAddress, bmc: Bmc) -> str:
-    """Return a reason if another machine's BMC answers at this address, as after a change of DHCP leases.
-
-    :raises HostError: the stack's state, which has the GUID to compare with, cannot be read.
-    """
-    seen = bmc.guid()
-    if not seen or waives(ctx.fleet.overrides_of(address.host), Rule.IDENTITY):
-        return ""
-    try:
-        other = other_bmc(ctx.known_guid(address.host), seen, address=address.address)
-    except SettingsError as error:
-        raise HostError(
-            f"its power is not changed: it is unknown whether the BMC at {address.address} is still its own",
-            fault=HostFault.NOT_OURS,
-            host=address.host,
-            seen=error.problems[0],
-            next_step="make `pulumi stack export` work, or switch the host by hand",
-        ) from None
-    return other.reason if other else ""
-
-
-def _refuse_other_machine(ctx: Context, spec: MachineSpec, address: BmcAddress, bmc: Bmc) -> None:
-    if other := other_machine(ctx, address, bmc):
-        raise HostError(
-            f"{other}; its power is not changed",
-            fault=HostFault.NOT_OURS,
-            host=spec.host,
-            next_step=f"correct `hosts.{spec.host}.bmc` in the inventory. If the server, its mainboard or its BMC was "
-            f"replaced, {accept_metal(spec.host, spec.assignment)}",
-        )
-
-
 def _visit_seconds(ctx: Context, spec: MachineSpec) -> float:
     return power_off_seconds(ctx) if spec.power is PowerState.OFF else ctx.fleet.deadlines.power
 
@@ -111,7 +77,7 @@ def keep_power(ctx: Context, spec: MachineSpec, records: HostRecords, *, moved: 
         now = bmc.power()
         if moved or now.value == spec.power.value:
             return now.value
-        _refuse_other_machine(ctx, spec, spec.bmc, bmc)
+        refuse_other_machine(ctx, spec.bmc, bmc)
         if now is Power.OFF:
             record = records.read(spec.host)
             if bmc.boot_device().installs and not (record and record.armed == spec.incarnation):
@@ -138,6 +104,7 @@ def reach_power(ctx: Context, spec: MachineSpec, records: HostRecords) -> str:
     record = records.read(spec.host)
     begun = record if record and record.armed == spec.incarnation else None
     with ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(_visit_seconds(ctx, spec))) as bmc:
+        refuse_other_machine(ctx, spec.bmc, bmc)
         now = bmc.power()
         armed = False
         if not (begun and begun.started and now is Power.ON):
@@ -185,7 +152,7 @@ def release_power(ctx: Context, spec: MachineSpec, what: OnLeave) -> None:
         ctx.run.progress(f"{spec.host}: {death.how}; its power is not changed")
         return
     with ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(power_off_seconds(ctx))) as bmc:
-        other = other_machine(ctx, spec.bmc, bmc)
+        other = other_machine(ctx, spec.bmc, bmc, erases=what is OnLeave.REINSTALL)
         if what is OnLeave.OFF:
             if other:
                 ctx.run.progress(f"{spec.host}: {other}; its power is not changed")
@@ -248,6 +215,7 @@ def settle_restore(ctx: Context, spec: MachineSpec, *, moved: bool = False) -> s
         now = policy.power_restore()
         if now is spec.power_restore or moved:
             return now.value if now else "unknown"
+        refuse_other_machine(ctx, spec.bmc, bmc)
         policy.set_power_restore(spec.power_restore)
     ctx.run.progress(f"{spec.host}: power restore policy set to {spec.power_restore}")
     return spec.power_restore.value

@@ -47,13 +47,6 @@ class _Contact:
     condition: str = ""
 
 
-def _saved_guid(owner: str, host: str) -> str:
-    from metalswarm.runtime.command.saved_state import read_state
-    from metalswarm.status.last_update import saved_guid
-
-    return saved_guid(read_state(owner), host)
-
-
 class ProviderProcess:
     """Everything that the operations of one run share.
 
@@ -79,6 +72,7 @@ class ProviderProcess:
         self._reads = False
         self._asked: set[tuple[str, str]] = set()
         self._pins: dict[str, str] = {}
+        self._guids: dict[str, str] = {}
         self._contacts: dict[str, _Contact] = {}
         self._told: set[str] = set()
         self._replaced: set[str] = set()
@@ -162,7 +156,7 @@ class ProviderProcess:
                     replaced=self._replaced,
                     settled=self._settled,
                     folder=Path.cwd(),
-                    known_guid=partial(_saved_guid, owner),
+                    known_guid=partial(self._known_guid, owner),
                 )
                 self.session.at_exit(self._ctx.close)
                 serving = [one.name for one in fleet.hosts.values() if one.power == "on" and not (one.hold or one.lost)]
@@ -259,6 +253,16 @@ class ProviderProcess:
                 self._pins[host] = key
             else:
                 self._pins.setdefault(host, key)
+
+    def learn_guid(self, host: str, guid: str) -> None:
+        """Store the GUID of a host's BMC that this run has accepted. It takes the place of the one in the state."""
+        self._guids[host] = guid
+
+    def _known_guid(self, owner: str, host: str) -> str:
+        from metalswarm.runtime.command.saved_state import read_state
+        from metalswarm.status.last_update import saved_guid
+
+        return self._guids[host] if host in self._guids else saved_guid(read_state(owner), host)
 
     def note_replaced(self, host: str) -> None:
         """Note that this run's settings put different hardware under the host's name.

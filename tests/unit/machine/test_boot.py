@@ -153,15 +153,28 @@ def test_a_host_that_another_workstation_may_have_installed_is_started_before_it
 
 @pytest.mark.parametrize("power", list(Power))
 @pytest.mark.parametrize("disk", [None, MissingMarker.ABSENT])
+@pytest.mark.parametrize("record", [Entry(1), Entry(1, wipe=True), Entry(1, armed="g1")])
 def test_a_record_of_an_earlier_run_does_not_allow_erasing_an_unknown_system(
-    ctx, machine, records, monkeypatch, power, disk
+    ctx, machine, records, monkeypatch, power, disk, record
 ) -> None:
-    records.write("n1", Entry(1))
+    records.write("n1", record)
     monkeypatch.setattr(HostRecords, "_confirmed", set())
     machine.power, machine.disk = power, disk
     with pytest.raises(HostError) as caught:
         arm_boot(ctx, spec(generation=2), records)
     assert (caught.value.fault, machine.device) == (HostFault.NOT_OURS, DEFAULT)
-    machine.disk = None
-    arm_boot(ctx, spec(generation=2, lost=True), records)
+    assert "`hosts.n1.blank: true`" in caught.value.next_step
+    machine.power = Power.OFF
+    HostRecords._confirmed.clear()
+    arm_boot(ctx, spec(generation=2, blank=True), records)
     assert machine.device == PXE_ONCE
+
+
+def test_a_probe_that_found_another_owner_does_not_count_as_silence_later(ctx, machine, records, monkeypatch) -> None:
+    records.write("n1", Entry(1))
+    machine.disk = marker(owner="lab/dev")
+    for _ in range(2):
+        monkeypatch.setattr(HostRecords, "_confirmed", set())
+        machine.power = Power.OFF
+        with pytest.raises(HostError, match="belongs to lab/dev"):
+            arm_boot(ctx, spec(generation=2, blank=True), records)

@@ -8,13 +8,14 @@ import pytest
 
 from metalswarm.backup import recover
 from metalswarm.bmc.interface import BootDevice, BootTarget, Power
-from metalswarm.errors import BmcError, HostError, HostFault, PlanRefused, SettingsError
+from metalswarm.errors import BmcError, HostError, HostFault, SettingsError
 from metalswarm.host.spec import ReadySpec
 from metalswarm.machine.boot import disarm_boot, keep_boot
 from metalswarm.machine.lifecycle import end_incarnation
-from metalswarm.machine.power import keep_power, release_power
+from metalswarm.machine.observe import is_off
+from metalswarm.machine.power import keep_power, reach_power, release_power, settle_restore
 from metalswarm.machine.records import Entry
-from metalswarm.settings.spec import HostFacts, OnLeave, PowerState
+from metalswarm.settings.spec import HostFacts, OnLeave, PowerRestore, PowerState
 from tests.unit.machine.machine import ACCESS, BMC, GUID, OWNER, spec
 
 OTHER = "c3" * 8 + "d4" * 8
@@ -137,8 +138,31 @@ def test_another_machine_is_not_switched_when_the_host_leaves_or_drifts(moved, m
 
 
 def test_a_recovery_does_not_switch_another_machine_off(moved, machine) -> None:
-    with pytest.raises(PlanRefused, match="belongs to another machine"):
+    with pytest.raises(HostError, match="belongs to another machine"):
         recover._fence(moved, "n1")
+    assert machine.acts == []
+
+
+def test_the_power_of_another_machine_proves_nothing(moved, machine) -> None:
+    machine.power = Power.OFF
+    assert (recover._power(moved, "n1"), is_off(moved, BMC)) == ("", False)
+    own = replace(moved, known_guid=lambda host: GUID)
+    assert (recover._power(own, "n1"), is_off(own, BMC)) == ("off", True)
+
+
+def test_a_resumed_run_changes_nothing_on_another_machine(moved, machine, records) -> None:
+    with pytest.raises(HostError, match="belongs to another machine"):
+        reach_power(moved, spec(power=PowerState.OFF), records)
+    with pytest.raises(HostError, match="belongs to another machine"):
+        settle_restore(moved, spec(power_restore=PowerRestore.ON))
+    assert machine.acts == []
+
+
+@pytest.mark.parametrize("seen", ["", "00" * 16, "serial:AB12"])
+def test_a_bmc_that_no_longer_reports_its_guid_reinstalls_nothing(moved, machine, seen) -> None:
+    machine.guid = seen
+    with pytest.raises(HostError, match="no longer reports the GUID"):
+        release_power(moved, spec(), OnLeave.REINSTALL)
     assert machine.acts == []
 
 
