@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import ipaddress
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any
 
 from metalswarm.compose.checked import CheckedService, CheckedStack
 from metalswarm.compose.constraints import Constraint, facts_of
+from metalswarm.compose.conversion_checks import check_conversion
 from metalswarm.compose.definition_checks import check_files, check_objects, check_service
+from metalswarm.compose.objects import object_name
 from metalswarm.compose.source import Source
 from metalswarm.settings.checks import ports_in_use
 from metalswarm.settings.networks import overlays, parse_address
@@ -27,11 +30,12 @@ def check_stacks(
     sources: Sequence[Source],
     normal: Mapping[str, Mapping[str, Any]],
     problems: Problems,
-) -> None:
+) -> list[str]:
     """Add the problems in the Docker stacks of a cluster, between them, and between them and its hosts.
 
     :param cluster: its id.
     :param normal: results of `docker stack config` by stack. Of a stack without one, only the files are checked.
+    :returns: notes about services that may run nowhere.
     """
     spec, hosts = fleet.clusters[cluster], tuple(fleet.members(cluster))
     stacks = [CheckedStack(source, normal.get(source.name) or {}, problems) for source in sources]
@@ -40,9 +44,13 @@ def check_stacks(
     for stack in stacks:
         check_files(stack)
         check_objects(stack)
+    notes = []
     for service in services:
         check_service(service)
-        if _check_constraints(service):
+        check_conversion(service)
+        if label := _awaited_label(service):
+            notes.append(f"{service.stack.name}: {service.name} runs on no host until one gets the label {label}")
+        elif _check_constraints(service):
             _check_room(service)
     # A container manager without nodes on the hosts is one of these stacks.
     driver = spec.manager.driver if spec.manager.driver.on_hosts else ManagerDriver.NONE
@@ -50,6 +58,19 @@ def check_stacks(
     _check_ports(services, {**taken, spec.swarm.port: "the Docker API"})
     _check_makers(stacks)
     _check_subnets(stacks, hosts, overlays(spec.swarm, {})["ingress"])
+    _check_addresses(stacks, services)
+    return notes
+
+
+def _awaited_label(service: CheckedService) -> str:
+    """Return a label that a global service needs and no host has in the settings. An agent may set it later."""
+    constraints = service.constraints.values()
+    if service.mode != "global" or service.fitting or any(one.fault for one in constraints):
+        return ""
+    hosts = service.hosts.values()
+    unset = [one for one in constraints if one.label and not any(one.key in host or one.fits(host) for host in hosts)]
+    possible = any(all(one.fits(host) for one in constraints if one not in unset) for host in hosts)
+    return unset[0].label if unset and possible else ""
 
 
 def _check_constraints(service: CheckedService) -> bool:
@@ -162,3 +183,25 @@ def _check_subnets(stacks: Sequence[CheckedStack], hosts: Sequence[HostSpec], in
                     what = f"overlaps with network {others[0]}" if others else f"contains the address of {inside[0]}"
                     stack.refuse(path, what, "a subnet of its own", value=text)
                 seen[known] = subnet
+
+
+def _check_addresses(stacks: Sequence[CheckedStack], services: Sequence[CheckedService]) -> None:
+    """Check that each network has an address for every task and every virtual IP."""
+    needed: Counter[str] = Counter()
+    for service in services:
+        virtual = str(service.deploy.get("endpoint_mode")).lower() != "dnsrr"
+        # The settings do not tell for certain on how many hosts a global service runs.
+        tasks = service.tasks if service.mode == "replicated" else 0
+        for name in service.settings.get("networks") or ("default",):
+            needed[object_name(service.stack.name, "networks", name, service.stack.normal)] += tasks + virtual
+    for stack in stacks:
+        for name, known, entry in stack.networks():
+            try:
+                subnets = [ipaddress.IPv4Network(one.get("subnet"), False) for one in entry["ipam"]["config"]]
+            except (KeyError, TypeError, ValueError):
+                continue
+            # Without the addresses of network, broadcast and gateway, and that of one node's load balancer.
+            free = sum(subnet.num_addresses - 3 for subnet in subnets) - 1
+            if subnets and min(subnet.prefixlen for subnet in subnets) <= _SMALLEST and needed[known] > free:
+                what = f"has {free} addresses for services and tasks, which need {needed[known]}"
+                stack.refuse(("networks", name, "ipam", "config"), what, "a larger subnet", value=str(subnets[0]))

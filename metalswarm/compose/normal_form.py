@@ -81,9 +81,11 @@ def normalise_here(source: Source) -> dict[str, Any]:
         asked = subprocess.run(
             [shutil.which("docker") or "docker", "--config", temporary, *command.arguments[1:]],
             cwd=folder,
-            env=dict(command.environment),
+            # Docker reads and writes UTF-8 in any locale.
+            env={name.encode(): value.encode() for name, value in command.environment.items()},
             capture_output=True,
-            text=True,
+            encoding="utf-8",
+            errors="replace",
             timeout=_SECONDS,
             check=False,
         )
@@ -116,6 +118,11 @@ def read_config(source: Source, status: int, output: str, errors: str, *, folder
         errors = errors.replace(f"{project}/{below('/')}", "/").replace(f"{project}/", "")
         raise SettingsError([_explain(source, errors)])
     document = {key: value for key, value in yaml.load(output, _NormalLoader).items() if not key.startswith("x-")}
+    for service in (document.get("services") or {}).values():
+        # Docker leaves out a limit of 0, and then refuses its own output.
+        for limit in (service.get("ulimits") or {}).values():
+            if isinstance(limit, dict):
+                limit.update({"soft": 0, "hard": 0, **limit})
     missing = []
     for kind in ("secrets", "configs"):
         for name, entry in (document.get(kind) or {}).items():

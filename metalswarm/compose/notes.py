@@ -42,6 +42,9 @@ def find_notes(source: Source, normal: Mapping[str, Any]) -> Iterator[str]:
             if entry.get("external") and name not in source.secrets:
                 known = entry.get("name", name)
                 yield f"{source.name}: {kind.removesuffix('s')} {known} is external, so it must exist in the swarm"
+    for name, service in (normal.get("services") or {}).items():
+        if unset := [key for key, value in (service.get("environment") or {}).items() if value is None]:
+            yield f"{source.name}: {name} gets no value for {', '.join(unset)}; set it in `environment` of the stack"
     for name, address, port in _local_ports(source):
         yield f"{source.name}: port {port} of {name} is open on all addresses of each host, not only on {address}"
 

@@ -68,7 +68,7 @@ def prepare_stacks(
             normal[source.name] = normalise(source)
         except SettingsError as error:
             problems.lines += error.problems
-    check_stacks(fleet, cluster, sources, normal, problems)
+    unplaced = check_stacks(fleet, cluster, sources, normal, problems)
     problems.raise_if_any()
     notes = (note for source in sources if source.name in normal for note in find_notes(source, normal[source.name]))
-    return Prepared(sources, normal, tuple(notes))
+    return Prepared(sources, normal, (*notes, *unplaced))

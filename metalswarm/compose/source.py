@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import hashlib
 import os
 import re
@@ -23,6 +24,7 @@ from metalswarm.settings.yaml_files import decode
 __all__ = ["Source", "below", "read_source"]
 
 _BY_CHANCE = 3
+_LARGEST_FILE = 16 * 2**20
 
 
 @dataclass(frozen=True)
@@ -109,6 +111,18 @@ def read_source(
     return Source(name, reader.files, reader.attached, reader.env_files, environment, given)
 
 
+def _read(path: Path) -> bytes:
+    """Read a file without filling the memory.
+
+    :raises OSError: it cannot be read, or is much larger than any that Docker takes.
+    """
+    with path.open("rb") as opened:
+        content = opened.read(_LARGEST_FILE + 1)
+    if len(content) > _LARGEST_FILE:
+        raise OSError(errno.EFBIG, f"it is larger than {_LARGEST_FILE >> 20} MiB")
+    return content
+
+
 class _Reader:
     def __init__(self, root: Path, spec: DockerStackSpec, environment: Mapping[str, str], problems: Problems) -> None:
         self.files: dict[str, str] = {}
@@ -125,7 +139,7 @@ class _Reader:
         :raises OSError: it cannot be read.
         :raises SettingsError: it is no YAML.
         """
-        text = decode((self._root / path).read_bytes())
+        text = decode(_read(self._root / path))
         document = read_document(text)
         for line, what, allowed in (*find_faults(document, self.environment), *find_refused(document)):
             self._problems.add(f"line {line}", what, allowed, file=path)
@@ -154,7 +168,7 @@ class _Reader:
         """Read a file that a Compose file names, and return its path. An optional file may be missing."""
         file = os.path.normpath(PurePosixPath(self._first).parent / substitute(written, self.environment))
         try:
-            files[file] = (self._root / file).read_bytes()
+            files[file] = _read(self._root / file)
         except OSError as error:
             if optional and isinstance(error, FileNotFoundError):
                 return ""
