@@ -117,11 +117,16 @@ class Draft:
         """
         needed = {host for cluster in self.fleet.clusters.values() for host in _named(cluster)}
         chosen = choose_leaving(self.in_service(name), number, needed=needed, data=self.data)
-        to = next(name for name in (*self._free, *_SPARE) if name in self._free or name not in self.pools)
         for host in chosen:
-            self.pools[name].remove(host.name)
-            self.pools.setdefault(to, []).append(host.name)
+            self.release(host)
         return chosen
+
+    def release(self, host: HostSpec) -> str:
+        """Move a host into a pool with free hosts, and return that pool."""
+        to = next(name for name in (*self._free, *_SPARE) if name in self._free or name not in self.intent.pools)
+        self.pools[host.pool].remove(host.name)
+        self.pools.setdefault(to, []).append(host.name)
+        return to
 
     def replace_manager(self, cluster: ClusterSpec, old: str, new: str) -> None:
         """Name another host wherever the settings of a cluster name a manager."""

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from math import ceil
 
 from metalswarm.cluster.preview import names_in_short
+from metalswarm.errors import InputError, PlanRefused
 from metalswarm.proposals.draft import Draft
 from metalswarm.proposals.servers import describe_joining
 from metalswarm.settings.spec import ClusterSpec, Purpose
@@ -31,18 +32,48 @@ class Finding:
     edits: tuple[str, ...] = ()
 
 
-def heal(draft: Draft, found: FleetStatus) -> list[Finding]:
+def heal(draft: Draft, found: FleetStatus, named: Collection[str] = ()) -> list[Finding]:
     """Edit the draft, and return the reasons.
 
     Nothing is proposed while an update runs, or if most running hosts are unreachable: then the network is the fault.
+
+    :param named: replace only these hosts, whatever their state.
+    :raises InputError: one of them is not in service.
+    :raises PlanRefused: they cannot be replaced now.
     """
     running = [host for host in found.hosts.values() if _should_answer(host)]
     dead = [host for host in running if host.ready.state == "unreachable"]
-    if found.updating or found.lost or len(dead) * 2 > len(running):
+    obstacles = {
+        "an update is running": found.updating,
+        "a cluster has lost its quorum": found.lost,
+        "most running hosts do not answer": len(dead) * 2 > len(running),
+    }
+    obstacle = next((reason for reason, applies in obstacles.items() if applies), "")
+    draft.faulty = [name for name, host in found.hosts.items() if not host.good or name in named]
+    if named:
+        _check_named(draft, found, named, obstacle)
+        return [_replaced(draft, found, found.hosts[name]) for name in sorted({*named}, key=natural)]
+    if obstacle:
         return []
     dead.sort(key=lambda host: natural(host.host))
-    draft.faulty = [name for name, host in found.hosts.items() if not host.good]
-    return [*(_replaced(draft, found, host) for host in dead), *_enlarged(draft, found)]
+    dark = [
+        Finding(f"{name} is off. If `pulumi up --refresh` cannot switch it on, run `metalswarm heal {name}`")
+        for name, host in found.hosts.items()
+        if host.power.state == "off" and host.power.good is False and host.cluster
+    ]
+    return [*(_replaced(draft, found, host) for host in dead), *dark, *_enlarged(draft, found)]
+
+
+def _check_named(draft: Draft, found: FleetStatus, named: Collection[str], obstacle: str) -> None:
+    serving = [
+        name
+        for name, host in draft.fleet.hosts.items()
+        if name in found.hosts and host.purpose is not Purpose.FREE and not (host.hold or host.lost)
+    ]
+    if unknown := [name for name in named if name not in serving]:
+        raise InputError([f"HOST = {name}: is not in service; allowed: {names_in_short(serving)}" for name in unknown])
+    if obstacle:
+        raise PlanRefused(f"no host is replaced while {obstacle}", next_step="run `metalswarm status`")
 
 
 def _should_answer(host: HostStatus) -> bool:
@@ -52,14 +83,16 @@ def _should_answer(host: HostStatus) -> bool:
 
 def _replaced(draft: Draft, found: FleetStatus, dead: HostStatus) -> Finding:
     name, spec = dead.host, draft.fleet.hosts.get(dead.host)
-    what = f"{name} does not answer, power: {dead.power.state}"
+    answers = dead.power.state != "off" and dead.ready.state != "unreachable"
+    what = f"{name} still runs" if answers else f"{name} does not answer, power: {dead.power.state}"
     if spec is None:
         return Finding(f"{what}. It is no longer in a pool, so `pulumi up` removes it")
     if spec.protected:
         return Finding(f"{what}. It is protected, so it stays")
     if dead.swarm.state == "no answer":
         return Finding(f"{what}. No Swarm manager reports which volumes it has, so it stays")
-    if data := [one.name for one in found.volumes if name in one.hosts and one.state is not VolumeState.NOT_BOUND]:
+    data = [one.name for one in found.volumes if name in one.hosts and one.state is not VolumeState.NOT_BOUND]
+    if data and not answers:
         return Finding(f"{what}. It has the only current copy of {names_in_short(data)}, so it stays")
     hold = ("hosts", name)
     if spec.purpose is Purpose.FREE:
@@ -77,6 +110,12 @@ def _replaced(draft: Draft, found: FleetStatus, dead: HostStatus) -> Finding:
         edits.append(f"{cluster.name}: {new} replaces {name} as manager")
     elif not joining:
         return Finding(f"{what}. No free server fits into {spec.pool}")
+    if answers:
+        # Eviction would neither drain it nor move its volumes.
+        leaves = (
+            f"{name}: moves to the pool {draft.release(spec)}. Set its `hold` after the update, until it is repaired"
+        )
+        return Finding(what, (*edits, leaves))
     draft.more[*hold, "hold"] = _SILENT
     if cluster:
         draft.more[*hold, "evict"] = True
@@ -90,7 +129,7 @@ def _promotable(draft: Draft, found: FleetStatus, cluster: ClusterSpec, racks: M
     :param racks: result of :meth:`Draft.manager_racks`.
     """
     workers = set(cluster.workers) - draft.named_hosts(cluster)
-    fit = [name for name in workers if (host := found.hosts.get(name)) and host.good and not host.hold]
+    fit = [name for name in workers if (host := found.hosts.get(name)) and name not in draft.faulty and not host.hold]
     return min(sorted(fit, key=natural), key=lambda name: racks.get(draft.fleet.hosts[name].rack, 0), default="")
 
 

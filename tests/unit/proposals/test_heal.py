@@ -5,7 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
+import pytest
+
 from metalswarm.cluster.fleet_plan import FleetPlan, judge_clusters
+from metalswarm.errors import InputError, PlanRefused
 from metalswarm.proposals.draft import Draft
 from metalswarm.proposals.heal import heal
 from metalswarm.status.report import Check, FleetStatus, swarm_check
@@ -166,4 +169,39 @@ def test_a_dead_host_whose_volumes_are_unknown_is_not_replaced(tmp_path: Path) -
     unknown = replace(found.hosts["n4"], swarm=swarm_check(draft.fleet.hosts["n4"], None, "not examined within 30 s"))
     (finding,) = heal(draft, replace(found, hosts={**found.hosts, "n4": unknown}))
     assert finding.what.endswith("No Swarm manager reports which volumes it has, so it stays")
+    assert not draft.changes
+
+
+def test_a_server_that_does_not_power_on_is_replaced_when_it_is_named(tmp_path: Path) -> None:
+    draft = draft_of(tmp_path)
+    found = status(draft)
+    dark = replace(found.hosts["n4"], power=Check("off", False), ready=Check("-"))
+    found = replace(found, hosts={**found.hosts, "n4": dark})
+    (finding,) = heal(draft, found)
+    assert (finding.what.endswith("run `metalswarm heal n4`"), draft.changes) == (True, {})
+    heal(draft, found, ["n4"])
+    assert draft.changes["pools", "web", "hosts"] == ["n4", "n5", "n7"]
+    assert draft.changes["hosts", "n4", "evict"]
+
+
+def test_a_named_host_that_runs_leaves_in_order_with_its_data(tmp_path: Path) -> None:
+    draft = draft_of(tmp_path)
+    old = FleetPlan.of(draft.fleet)
+    heal(draft, status(draft, "n5", volumes=(VolumeStatus("shop_data", "blue", ("n1",)),)), ["n1", "n4"])
+    assert draft.changes == {
+        ("pools", "core", "hosts"): ["n2", "n3", "n6"],
+        ("pools", "web", "hosts"): ["n5", "n7"],
+        ("pools", "spare", "hosts"): ["n8", "n1", "n4"],
+        ("clusters", "blue", "managers"): ["n6", "n2", "n3"],
+    }
+    (judged,) = judge_clusters(old, FleetPlan.of(after(tmp_path, settings(), draft))).values()
+    assert judged.refused == ()
+
+
+def test_a_named_host_must_be_in_service_and_the_network_in_order(tmp_path: Path) -> None:
+    draft = draft_of(tmp_path)
+    with pytest.raises(InputError, match="HOST = n6: is not in service"):
+        heal(draft, status(draft), ["n6"])
+    with pytest.raises(PlanRefused, match="while most running hosts do not answer"):
+        heal(draft, status(draft, "n1", "n2", "n3", "n4"), ["n4"])
     assert not draft.changes
