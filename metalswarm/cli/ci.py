@@ -20,6 +20,7 @@ from metalswarm.project.git import AS_CI, add_git_setting, git
 from metalswarm.project.official_pulumi import install_pulumi
 from metalswarm.project.process import METALSWARM, run
 from metalswarm.project.pulumi_cli import project_folder, pulumi_path
+from metalswarm.review.markdown import fenced
 
 __all__ = ["app"]
 
@@ -58,6 +59,14 @@ def ci(
             envvar="MINUTES", min=0, help="Interrupt the run after this time. It then has 5 minutes to save the state."
         ),
     ] = 60,
+    stop_on_failure: Annotated[
+        bool,
+        typer.Option(
+            "--stop-on-failure",
+            envvar="METALSWARM_STOP_ON_FAILURE",
+            help="With deploy and correct: do not update the stacks after one that has failed.",
+        ),
+    ] = False,
 ) -> None:
     """Run a step of a CI for each stack. `metalswarm init --ci` writes workflows that call it."""
     end = time.monotonic() + 60 * minutes - _seconds_since_start()
@@ -73,8 +82,11 @@ def ci(
     install_pulumi()
     steps = _Steps(folder, end)
     failed = 0
-    for name in names:
+    for done, name in enumerate(names, 1):
         failed = getattr(steps, task)(name) or failed
+        if failed and stop_on_failure and task in (_Task.DEPLOY, _Task.CORRECT) and names[done:]:
+            typer.echo(f"not updated, because {name} has failed: {', '.join(names[done:])}", err=True)
+            break
     raise typer.Exit(failed)
 
 
@@ -133,7 +145,7 @@ class _Steps:
 
     def drift(self, stack: str) -> int:
         code, found = self._run(*METALSWARM, "status", "--stack", stack, capture=True)
-        text = f"### Hosts of `{stack}`, compared with the last update\n\n```text\n{found.rstrip()}\n```\n"
+        text = f"### Hosts of `{stack}`, compared with the last update\n\n{fenced(found.rstrip())}\n"
         typer.echo(text, nl=False)
         if summary := os.environ.get("GITHUB_STEP_SUMMARY"):
             with Path(summary).open("a", encoding="utf-8") as file:

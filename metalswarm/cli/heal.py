@@ -17,6 +17,7 @@ from metalswarm.project.git import add_git_setting, commit_files, git, must_git,
 from metalswarm.project.process import METALSWARM, run
 from metalswarm.project.settings_edit import StackSettings, print_difference, restore_files
 from metalswarm.proposals.heal import Finding, heal
+from metalswarm.review.markdown import plain
 from metalswarm.review.pull_request import Repository
 
 __all__ = ["app"]
@@ -29,6 +30,9 @@ _BRANCH = "metalswarm/heal-"
 
 @app.command(name="heal")
 def heal_command(
+    hosts: Annotated[
+        list[str] | None, typer.Argument(metavar="HOST", help="Replace these hosts; default: those that are dead.")
+    ] = None,
     pull_request: Annotated[
         bool, typer.Option("--pull-request", help="In CI: open a pull request, unless an earlier one is open.")
     ] = False,
@@ -44,7 +48,7 @@ def heal_command(
         return
     settings = StackSettings.open(stack)
     _, found = observe_stack(stack)
-    findings = heal(settings.draft, found)
+    findings = heal(settings.draft, found, hosts or ())
     for finding in findings:
         typer.echo(finding.what)
         for line in finding.edits:
@@ -86,14 +90,16 @@ def _propose(
     server = os.environ.get("GITHUB_SERVER_URL")
     remote = f"{server}/{os.environ['GITHUB_REPOSITORY']}" if server else "origin"
     must_git(folder, "push", "--quiet", "--force", remote, f"{commit}:refs/heads/{branch}")
-    lines = [f"- {finding.what}\n" + "".join(f"  - {line}\n" for line in finding.edits) for finding in findings]
+    lines = [f"- {plain(one.what)}\n" + "".join(f"  - {plain(line)}\n" for line in one.edits) for one in findings]
     body = "".join(lines) + "\nNothing happens before you merge this. To decline, close it."
     base = os.environ.get("GITHUB_REF_NAME") or git(folder, "rev-parse", "--abbrev-ref", "HEAD")
     pull = repository.create_pull(branch, base, title, body)
     typer.echo(f"opened {pull['html_url']}")
-    # The forge starts no workflow for a pull request of its own token, so the comment with the plan is written here.
+    # The forge starts no workflow for a pull request of its own token, so its comment and its check come from here.
     with worktree(folder, commit) as there, tempfile.NamedTemporaryFile("w", suffix=".json") as event:
         json.dump({"pull_request": pull}, event)
         event.flush()
         command = [*METALSWARM, "plan", "--comment", "--stack", settings.stack]
-        run(command, folder=there, environment={**os.environ, "GITHUB_EVENT_PATH": event.name})
+        refused, _ = run(command, folder=there, environment={**os.environ, "GITHUB_EVENT_PATH": event.name})
+    if not repository.set_check(commit, passed=not refused):
+        typer.echo("Its required check is missing. Add `statuses: write` to the permissions of this workflow.")

@@ -47,6 +47,12 @@ def plan(
     erase: Annotated[
         list[str] | None, typer.Option(envvar="METALSWARM_ERASE", help="A host that --approved lets erase.")
     ] = None,
+    older: Annotated[
+        bool,
+        typer.Option(
+            "--older", envvar="METALSWARM_OLDER", help="Let --approved accept a commit before the deployed one."
+        ),
+    ] = False,
     summary: Annotated[
         Path | None, typer.Option(envvar="GITHUB_STEP_SUMMARY", help="Append the whole plan to this file.")
     ] = None,
@@ -55,6 +61,8 @@ def plan(
     """Preview an update. Exit code 1 means that it is refused, or erases disks without approval."""
     folder = project_folder()
     name = stack or selected_stack(folder)
+    if approved and not older:
+        _refuse_older(folder, name)
     pull = _pull_request() if comment else {}
     found = _preview(folder, name)
     merged = _merged(folder, name, pull["base"]["ref"]) if pull else Preview()
@@ -91,6 +99,18 @@ def plan(
         raise MetalError(f"the disks of {names} would be erased without approval", seen=why, next_step=verdict.missing)
     if found.refusals:
         raise typer.Exit(1)
+
+
+def _refuse_older(folder: Path, stack: str) -> None:
+    """Refuse to deploy a commit before that of the last successful update, as a repeated old job would."""
+    head = git(folder, "rev-parse", "HEAD")
+    for last in _deployed(folder, stack)[:1] if head else ():
+        if last != head and git(folder, "merge-base", head, last) == head:
+            raise MetalError(
+                f"commit {head[:10]} is older than {last[:10]}, which is deployed to {stack}",
+                next_step="deploy the newest commit, or revert changes in a new one. To go back all the same, set "
+                "`METALSWARM_OLDER=true` for the deploy",
+            )
 
 
 def _unapproved(folder: Path, loss: Loss, named: Collection[str]) -> tuple[frozenset[str], str]:

@@ -9,7 +9,7 @@ from metalswarm.review.approval import Verdict
 from metalswarm.review.events import Preview
 from metalswarm.settings.validate import natural
 
-__all__ = ["LIMIT", "render", "shorten"]
+__all__ = ["LIMIT", "fenced", "plain", "render", "shorten"]
 
 LIMIT = 60_000
 """Length of a comment. GitHub refuses one above 65,536 characters."""
@@ -52,11 +52,11 @@ def _lines(preview: Preview, verdict: Verdict, merged: Sequence[str]) -> Iterato
         )
     if preview.refusals:
         yield from ("", "> [!WARNING]", "> **Refused: do not merge.** An update would change nothing.")
-        yield from ("", "```text", *preview.refusals, "```")
-    yield from _section([*(f"**Warning:** {_plain(text)}" for text in preview.warnings), *map(_plain, report.lines)])
+        yield from ("", fenced("\n".join(preview.refusals)))
+    yield from _section([*(f"**Warning:** {plain(text)}" for text in preview.warnings), *map(plain, report.lines)])
     if report.drifted:
         hosts = [f"{host} ({', '.join(report.drifted[host])})" for host in sorted(report.drifted, key=natural)]
-        yield from ("", f"**Drift, corrected by the same update:** {_plain(', '.join(hosts))}.")
+        yield from ("", f"**Drift, corrected by the same update:** {plain(', '.join(hosts))}.")
     alike: dict[str, list[str]] = {}
     for host, changed in sorted(report.settings.items(), key=lambda item: natural(item[0])):
         what = "<br>".join(f"{_code(key)}: {_code(old)} → {_code(new)}" for key, (old, new) in changed.items())
@@ -69,7 +69,7 @@ def _lines(preview: Preview, verdict: Verdict, merged: Sequence[str]) -> Iterato
     yield from _table(("other resource", "operation", "changed properties"), others)
     if merged:
         yield from ("", "**Merged, not yet deployed**, and no part of this pull request:")
-        yield from _section([_plain(line) for line in merged])
+        yield from _section([plain(line) for line in merged])
     compared = f"Commit {loss.commit[:10]}, compared" if loss.commit else "Compared"
     yield from ("", f"<sub>{compared} with the last update. No host was contacted.</sub>")
 
@@ -86,9 +86,21 @@ def _table(head: Sequence[str], rows: Sequence[Sequence[str]]) -> Iterator[str]:
         yield from (f"| {' | '.join(row)} |" for row in rows)
 
 
-def _plain(text: str) -> str:
-    """Escape the characters that Markdown would read as formatting, except in code."""
-    return re.sub(r"`[^`]*`|[\\`*_<>\[\]|~]", lambda found: found[0] if len(found[0]) > 1 else f"\\{found[0]}", text)
+def plain(text: str) -> str:
+    """Return a text on one line, and escape what Markdown would read as formatting, except in simple code."""
+    special = r"(?<!`)`[^`]+`(?!`)|[\\`*_<>\[\]|~&]|^[#+-]"
+    return re.sub(special, lambda found: found[0] if len(found[0]) > 1 else f"\\{found[0]}", " ".join(text.split()))
+
+
+def fenced(text: str) -> str:
+    """Format a text of any content as a block of code."""
+    fence = _longer_than_any(text).ljust(3, "`")
+    return f"{fence}text\n{text}\n{fence}"
+
+
+def _longer_than_any(text: str) -> str:
+    """Return backticks that nothing in the text closes."""
+    return max(re.findall("`+", text), key=len, default="") + "`"
 
 
 def _code(text: str) -> str:
@@ -98,4 +110,5 @@ def _code(text: str) -> str:
     line = " ".join(text.split())
     line = line if len(line) <= _SHOWN else line[: _SHOWN - 3] + "..."
     line = line.replace("|", "\\|")
-    return f"`` {line} ``" if "`" in line else f"`{line}`"
+    marks = _longer_than_any(line)
+    return f"{marks} {line} {marks}" if "`" in line else f"`{line}`"

@@ -16,6 +16,7 @@ from metalswarm.review.approval import LABEL, Label, Loss, comment_mark
 __all__ = ["Comment", "Repository"]
 
 _SECONDS = 30.0
+_VERSION = "2022-11-28"
 _VARIABLES = ("GITHUB_API_URL", "GITHUB_REPOSITORY", "GITHUB_TOKEN")
 _GONE = (httpx.codes.NOT_FOUND,)
 
@@ -44,7 +45,11 @@ class Repository:
         self._api, self._graphql = api.rstrip("/"), graphql
         self._client = httpx.Client(
             base_url=f"{self._api}/repos/{name}/",
-            headers={"Authorization": f"Bearer {token}", "Accept": "application/json"},
+            headers={
+                "Authorization": f"Bearer {token}",
+                "Accept": "application/json",
+                "X-GitHub-Api-Version": _VERSION,
+            },
             timeout=_SECONDS,
             follow_redirects=True,
         )
@@ -86,6 +91,12 @@ class Repository:
         """Open a pull request, and return it."""
         wanted = {"head": branch, "base": base, "title": title, "body": body}
         return dict(self._ask("POST", "pulls", json=wanted).json())
+
+    def set_check(self, commit: str, *, passed: bool) -> bool:
+        """Set the required check of the workflow Preview. Return False if the token may not."""
+        context = "preview" if self._graphql else "Preview / preview (pull_request)"
+        status = {"context": context, "state": "success" if passed else "failure", "description": "Nightly plan"}
+        return self._ask("POST", f"statuses/{commit}", accepted=(httpx.codes.FORBIDDEN,), json=status).is_success
 
     def comments(self, number: int, stack: str) -> list[Comment]:
         """Return the comments that this bot has written about a stack. Copies by other people do not count."""

@@ -18,7 +18,6 @@ from typing import Any
 import pytest
 import yaml
 
-from lab.bmc.client import PowerAct
 from metalswarm.review.approval import LABEL
 from tests.lab.gitea import Gitea, gitea
 from tests.lab.labs import host_identity
@@ -204,7 +203,7 @@ def pools(stack: LabStack, **hosts: list[str]) -> dict[str, Any]:
     return {name: {**pool, "hosts": hosts.get(name, pool["hosts"])} for name, pool in stack.fleet["pools"].items()}
 
 
-@pytest.mark.job("maintenance")
+@pytest.mark.job("repair")
 def test_the_nightly_job_proposes_a_free_server_for_a_dead_one(team: Team) -> None:
     dead = team.stack.lab.host("n2")
     dead.unplug()
@@ -222,10 +221,13 @@ def test_the_nightly_job_proposes_a_free_server_for_a_dead_one(team: Team) -> No
     ((author, comment),) = team.comments(pull["number"])
     assert (author, "The disks of 1 host will be erased: n3" in comment) == ("gitea-actions", True)
 
-    team.forge.ask("PATCH", f"repos/{REPOSITORY}/pulls/{pull['number']}", json={"state": "closed"})
-    dead.plug()
-    dead.power(PowerAct.ON)
-    wait_for("n2 is back", lambda: team.stack.swarm_nodes()["n2"]["state"] == "ready")
+    (check,) = team.forge.ask("GET", f"repos/{REPOSITORY}/commits/{pull['head']['sha']}/statuses")
+    assert (check["context"], check["status"]) == (CHECK, "failure")
+
+    team.approve(pull["number"])
+    team.ended(pull["head"]["sha"], "success")
+    team.ended(team.merge(pull["number"]), "success")
+    assert {name: node["state"] for name, node in team.stack.swarm_nodes().items()} == {"n1": "ready", "n3": "ready"}
 
 
 def test_a_push_leads_to_a_comment_an_approval_a_merge_and_a_deploy(team: Team) -> None:

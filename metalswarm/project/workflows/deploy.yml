@@ -9,6 +9,9 @@ on:
     inputs:
       erase:
         description: Hosts whose disks may be erased without an approved pull request
+      older:
+        description: Deploy a tag or branch that is older than the deployed commit
+        type: boolean
       task:
         description: deploy; correct, which also undoes manual changes on the hosts; drift, which only names them; or nightly
         type: choice
@@ -18,10 +21,11 @@ permissions:
   contents: write
   issues: read
   pull-requests: write
+  statuses: write
 # Forgejo ignores this in a job, and would end a running deploy at the next merge.
 concurrency:
   # A look for drift must not replace a merge that waits.
-  group: ${{ github.event_name == 'schedule' && 'drift' || 'deploy' }}
+  group: ${{ (github.event_name == 'schedule' || github.event.inputs.task == 'drift' || github.event.inputs.task == 'nightly') && 'drift' || 'deploy' }}
   cancel-in-progress: false
 jobs:
   deploy:
@@ -35,11 +39,14 @@ jobs:
     timeout-minutes: 180
     env:
       MINUTES: 160
+      METALSWARM_STOP_ON_FAILURE: "true"
       METALSWARM_STACKS: ${{ vars.METALSWARM_STACKS }}
       PULUMI_BACKEND_URL: ${{ vars.PULUMI_BACKEND_URL }}
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
+          # A repeated job may have replaced a merge that waited, so it deploys the newest commit.
+          ref: ${{ github.run_attempt > 1 && github.ref || '' }}
           # Approvals count since the commit of the last update.
           fetch-depth: 0
           clean: false
@@ -49,6 +56,7 @@ jobs:
         env:
           GITHUB_TOKEN: ${{ github.token }}
           METALSWARM_ERASE: ${{ inputs.erase }}
+          METALSWARM_OLDER: ${{ inputs.older }}
           PULUMI_CONFIG_PASSPHRASE: ${{ secrets.PULUMI_CONFIG_PASSPHRASE }}
           PULUMI_ACCESS_TOKEN: ${{ secrets.PULUMI_ACCESS_TOKEN }}
           AWS_ACCESS_KEY_ID: ${{ secrets.AWS_ACCESS_KEY_ID }}

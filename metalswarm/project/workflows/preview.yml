@@ -17,7 +17,7 @@ jobs:
   plan:
     outputs:
       ended: ${{ steps.plan.outcome }}
-    runs-on: ubuntu-24.04
+    runs-on: ${{ vars.METALSWARM_PREVIEW_RUNNER || 'ubuntu-24.04' }}
     # Longer than MINUTES and the orderly end of a run.
     timeout-minutes: 40
     env:
@@ -48,6 +48,6 @@ jobs:
   preview:
     needs: plan
     if: always()
-    runs-on: ubuntu-24.04
+    runs-on: ${{ vars.METALSWARM_PREVIEW_RUNNER || 'ubuntu-24.04' }}
     steps:
       - run: test '${{ needs.plan.outputs.ended }}' = success

@@ -9,6 +9,9 @@ import sys
 from pathlib import Path
 
 import pytest
+from typer.testing import CliRunner
+
+from metalswarm.cli import ci as ci_command
 
 # Instead of the one that makes an environment.
 _SCRIPT = """\
@@ -77,3 +80,16 @@ def test_each_stack_is_tried(branch: Path) -> None:
     ended = ci(branch, "drift", METALSWARM_STACKS='["prod", "dev"]', PATH=path)
     assert ended.returncode == 2
     assert re.findall("Hosts of `(.+)`", ended.stdout) == ["prod", "dev"]
+
+
+@pytest.mark.parametrize(("task", "done"), [("deploy", ["staging"]), ("drift", ["staging", "prod"])])
+def test_a_failed_stack_holds_back_the_next_ones_on_request(branch: Path, monkeypatch, task, done) -> None:
+    tried = []
+    monkeypatch.chdir(branch)
+    monkeypatch.setattr(ci_command, "install_pulumi", lambda: None)
+    monkeypatch.setattr(ci_command, "_trust_checkout", lambda: None)
+    monkeypatch.setattr(ci_command._Steps, task, lambda self, stack: tried.append(stack) or 1)
+    monkeypatch.setenv("PYTHONDONTWRITEBYTECODE", "")
+    ended = CliRunner().invoke(ci_command.app, [task, "staging", "prod"], env={"METALSWARM_STOP_ON_FAILURE": "true"})
+    assert (ended.exit_code, tried) == (1, done)
+    assert ("because staging has failed: prod" in ended.output) == (task == "deploy")

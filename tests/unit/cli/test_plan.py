@@ -98,3 +98,16 @@ def test_an_approval_counts_only_if_it_is_known_to_be_unused(
     said = str(error or "")
     assert said.partition("\n")[0] == (refused and f"the disks of {refused} would be erased without approval")
     assert ("approvals in pull requests do not count" in said) == unknown
+
+
+def test_an_older_commit_is_deployed_only_on_request(commits: dict[str, str], monkeypatch: pytest.MonkeyPatch) -> None:
+    entries = [{"kind": "update", "result": "succeeded", "environment": {"git.head": commits["third"]}}]
+    monkeypatch.setattr(Stack, "history", lambda self: entries)
+    monkeypatch.setattr(plan, "_preview", lambda *_: Preview())
+    command = ["plan", "--stack", "prod", "--approved"]
+    assert CliRunner().invoke(app, command).exit_code == 0
+    must_git(Path.cwd(), "checkout", "--detach", commits["second"])
+    for given in ("", "false"):
+        refused = CliRunner().invoke(app, command, env={"METALSWARM_OLDER": given})
+        assert f"is older than {commits['third'][:10]}" in str(refused.exception)
+    assert CliRunner().invoke(app, command, env={"METALSWARM_OLDER": "true"}).exit_code == 0

@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 import pytest
+from hypothesis import example, given
+from hypothesis import strategies as st
+from markdown_it import MarkdownIt
 
 from metalswarm.review.approval import Loss, Verdict
 from metalswarm.review.events import OtherChange, Preview, read_preview, without
@@ -128,3 +132,17 @@ def test_a_host_that_is_reinstalled_again_needs_an_approval_of_its_own() -> None
 
     assert without(generation(3), generation(2)).report.erased == ("n5",)
     assert without(generation(2), generation(2)).report.erased == ()
+
+
+@given(
+    st.lists(st.sampled_from(["`", "``", "```", "\\", "\n\n", "\r", " ", "# ", "<b>", "|", "*x*", "a"])).map("".join)
+)
+@example("see `` <b>bold</b>")
+@example("hall\n\n# Heading")
+def test_the_text_of_users_stays_text(text: str) -> None:
+    def tags(text: str) -> set[str]:
+        report = Report(lines=(f"n1 is on hold ({text})",), settings={"n1": {"hold": ("old", f"x{text}")}})
+        comment = render(Preview(report, refusals=(text,), warnings=(f"n1: {text}",)), NOTHING)
+        return set(re.findall(r"<(\w+)", MarkdownIt("commonmark").enable("table").render(comment)))
+
+    assert tags(text) == tags("plain")
