@@ -20,6 +20,8 @@ T = TypeVar("T")
 LOOK_SECONDS = 15.0
 # Longest pause between two progress lines of one wait.
 _LONGEST_SILENCE = 30.0
+# A condition that begins with one of these has the host as its subject.
+_VERBS = ("is ", "has ", "leads ", "may ")
 
 
 class Limit(float):
@@ -160,7 +162,9 @@ class Progress:
         """Show the last observation."""
         waited = self._deadline.run.clock() - self._started
         if seen != self._shown or waited >= self._due:
-            self._tell(f"waiting: {self._condition} ({seen}), {_length(waited)} of {_length(self._deadline.seconds)}")
+            subject = "it " if self._condition.startswith(_VERBS) else ""
+            times = f"{_length(waited)} of {_length(self._deadline.seconds)}"
+            self._tell(f"waiting until {subject}{self._condition} ({seen}), {times}")
             # A hundred hosts may wait at once, so repeated lines become rarer to keep logs short.
             self._shown, self._due, self._gap = seen, waited + self._gap, min(self._gap * 2, _LONGEST_SILENCE)
 

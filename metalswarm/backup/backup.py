@@ -82,7 +82,7 @@ def take_snapshot(ctx: Context, cluster: str, *, deadline: Deadline) -> tuple[st
 
     # A leader that is leaving the cluster resets open connections.
     return wait_until(
-        f"a snapshot of the Consul of {cluster}",
+        f"Consul has made a snapshot of {cluster}",
         probe,
         deadline=deadline,
         next_step=quorum_lost(cluster),

@@ -85,7 +85,8 @@ def _table(fleet: Fleet, hosts: Sequence[HostProgress]) -> Table:
     """Return a line for each host, those first that need a look. A small terminal cuts the others off."""
     of_hosts = [host for host in hosts if host.subject in fleet.hosts]
     done = sum(host.phase is Phase.DONE for host in of_hosts)
-    table = Table(box=None, pad_edge=False, header_style="bold", title_justify="left", title_style="")
+    # Only in an expanded table does the long column give way to the others.
+    table = Table(box=None, expand=True, pad_edge=False, header_style="bold", title_justify="left", title_style="")
     table.title = f"{done} of {len(of_hosts)} hosts are done"
     table.add_column("host", no_wrap=True)
     table.add_column("", ratio=1, no_wrap=True, overflow="ellipsis")

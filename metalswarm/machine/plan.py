@@ -243,7 +243,7 @@ def _towards_off(state: BootState, ours: _Ours | None) -> Decision:
         return Keep("is off, as wanted")
     # A marker is ours or released here; the caller has refused all others.
     if ours or not isinstance(state.marker, MissingMarker) or state.lost:
-        return Keep("is on and wanted off")
+        return Keep("is on and should be off")
     return Refuse(
         "is running and may not be ours, so it is not switched off",
         f"switch it off by hand. To give up its data, set `hosts.{state.host}.lost: true` in the inventory",

@@ -267,12 +267,12 @@ def await_services(
             left = watched.look(api)
         return Pending(_counted(left)) if left else True
 
-    stable, limits = f"every service of {cluster} runs or has failed", ctx.fleet.deadlines
+    limits = ctx.fleet.deadlines
     try:
         for what, probe, seconds in (
-            (stable, has_workers, timeout(ctx, cluster)),
+            (f"the nodes for the services of {cluster} have joined", has_workers, timeout(ctx, cluster)),
             *([(f"the jobs of {cluster} have ended", has_run_jobs, limits.job)] if jobs else []),
-            (stable, is_stable, limits.swarm + whole),
+            (f"the deployment to {cluster} has finished", is_stable, limits.swarm + whole),
         ):
             wait_until(
                 what,

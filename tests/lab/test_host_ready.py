@@ -166,7 +166,7 @@ def test_a_login_that_a_boot_refuses_is_waited_for_and_not_called_a_wrong_key(
     ctx.ssh.connect(ops, deadline=ctx.run.deadline(60), auth_grace=1)
     boot_ends.join()
     assert ctx.run.clock() - started >= 3
-    assert any("waiting: SSH answers" in line for line in lines)
+    assert any("waiting until SSH answers" in line for line in lines)
 
 
 def test_what_is_not_as_expected_is_named_with_what_was_found(ctx: Context, access: Access) -> None:

@@ -185,7 +185,7 @@ def test_drain_waits_until_the_tasks_are_elsewhere(
         wait_for(f"a replica on {name}", lambda name=name: bool(rack.docker(name, "ps", "-q")))
     remove_node(rack.ctx, rack.node_spec(parts.through), record)
     # The replica takes a second to stop, and that was waited for.
-    assert any(f"{parts.through}: waiting: the node is empty" in line and "probe (" in line for line in rack.lines)
+    assert any(f"{parts.through}: waiting until the node is empty" in line and "probe (" in line for line in rack.lines)
     assert rack.docker(parts.through, "ps", "-q") == ""
     assert rack.docker(parts.through, "info", "--format", "{{.Swarm.LocalNodeState}}") == "inactive"
     assert set(listed(rack, parts.stays)) == {parts.stays, parts.late}

@@ -45,7 +45,7 @@ def test_what_stays_the_same_is_told_ever_more_rarely() -> None:
     assert seconds[:5] == [0, 2, 4, 8, 16]
     assert max(later - sooner for sooner, later in itertools.pairwise(seconds)) == 30
     assert len(hands.lines) < 30
-    assert hands.lines[0] == "n1: waiting: SSH answers (refused), 0 s of 600 s"
+    assert hands.lines[0] == "n1: waiting until SSH answers (refused), 0 s of 600 s"
 
 
 def test_something_new_is_told_at_once() -> None:
@@ -57,7 +57,7 @@ def test_something_new_is_told_at_once() -> None:
         deadline=hands.run().deadline(60),
         fail=_fail,
     )
-    assert "waiting: SSH answers (no key), 21 s of 60 s" in hands.lines
+    assert "waiting until SSH answers (no key), 21 s of 60 s" in hands.lines
     assert sum("no key" in line for line in hands.lines) == 1
     assert hands.lines[-1] == "SSH answers, after 23 s"
 

@@ -194,7 +194,7 @@ class IpmiBmc:
         mode = bootflags.last_boot_mode(self._boot_flags())
         if mode is None:
             self._connection.deadline.run.progress(
-                f"{self.address.host}: nothing tells its boot mode, so a legacy boot is requested. If the server needs "
+                f"{self.address.host}: its boot mode is unknown, so a legacy boot is requested. If the server needs "
                 f"UEFI, set `hosts.{self.address.host}.boot_mode: uefi` in the stack file"
             )
         return bool(mode)

@@ -104,7 +104,7 @@ def test_a_first_boot_that_is_cancelled_is_not_repeated_by_the_next_run(start, c
     arm_boot(ctx, wanted, records)
 
     def cancel(line: str) -> None:
-        if "waiting: power is on" in line:
+        if "waiting until power is on" in line:
             run.cancel.set()
 
     run = replace(ctx.run, cancel=threading.Event(), progress=cancel)

@@ -475,7 +475,7 @@ spare-running-ours:
     owner: metalswarm/dev
     generation: 1
     wants_power: false
-  expect: {decision: Keep, reason: is on and wanted off}
+  expect: {decision: Keep, reason: is on and should be off}
 
 spare-running-silent-lost:
   state:
@@ -485,7 +485,7 @@ spare-running-silent-lost:
     generation: 1
     wants_power: false
     lost: true
-  expect: {decision: Keep, reason: is on and wanted off}
+  expect: {decision: Keep, reason: is on and should be off}
 
 spare-running-silent:
   state:

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
-from metalswarm.cli.watch import _news
+from rich.console import Console
+
+from metalswarm.cli.watch import _news, _table
 from metalswarm.status.timeline import HostProgress, Phase
+from tests.unit.small_fleet import small_fleet
 
 
 def test_a_line_is_written_when_a_host_does_something_else() -> None:
@@ -12,12 +15,24 @@ def test_a_line_is_written_when_a_host_does_something_else() -> None:
     def news(*hosts: HostProgress) -> list[str]:
         return list(_news(hosts, said))
 
-    waits = "SwarmNode: waiting: is worker ({}), {} s of 240 s"
+    waits = "SwarmNode: waiting until it is worker ({}), {} s of 240 s"
     assert news(HostProgress("n4", Phase.RUNS, waits.format("joined", 0), 9, 130)) == [
-        "n4: SwarmNode: waiting: is worker (joined), done in about 2 min"
+        "n4: SwarmNode: waiting until it is worker (joined), done in about 2 min"
     ]
     assert news(HostProgress("n4", Phase.RUNS, waits.format("no task yet", 5), 14, 3)) == []
     assert news(HostProgress("n4", Phase.DONE, "", 20), HostProgress("n5", Phase.FAILED, "Power: no answer", 3)) == [
         "n4: done after 20 s",
         "n5: Power: no answer",
     ]
+
+
+def test_a_long_message_leaves_room_for_the_host_and_the_time(tmp_path) -> None:
+    console = Console(width=100)
+    with console.capture() as shown:
+        console.print(
+            _table(small_fleet(tmp_path), [HostProgress("n1", Phase.RUNS, "SwarmNode: " + "x" * 200, 9, 130)])
+        )
+    row = shown.get().splitlines()[-1]
+    assert row.startswith("n1 ")
+    assert "SwarmNode: xxx" in row
+    assert row.endswith("about 2 min")

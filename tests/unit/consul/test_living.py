@@ -43,5 +43,7 @@ def test_hosts_that_refuse_are_told_as_what_the_wait_for_a_leader_sees(
     assert "connection refused" in str(caught.value)
     assert lines, "it is told what is waited for"
     for line in lines:
-        assert line.startswith("n1: waiting: the Consul cluster blue has a leader (n1: does not answer by SSH"), line
+        assert line.startswith("n1: waiting until the Consul cluster blue has a leader (n1: does not answer by SSH"), (
+            line
+        )
         assert line.endswith(" of 3 s")

@@ -25,7 +25,7 @@ def test_a_first_boots_set_up_is_waited_for_with_a_limit(tmp_path: Path) -> None
     assert "deadlines.packages" in str(caught.value)
     lines: list[str] = []
     await_set_up(host.ssh, Run(progress=lines.append).deadline(30))
-    assert "waiting: cloud-init finishes its first boot (cloud-init: running)" in lines[0]
+    assert "waiting until cloud-init finishes its first boot (cloud-init: running)" in lines[0]
     assert "cloud-init finishes its first boot, after" in lines[-1]
 
 

@@ -98,7 +98,7 @@ def update_of(fleet: Fleet) -> list[Operation]:
             urn = (
                 f"urn:pulumi:prod::shop::metalswarm:index:ReadyHost$pulumi-python:dynamic/metalswarm:{resource}::{name}"
             )
-            says = ((at + 0.2, f"{name}: waiting: SSH answers (refused), 0 s of 300 s"),)
+            says = ((at + 0.2, f"{name}: waiting until SSH answers (refused), 0 s of 300 s"),)
             found.append(Operation(urn, name, "create", at, ended, says if resource == "HostReady" else ()))
             at = ended + 0.01
     return found

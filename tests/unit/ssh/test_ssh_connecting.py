@@ -144,7 +144,7 @@ def test_a_closed_port_is_dialled_until_the_deadline_and_then_named(own: Sshd) -
     assert 1 < time.monotonic() - started < 25
     assert "connection refused" in str(caught.value)
     assert lines
-    assert all(line.startswith("h1: waiting: SSH answers") for line in lines)
+    assert all(line.startswith("h1: waiting until SSH answers") for line in lines)
 
 
 def test_a_port_that_accepts_and_says_nothing_ends_at_the_deadline(own: Sshd) -> None:

@@ -96,7 +96,7 @@ def test_waits_for_one_condition_are_added_up() -> None:
     lines = (
         (0.0, "n1: package docker.io"),
         (10.0, "n1: waiting: SSH answers (refused), 0 s of 60 s"),
-        (12.0, "n1: waiting: SSH answers (timeout), 2 s of 60 s"),
+        (12.0, "n1: waiting until SSH answers (timeout), 2 s of 60 s"),
         (15.0, "n1: SSH answers, after 5 s"),
     )
     assert what_took_longest(Operation("urn", "n1", "create", 0, 30, lines)) == ("SSH answers", 5)
