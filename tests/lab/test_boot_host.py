@@ -68,7 +68,7 @@ def test_a_broken_image_leaves_the_old_system(stack: LabStack) -> None:
     try:
         said = stack.up().expect(ok=False).output
         assert f"{stack.lab.spec.system}.qcow2 has a wrong digest; the disks were not changed" in said
-        told = stack.metalswarm("status", "n2").stdout
+        told = stack.metalswarm("status", "n2", "--stack", "dev").stdout
         assert "not installed" in told
         assert "has a wrong digest" in told
         stack.lab.host("n2").wait_for_ssh(seconds=240)
