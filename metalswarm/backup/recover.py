@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
 from metalswarm.advice import continue_or_read_log
-from metalswarm.backup.backup import BackupKind, put_raft, put_snapshot, raft_age, unseal
+from metalswarm.backup.backup import BackupKind, Label, put_raft, put_snapshot, raft_age, unseal
 from metalswarm.backup.plan import Recovery, RecoveryState, Voter, refuse_second_swarm
 from metalswarm.consul import spec as paths
 from metalswarm.consul.api import ConsulRefused, ConsulSilent
@@ -37,6 +37,7 @@ from metalswarm.wait import Deadline, Pending, wait_until
 
 __all__ = [
     "RecoveryResult",
+    "check_restore",
     "force_new",
     "node_spec",
     "observe_recovery",
@@ -304,16 +305,7 @@ def restore_swarm(ctx: Context, cluster: str, host: str, sealed: bytes) -> str:
     :raises PlanRefused: the backup is of another cluster or host, or the swarm may still have a leader.
     """
     content = _open(ctx, cluster, sealed, BackupKind.SWARM, host=host)
-    with ReachableManagers(ctx, cluster).open(None) as found:
-        if found is not None and not _is_new(*found, host):
-            raise PlanRefused(
-                f"the swarm {found[1].swarm} of {cluster} has a leader, so a restore would create a second swarm",
-                host=found[0].host,
-                next_step=f"keep this swarm: a restore replaces only an empty swarm whose one node is {host}",
-            )
-    if found is None:
-        others = [name for name in ctx.fleet.clusters[cluster].managers if name != host]
-        refuse_second_swarm(_voter(ctx, cluster, name) for name in others)
+    _refuse_living_swarm(ctx, cluster, host)
     limits = ctx.fleet.deadlines
     deadline = ctx.run.deadline(limits.engine)
     ssh = ctx.ssh.connect(ctx.access(host), deadline=deadline)
@@ -324,6 +316,26 @@ def restore_swarm(ctx: Context, cluster: str, host: str, sealed: bytes) -> str:
     start(ssh, "docker.service", deadline=ctx.run.deadline(limits.engine), data=data)
     with DockerApi(ssh) as api:
         return force_new(ctx, api, node_spec(ctx, cluster, host), deadline=ctx.run.deadline(limits.swarm)).swarm
+
+
+def check_restore(ctx: Context, cluster: str, label: Label, sealed: bytes) -> None:
+    """Raise the refusals of a restore, and change nothing."""
+    _open(ctx, cluster, sealed, label.kind)
+    if label.kind is BackupKind.SWARM:
+        _refuse_living_swarm(ctx, cluster, label.host)
+
+
+def _refuse_living_swarm(ctx: Context, cluster: str, host: str) -> None:
+    with ReachableManagers(ctx, cluster).open(None) as found:
+        if found is not None and not _is_new(*found, host):
+            raise PlanRefused(
+                f"the swarm {found[1].swarm} of {cluster} has a leader, so a restore would create a second swarm",
+                host=found[0].host,
+                next_step=f"keep this swarm: a restore replaces only an empty swarm whose one node is {host}",
+            )
+    if found is None:
+        others = [name for name in ctx.fleet.clusters[cluster].managers if name != host]
+        refuse_second_swarm(_voter(ctx, cluster, name) for name in others)
 
 
 def _is_new(api: DockerApi, view: View, host: str) -> bool:

@@ -6,8 +6,9 @@ import getpass
 import hashlib
 import json
 import os
+import socket
 import tempfile
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -72,21 +73,35 @@ def context(
     write_private(tls_folder, tls)
     write_private(meta_folder, {"meta.json": json.dumps(meta)})
     typer.echo(f"docker --context {cluster} node ls")
-    for line in other_access(fleet, spec, credentials):
+    for line in other_access(fleet, spec, credentials, _accepts):
         typer.echo(line, err=True)
 
 
-def other_access(fleet: Fleet, cluster: ClusterSpec, credentials: Credentials) -> list[str]:
-    """Tell how to reach the cluster's Consul and its container manager."""
+def other_access(
+    fleet: Fleet, cluster: ClusterSpec, credentials: Credentials, accepts: Callable[[str, int], bool] = lambda *_: True
+) -> list[str]:
+    """Tell how to reach the cluster's Consul and its container manager.
+
+    :param accepts: returns True if an address accepts connections on a port.
+    """
     lines = [f'Consul: eval "$(metalswarm consul {cluster.name})"']
     if portainer := cluster.manager.portainer:
         password = credentials.command("secret", portainer.password)
         lines.append(f"Portainer: {console_url(fleet, cluster)}; user admin, password: {password}")
     addresses = [fleet.hosts[name].access.address for name in cluster.container_managers if not fleet.hosts[name].hold]
     if addresses:
-        page = f"http://{with_port(addresses[0], WEB_PORT)}{WEB_PAGE}"
+        living = next((address for address in addresses if accepts(address, WEB_PORT)), None)
+        page = f"http://{with_port(living, WEB_PORT)}{WEB_PAGE}" if living else "none of its managers answers"
         lines.append(f"StackEngine: {page}; its key: {credentials.command('manager', cluster.manager.key)}")
     return lines
+
+
+def _accepts(address: str, port: int) -> bool:
+    try:
+        socket.create_connection((address, port), _ASK_SECONDS).close()
+    except OSError:
+        return False
+    return True
 
 
 def context_meta(name: str, endpoint: str, owner: str) -> dict[str, Any]:

@@ -33,6 +33,7 @@ app = typer.Typer()
 
 _INVENTORY_NOTES = {"defaults": "For BMCs with Redfish, set `protocol: redfish`."}
 _STACK_NOTES = {
+    "docker": "The log driver `local` keeps at most 100 MB of logs for each container.",
     "clusters": "The datacenter and the address pool cannot be changed later.",
     "pools": "These servers keep their systems. `generation: 1` installs them and ERASES THEIR DISKS.",
 }

@@ -25,7 +25,7 @@ def restore(
     stack: Annotated[str | None, typer.Option(help="Stack; default: the selected one.")] = None,
 ) -> None:
     from metalswarm.backup.backup import BackupKind, read_label
-    from metalswarm.backup.recover import restore_consul, restore_swarm
+    from metalswarm.backup.recover import check_restore, restore_consul, restore_swarm
     from metalswarm.cli.arguments import context_of
 
     with context_of(stack, cluster) as (ctx, id_):
@@ -33,6 +33,7 @@ def restore(
         label = read_label(sealed)
         typer.echo(f"{label.kind} of {label.cluster}, taken on {label.host} at {label.taken}", err=True)
         if not yes:
+            check_restore(ctx, id_, label, sealed)
             typer.confirm(f"Replace the current {label.kind} data of {cluster}?", abort=True)
         if label.kind is BackupKind.CONSUL:
             typer.echo(f"Consul of {cluster} was restored through {restore_consul(ctx, id_, sealed)}")

@@ -37,7 +37,15 @@ def first_fleet(inventory: Sequence[str], hosts: Collection[HostFacts], cluster:
         "consul": {"datacenter": cluster},
         "swarm": {"address_pool": free_address_pool(filter(None, addresses))},
     }
-    return {"inventory": list(inventory), "consul": dict(CONSUL), "clusters": {cluster: entry}, "pools": pools}
+    # Docker's default driver has no limit, and fills the disk.
+    docker = {"daemon": {"log-driver": "local"}}
+    return {
+        "inventory": list(inventory),
+        "docker": docker,
+        "consul": dict(CONSUL),
+        "clusters": {cluster: entry},
+        "pools": pools,
+    }
 
 
 def _choose_managers(hosts: Collection[HostFacts]) -> list[str]:

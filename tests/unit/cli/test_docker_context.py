@@ -84,3 +84,13 @@ def test_docker_line_names_every_file() -> None:
     assert line == (
         "docker -H tcp://10.0.0.1:2475 --tlsverify --tlscacert=/c/ca.pem --tlscert=/c/cert.pem --tlskey=/c/key.pem"
     )
+
+
+@pytest.mark.parametrize(("living", "told"), [("10.0.0.3", "http://10.0.0.3:8000/"), ("", "none of its managers")])
+def test_the_address_of_a_dead_manager_is_not_printed(tmp_path: Path, living: str, told: str) -> None:
+    wanted = document()
+    wanted["clusters"]["blue"]["managers"] = wanted["pools"]["core"]["hosts"] = ["n1", "n2", "n3"]
+    wanted["pools"] = {"core": wanted["pools"]["core"]}
+    fleet = small_fleet(tmp_path, wanted)
+    lines = other_access(fleet, fleet.clusters["blue"], Credentials.from_config({}, {}), lambda at, port: at == living)
+    assert lines[-1].startswith(f"StackEngine: {told}")

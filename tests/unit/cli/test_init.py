@@ -378,3 +378,8 @@ def test_the_workflows_of_a_project_in_a_larger_repository_are_where_forges_look
 
 def test_a_checkout_has_its_own_script() -> None:
     assert {path.name for path in ci_files(CHECKOUT)} == {"preview.yml", "deploy.yml"}
+
+
+def test_the_container_logs_of_a_new_cluster_are_limited(project: Path) -> None:
+    fleet, _ = written(project, "n1=10.0.0.1,bmc=none", "--cluster=blue")
+    assert fleet.docker.daemon == {"log-driver": "local"}

@@ -119,3 +119,15 @@ def test_restore_shows_what_the_file_is_and_asks(tmp_path: Path, monkeypatch: py
     code, _, error = run("restore", "blue", "inventory.yaml", "--yes")
     assert (code, put) == (1, ["consul", "n2"])
     assert "not a Metalswarm backup" in str(error)
+
+
+@pytest.mark.parametrize(("cluster", "told"), [("green", "this backup does not fit"), ("blue", "has a leader")])
+def test_restore_refuses_before_it_asks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, cluster, told) -> None:
+    def refuse(ctx, cluster, host):
+        raise PlanRefused("the swarm has a leader")
+
+    monkeypatch.setattr(metalswarm.backup.recover, "_refuse_living_swarm", refuse)
+    label = Label(OWNER, cluster, BackupKind.SWARM, "n2", "2026-01-02T03:04:05.000000Z")
+    (tmp_path / "swarm.backup").write_bytes(seal(SEED, label, b"content"))
+    code, said, error = run("restore", "blue", "swarm.backup", answer="y\n")
+    assert (code, told in str(error), "Replace the current" in said) == (1, True, False)
