@@ -30,9 +30,9 @@ from metalswarm.swarm.plan import (
     plan_leave,
 )
 from metalswarm.swarm.spec import NodeResult, NodeSpec
+from metalswarm.wait import Pending, Run, wait_until
 from tests.engine.fakemetal.chassis import system
 from tests.engine.fakemetal.world import change, refresh, step
-from tests.waiting import wait_for
 
 __all__ = [
     "await_consul",
@@ -103,7 +103,13 @@ def await_ring(ctx: Any, cluster: str) -> None:
 
 def _await_all(ctx: Any, hosts: Iterable[str], there: Callable[[dict[str, Any]], Collection[str]]) -> None:
     wanted = {host for host in hosts if not (ctx.fleet.facts(host).hold or ctx.fleet.facts(host).lost)}
-    wait_for(f"{wanted} are there", lambda: wanted <= set(there(refresh())), seconds=240, interval=0.2)
+    _wait(ctx, f"{wanted} are there", lambda: wanted <= set(there(refresh())))
+
+
+def _wait(ctx: Any, what: str, holds: Callable[[], bool]) -> None:
+    """Wait as the real operations do: an interrupted engine cancels the wait."""
+    deadline = Run(cancel=ctx.run.cancel).deadline(240)
+    wait_until(what, lambda: holds() or Pending("no"), deadline=deadline, interval=0.1)
 
 
 def remove_member(ctx: Any, spec: Any, *, destroying_cluster: bool, leave: Callable[[], None]) -> None:
@@ -156,7 +162,7 @@ def ensure_node(ctx: Any, spec: NodeSpec, record: object, *, disrupt: object) ->
                 world["records"][spec.cluster] = {"founder": spec.host, "swarm": move.swarm}
             step(spec.host, "birth is recorded")
         elif isinstance(move, Wait):
-            wait_for(move.reason, lambda: not isinstance(decide_join(_sight(ctx, spec)), Wait))
+            _wait(ctx, move.reason, lambda: not isinstance(decide_join(_sight(ctx, spec)), Wait))
         else:
             raise ClusterError(f"{type(move).__name__}: {move.reason}", host=spec.host)
     raise ClusterError("comes to no end", host=spec.host)
