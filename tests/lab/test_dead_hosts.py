@@ -45,6 +45,7 @@ def said(outcome: Outcome, words: str) -> bool:
     return any(words in event["message"] for event in outcome.diagnostics()) or words in outcome.output
 
 
+@pytest.mark.job("returning")
 def test_a_dead_manager_on_hold_is_evicted_and_comes_back_as_new(stack: LabStack) -> None:
     assert everywhere(stack) == members("n1 n2 n3", "n4 n5")
     before = stack.swarm_nodes()["n2"]["id"]
@@ -69,6 +70,7 @@ def test_a_dead_manager_on_hold_is_evicted_and_comes_back_as_new(stack: LabStack
     assert set(stack.up().expect().changes) == {"same"}
 
 
+@pytest.mark.job("returning")
 def test_hosts_reset_behind_our_back_time_out_are_told_and_come_back(stack: LabStack) -> None:
     host = stack.lab.host("n4")
     host.reset_counter()
@@ -99,6 +101,7 @@ def test_hosts_reset_behind_our_back_time_out_are_told_and_come_back(stack: LabS
     assert set(stack.up("--refresh").expect().changes) == {"same"}
 
 
+@pytest.mark.job("returning")
 def test_a_dead_host_fails_alone_and_the_next_up_does_only_what_is_missing(stack: LabStack) -> None:
     stack.lab.host("n4").kill()
     stack.lab.host("n4").unplug()
