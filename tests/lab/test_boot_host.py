@@ -20,6 +20,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.engine]
 COVERS = ("metalswarm/netboot", "metalswarm/machine/install.py", "metalswarm/machine/power.py", "lab/mirror.py")
 
 FOLDER = "/var/lib/metalswarm-boot"
+WHERE = "ours on the disk of at least 1 GB, after all disks are erased"
 
 
 @pytest.fixture(scope="module")
@@ -75,23 +76,26 @@ def test_a_broken_image_leaves_the_old_system(stack: LabStack) -> None:
         assert stack.ssh("n2", "cat /root/file") == "precious"
     finally:
         stack.ssh("n1", f"cp /root/good {image}")
+    said = stack.preview().expect().output
+    assert f"n2: WILL BE INSTALLED again with {WHERE}; all data there is lost, unless" in said
 
 
+@pytest.mark.job("reinstall")
 def test_a_reinstall_erases_the_disks_that_the_preview_names(stack: LabStack) -> None:
+    if "n2" not in stack.project.resources():  # the tests above run in another job
+        stack.up(timeout=900).expect()
+        stack.ssh("n2", "echo precious >/root/file; sync")
     disk = data_disk(stack, "n2")
     with disk.open("r+b") as file:
         file.write(b"precious" * 2**20)
-    said = stack.preview().expect().output
-    where = "ours on the disk of at least 1 GB, after all disks are erased"
-    assert f"n2: WILL BE INSTALLED again with {where}; all data there is lost, unless" in said
-    stack.fleet["pools"]["web"]["generation"] = 3
+    stack.fleet["pools"]["web"] |= {"generation": 3, "wipe": "all"}
     stack.ssh("n1", "ip link add rack2 type bridge; ip address add 10.99.0.1/24 dev rack2; ip link set rack2 up")
     stack.fleet["boot"] = [
         {"host": "n1", "interface": "rack2", "subnet": "10.99.0.0/24"},
         {"host": "n1", "interface": "eth0", "subnet": str(stack.lab.spec.subnet)},
     ]
     said = stack.preview().expect().output
-    assert f"n2: WILL BE REINSTALLED with {where}" in said
+    assert f"n2: WILL BE REINSTALLED with {WHERE}" in said
     stack.ssh("n1", "pkill -SEGV -x dnsmasq")  # as a known defect of dnsmasq does
     said = stack.up(timeout=900).expect().output
     assert "erased: /dev/nvme0n1" in said
@@ -103,6 +107,7 @@ def test_a_reinstall_erases_the_disks_that_the_preview_names(stack: LabStack) ->
     assert stack.ssh("n1", f"cd {FOLDER}; ls -d */logs/*") == "metalswarm.dev.eth0/logs/n2"
 
 
+@pytest.mark.job("reinstall")
 def test_a_service_moves_to_another_interface(stack: LabStack) -> None:
     stack.ssh("n1", "ip link add rack3 type bridge; ip address add 10.99.0.2/24 dev rack3; ip link set rack3 up")
     stack.fleet["boot"][0]["interface"] = "rack3"
@@ -136,6 +141,7 @@ def test_the_installer_of_a_distribution_gets_its_answers(stack: LabStack, runni
     assert running[-1].interrupt(seconds=60) != 0
 
 
+@pytest.mark.job("reinstall")
 def test_destroy_removes_the_service(stack: LabStack) -> None:
     stack.destroy().expect()
     assert stack.ssh("n1", f"ls {FOLDER} /etc/systemd/system/metalswarm-*", check=False) == ""
