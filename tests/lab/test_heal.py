@@ -81,6 +81,7 @@ def test_a_dead_worker_is_replaced_after_a_merge(stack: LabStack, forge: Github)
     assert "n3: WILL BE INSTALLED, the disks are erased" in pull["body"]
     (comment,) = forge.texts(pull["number"])
     assert "blue: n3 joins as worker" in comment
+    assert forge.checks == {pull["head"]["sha"]: ("preview", "failure")}, "erasing n3 needs an approval"
     # The checkout of the job stays as it was.
     assert (folder / "Pulumi.dev.yaml").read_text() == before
     assert git(folder, "status", "--porcelain") == ""

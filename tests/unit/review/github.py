@@ -20,7 +20,8 @@ TOKEN = "token-of-the-run"
 _PAGE = 2
 _OUTSIDE = "http://127.0.0.1:9"
 _ROUTE = re.compile(
-    r"/repos/acme/metal/(issues|pulls)(?:/(comments|\d+))?(?:/(comments|commits|labels|timeline|\d+))?(?:/([^/]+))?$"
+    r"/repos/acme/metal/(issues|pulls|statuses)(?:/(comments|\d+))?"
+    r"(?:/(comments|commits|labels|timeline|\d+))?(?:/([^/]+))?$"
 )
 
 
@@ -52,6 +53,7 @@ class Github:
     :ivar labelled: changes of labels: pull request, name, who, second, and True for an added one.
     :ivar requests: of the clients, as "PATCH issues/comments/1".
     :ivar proposed: pull requests that a client has opened.
+    :ivar checks: name and state that a client has set, by commit.
     :ivar pushed_commit: returns the newest commit of a branch.
     """
 
@@ -66,6 +68,7 @@ class Github:
     labelled: list[tuple[int, str, str, int, bool]] = field(default_factory=list)
     requests: list[str] = field(default_factory=list)
     proposed: list[dict[str, Any]] = field(default_factory=list)
+    checks: dict[str, tuple[str, str]] = field(default_factory=dict)
     pushed_commit: Callable[[str], str] = lambda branch: "head"
     second: int = 0
 
@@ -102,6 +105,9 @@ class Github:
                     for pull in sorted({*self.merged}, reverse=True)
                     if query["labels"][0] in self.labels(pull)
                 ]
+            case ("POST", "statuses", None, None, commit):
+                self.checks[str(commit)] = (body["context"], body["state"])
+                return 201, body
             case ("GET", "pulls", None, None, None):
                 return 200, [pull for pull in self.proposed[::-1] if pull["state"] == query["state"][0]]
             case ("POST", "pulls", None, None, None):
