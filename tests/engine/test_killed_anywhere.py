@@ -20,6 +20,7 @@ from typing import Any
 
 import pytest
 
+from metalswarm.policy import REINSTALLS
 from tests.engine.fakemetal.stack import create_stack
 from tests.engine.project import CHECKOUT, Outcome, Project
 from tests.unit.small_fleet import document, write_inventory
@@ -112,6 +113,8 @@ class Walker:
     def chains(self) -> dict[str, tuple[Any, ...]]:
         """Every resource of ours that the state holds, with what is known of it."""
         found = [each for each in self.project.export()["resources"] if "pulumi-python:dynamic/" in each["urn"]]
+        for each in found:
+            each["inputs"].pop(REINSTALLS, None)  # describes one run to policy packs, and no later run reads it
         return {each["urn"]: (each["id"], each["inputs"], each["outputs"]) for each in found}
 
     def steps(self) -> list[str]:

@@ -159,6 +159,12 @@ def is_healthy(api: ConsulApi, server: str) -> bool:
 
 def test_a_server_with_a_full_disk_is_unhealthy_and_no_other_one_may_stop(formed: Members) -> None:
     host = formed.lab.host("n2")
+    with leader_api(formed.ctx, formed.consul("n1"), deadline=formed.run.deadline(30)) as api:
+        # Consul does notice a leader with a full disk, because it misses the next election.
+        if api.leader().startswith(f"{formed.consul('n2').address}:"):
+            api.post("operator/raft/transfer-leader")
+        within(30, lambda: api.leader() and not api.leader().startswith(f"{formed.consul('n2').address}:"))
+        within(30, lambda: len(read_voters(api, formed.run).healthy) == 3)
     host.fault("disk-full")
     try:
         with leader_api(formed.ctx, formed.consul("n1"), deadline=formed.run.deadline(30)) as api:
