@@ -40,7 +40,7 @@ def asked(monkeypatch, tmp_path):
 
         monkeypatch.setattr(stack, "open_stack", lambda name: seen.update(stack=name) or (FLEET, None))
         monkeypatch.setattr(
-            context_module.Context, "open", lambda *args, folder, pins: contextlib.nullcontext("the site")
+            context_module.Context, "open", lambda *args, folder, **more: contextlib.nullcontext("the site")
         )
         monkeypatch.setattr(room, "examine", examine)
         return seen

@@ -44,7 +44,7 @@ def asked(monkeypatch):
         last = stack.LastUpdate(FLEET, None, note, {"blue": {"shop_web": DeployedService("digest")}}, **more)
         monkeypatch.setattr(stack, "open_last_update", lambda name: seen.append(name) or last)
         monkeypatch.setattr(
-            context_module.Context, "open", lambda *args, folder, pins: contextlib.nullcontext("the site")
+            context_module.Context, "open", lambda *args, folder, **more: contextlib.nullcontext("the site")
         )
 
         def observed(ctx: object, names: tuple[str, ...], **known: object) -> FleetStatus:
