@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pulumi
 
@@ -28,19 +28,21 @@ def connection(access: Access, ready: HostReady) -> ConnectionArgs:
         host=access.address,
         port=access.port,
         user=access.user,
-        private_key=_key(access.key),
         host_key=access.host_key or ready.host_key,
         proxy=ProxyConnectionArgs(
-            host=jump.address, port=jump.port, user=jump.user, private_key=_key(jump.key), host_key=jump.host_key
+            host=jump.address, port=jump.port, user=jump.user, host_key=jump.host_key, **_key(jump.key)
         )
         if jump
         else None,
+        **_key(access.key),
     )
 
 
-def _key(profile: str) -> pulumi.Output[str]:
-    name = f"ssh-{profile}"
-    given = pulumi.Config("metalswarm").get(name)
-    return pulumi.Output.secret(
-        Credentials.from_config({f"metalswarm:{name}": given} if given else {}).ssh_key(profile)
-    )
+def _key(profile: str) -> dict[str, Any]:
+    """Return the arguments for a profile's private key. Without them, the plugin uses the agent."""
+    config = pulumi.Config("metalswarm")
+    names = (f"ssh-{profile}", f"passphrase-{profile}")
+    given = {f"metalswarm:{name}": value for name in names if (value := config.get(name))}
+    login = Credentials.from_config(given).ssh_login(profile)
+    values = {} if login.uses_agent else {"private_key": login.private, "private_key_password": login.passphrase}
+    return {name: pulumi.Output.secret(value) for name, value in values.items() if value}

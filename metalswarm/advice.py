@@ -15,6 +15,7 @@ __all__ = [
     "lock_held",
     "naming_program",
     "naming_stack",
+    "not_root",
     "on_host",
     "quorum_lost",
     "refresh_docker",
@@ -124,6 +125,24 @@ def lock_held(host: str, holder: str) -> str:
     return (
         f"wait for that process with {on_host(host, f'tail --pid={pid} --follow /dev/null')}. "
         f"If it hangs, end it: {on_host(host, f'kill {pid}')}"
+    )
+
+
+def not_root(host: str, user: str, *, sudo: bool, said: str) -> str:
+    """Return the advice for a login whose commands do not run as root.
+
+    :param said: error output of the command.
+    """
+    if not sudo:
+        return f"set `hosts.{host}.ssh.sudo: true` in the inventory. Or name root as its user"
+    if "must have a tty" in said:
+        return (
+            f"switch off sudo's option requiretty for {user!r}: in a login on {host}, add the line "
+            f"'Defaults:{user} !requiretty' to /etc/sudoers.d/metalswarm"
+        )
+    return (
+        f"let {user!r} use sudo without a password: on the host's console, write "
+        f"'{user} ALL=(ALL) NOPASSWD: ALL' to /etc/sudoers.d/metalswarm"
     )
 
 

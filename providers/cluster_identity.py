@@ -38,8 +38,15 @@ class ClusterIdentityProvider(HostResource):
         from metalswarm.pki.authority import Authority
         from metalswarm.pki.secrets import ClusterSecrets
 
-        seed = process.ctx(str(props["owner"])).credentials.seed()
+        ctx = process.ctx(str(props["owner"]))
+        seed = ctx.credentials.seed()
         cluster, rotation = str(props["cluster"]), Identity(**props["identity"])
+        if before.get("certificate") and Identity(**before.get("identity", {})).ca != rotation.ca:
+            name = ctx.fleet.clusters[cluster].name if cluster in ctx.fleet.clusters else cluster
+            process.warn(
+                f"{name}: Docker contexts and client certificates of the old CA stop working\n"
+                f"  next: after this update, everyone who has one runs `metalswarm context {name}` again"
+            )
         return {
             "uuid": str(ClusterSecrets.derive(seed, cluster, rotation).uuid),
             "certificate": Authority.of(seed, cluster, rotation.ca).certificate,

@@ -60,7 +60,7 @@ class DockerEngineProvider(HostResource):
             live["not_after"] = seen.not_after
         if seen.drained:
             live["drained"] = True
-        for name in ("lost_rules", "edited"):
+        for name in ("lost_rules", "edited", "no_forwarding"):
             if getattr(seen, name) or name in props:
                 live[name] = getattr(seen, name)
         return live
@@ -70,9 +70,9 @@ class DockerEngineProvider(HostResource):
         # The stored `not_after` is checked too, so that an `up` without a refresh renews the certificate in time.
         due = olds.get("renewal_due") or is_due(olds.get("not_after"), datetime.now(UTC), days=ENGINE_RENEW_DAYS)
         renewal = ("renewal_due",) if due and not news.get("keep") else ()
-        drained = ("drained",) if olds.get("drained") else ()
+        undone = tuple(name for name in ("drained", "no_forwarding") if olds.get(name))
         changed = tuple(name for name in ("lost_rules", "edited") if olds.get(name) and not news.get("keep"))
-        return (*stopped, *drained, *renewal, *changed)
+        return (*stopped, *undone, *renewal, *changed)
 
     def foresee(self, olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
         was, will = (each.get("daemon") or {} for each in (olds, news))

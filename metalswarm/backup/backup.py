@@ -53,6 +53,7 @@ __all__ = [
     "raft_age",
     "read_label",
     "seal",
+    "split_swarm",
     "take_snapshot",
     "unseal",
     "write_backup",
@@ -450,7 +451,20 @@ def _back_up_swarm(ctx: Context, cluster: str, folder: Path, api: DockerApi, vie
         raise _LeaderUnreachable(f"the leader of {cluster}, {host}, does not answer", seen=error.seen) from None
     write_through(api, leader.id, deadline=ctx.run.deadline(ctx.fleet.deadlines.swarm))
     label = _label(ctx, cluster, BackupKind.SWARM, host, view.swarm)
-    return write_backup(ctx, folder, label, copy_raft(ctx, ssh))
+    key = api.unlock_key() if view.settings and view.settings.autolock else ""
+    return write_backup(ctx, folder, label, (_UNLOCK + f"{key}\n".encode() if key else b"") + copy_raft(ctx, ssh))
+
+
+# With autolock, the key is in a line before the archive.
+_UNLOCK = b"unlock key: "
+
+
+def split_swarm(content: bytes) -> tuple[str, bytes]:
+    """Return the unlock key in the backup of a swarm, or an empty string, and the archive."""
+    if not content.startswith(_UNLOCK):
+        return "", content
+    key, _, archive = content.removeprefix(_UNLOCK).partition(b"\n")
+    return key.decode(), archive
 
 
 def _label(ctx: Context, cluster: str, kind: BackupKind, host: str, swarm: str = "") -> Label:

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import io
 import json
-from collections.abc import Sequence
+import tarfile
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
 from metalswarm.advice import continue_or_read_log
-from metalswarm.backup.backup import BackupKind, Label, put_raft, put_snapshot, raft_age, unseal
+from metalswarm.backup.backup import BackupKind, Label, put_raft, put_snapshot, raft_age, split_swarm, unseal
+from metalswarm.backup.locked_key import KEY_FILE, decrypt_key, is_encrypted
 from metalswarm.backup.plan import Recovery, RecoveryState, Voter, refuse_second_swarm
 from metalswarm.consul import spec as paths
 from metalswarm.consul.api import ConsulRefused, ConsulSilent
@@ -18,9 +21,9 @@ from metalswarm.consul.spec import MemberSpec
 from metalswarm.consul.state import observe_files, read_voters
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
-from metalswarm.docker.data import data_folder
+from metalswarm.docker.data import data_folder, swarm_folder
 from metalswarm.errors import SILENT, HostError, PlanRefused
-from metalswarm.host.service import start, stop
+from metalswarm.host.service import restart, start, stop
 from metalswarm.machine.identity import refuse_other_machine
 from metalswarm.machine.observe import own_power
 from metalswarm.settings.access import with_port
@@ -106,18 +109,28 @@ def _address(address: str) -> str:
     return with_port(address, _RPC_PORT)
 
 
-def shrink_swarm(ctx: Context, cluster: str, founder: str, *, gone: Sequence[str]) -> str:
+def shrink_swarm(
+    ctx: Context, cluster: str, founder: str, *, gone: Sequence[str], ask_key: Callable[[], str] = str
+) -> str:
     """Make `founder` the only manager of the swarm, with all data, and return the swarm's unchanged id.
 
     Services keep running, and workers find the founder by themselves.
 
     :param gone: removed hosts; the swarm forgets them.
+    :param ask_key: returns the unlock key; called only for a swarm with autolock.
     :raises ClusterError: the founder does not lead within the deadline `swarm`.
     """
     limits = ctx.fleet.deadlines
     ssh = ctx.ssh.connect(ctx.access(founder), deadline=ctx.run.deadline(limits.ssh))
+    path = f"{swarm_folder(ssh, ctx.fleet.docker.data_root)}/{KEY_FILE}"
+    autolock = is_encrypted(file := ssh.read(path) or b"")
     with DockerApi(ssh) as api:
-        view = force_new(ctx, api, node_spec(ctx, cluster, founder), deadline=ctx.run.deadline(limits.swarm))
+        if autolock:
+            ssh.write(path, decrypt_key(file, ask_key(), host=founder), mode=0o600)
+            if observe_local(ssh, api).state is LocalState.LOCKED:
+                restart(ssh, "docker.service", deadline=ctx.run.deadline(limits.engine))
+        spec = node_spec(ctx, cluster, founder)
+        view = force_new(ctx, api, spec, deadline=ctx.run.deadline(limits.swarm), autolock=autolock)
         for node in view.nodes:
             lost = next((name for name in gone if node.is_of(name)), None)
             if lost is not None:
@@ -126,9 +139,10 @@ def shrink_swarm(ctx: Context, cluster: str, founder: str, *, gone: Sequence[str
         return view.swarm
 
 
-def force_new(ctx: Context, api: DockerApi, spec: NodeSpec, *, deadline: Deadline) -> View:
+def force_new(ctx: Context, api: DockerApi, spec: NodeSpec, *, deadline: Deadline, autolock: bool = False) -> View:
     """Create a new raft group with only this manager, under its old address.
 
+    :param autolock: the swarm has it, and keeps it.
     :raises ClusterError: the manager does not lead in time, or has another address.
     """
     ctx.run.progress(f"{spec.host}: becomes the only manager of its swarm")
@@ -139,6 +153,7 @@ def force_new(ctx: Context, api: DockerApi, spec: NodeSpec, *, deadline: Deadlin
             "AdvertiseAddr": spec.advertise,
             "DataPathAddr": spec.advertise,
             "DataPathPort": spec.swarm.data_path_port,
+            "Spec": {"EncryptionConfig": {"AutoLockManagers": autolock}},
         }
     )
 
@@ -230,9 +245,10 @@ def observe_recovery(ctx: Context, cluster: str) -> RecoveryState:
     return RecoveryState(voters, tuple(dict.fromkeys(voting)), isinstance(consul, str), spec.name)
 
 
-def recover(ctx: Context, cluster: str, plan: Recovery) -> RecoveryResult:
+def recover(ctx: Context, cluster: str, plan: Recovery, *, ask_key: Callable[[], str] = str) -> RecoveryResult:
     """Carry out the plan: power off, Consul, swarm. After a crash, run again with a new plan.
 
+    :param ask_key: see :func:`shrink_swarm`.
     :raises BmcError: a host cannot be powered off; nothing else was changed.
     :raises ClusterError: no leader in time.
     """
@@ -242,7 +258,7 @@ def recover(ctx: Context, cluster: str, plan: Recovery) -> RecoveryResult:
         shrink_consul(ctx, cluster, plan.servers, gone=plan.dead)
     swarm, managers = "", ctx.fleet.clusters[cluster].managers
     if plan.founder:
-        swarm = shrink_swarm(ctx, cluster, plan.founder, gone=plan.dead)
+        swarm = shrink_swarm(ctx, cluster, plan.founder, gone=plan.dead, ask_key=ask_key)
         managers = tuple(sorted({plan.founder, *plan.rejoin}))
     for name in plan.rejoin:
         rejoin(ctx, cluster, name, founder=plan.through)
@@ -296,16 +312,19 @@ def restore_consul(ctx: Context, cluster: str, sealed: bytes) -> str:
     return put_snapshot(ctx, cluster, content, deadline=ctx.run.deadline(ctx.fleet.deadlines.consul))
 
 
-def restore_swarm(ctx: Context, cluster: str, host: str, sealed: bytes) -> str:
+def restore_swarm(ctx: Context, cluster: str, host: str, sealed: bytes, *, ask_key: Callable[[], str] = str) -> str:
     """Make `host` the only manager of the swarm in the backup, and return the swarm's id.
 
     Docker Engine is stopped for this. The host's old swarm data is kept beside the new one.
 
     :param host: host on which the backup was taken, or its successor with the same name and address.
+    :param ask_key: returns the unlock key; called only if the backup needs one and does not have it.
     :raises PlanRefused: the backup is of another cluster or host, or the swarm may still have a leader.
     """
-    content = _open(ctx, cluster, sealed, BackupKind.SWARM, host=host)
+    key, content = split_swarm(_open(ctx, cluster, sealed, BackupKind.SWARM, host=host))
     _refuse_living_swarm(ctx, cluster, host)
+    file = _key_file(content)
+    plain = decrypt_key(file, key or ask_key(), host=host) if is_encrypted(file) else None
     limits = ctx.fleet.deadlines
     deadline = ctx.run.deadline(limits.engine)
     ssh = ctx.ssh.connect(ctx.access(host), deadline=deadline)
@@ -313,9 +332,18 @@ def restore_swarm(ctx: Context, cluster: str, host: str, sealed: bytes) -> str:
         stop(ssh, unit, deadline=deadline, disable=False)
     put_raft(ctx, ssh, content)
     data = data_folder(ssh, ctx.fleet.docker.data_root).path
+    if plain:
+        ssh.write(f"{data}/swarm/{KEY_FILE}", plain, mode=0o600)
     start(ssh, "docker.service", deadline=ctx.run.deadline(limits.engine), data=data)
     with DockerApi(ssh) as api:
-        return force_new(ctx, api, node_spec(ctx, cluster, host), deadline=ctx.run.deadline(limits.swarm)).swarm
+        spec = node_spec(ctx, cluster, host)
+        return force_new(ctx, api, spec, deadline=ctx.run.deadline(limits.swarm), autolock=bool(plain)).swarm
+
+
+def _key_file(archive: bytes) -> bytes:
+    with tarfile.open(fileobj=io.BytesIO(archive), mode="r|gz") as members:
+        files = (members.extractfile(each) for each in members if each.name == f"swarm/{KEY_FILE}")
+        return next((file.read() for file in files if file), b"")
 
 
 def check_restore(ctx: Context, cluster: str, label: Label, sealed: bytes) -> None:

@@ -12,7 +12,12 @@ from metalswarm.cli.interrupt import begin_run
 from metalswarm.context import Context
 from metalswarm.project import stack as stacks
 
-__all__ = ["check_name", "context_of"]
+__all__ = ["ask_unlock_key", "check_name", "context_of"]
+
+
+def ask_unlock_key() -> str:
+    """Read the key of a swarm with autolock from the terminal, or from standard input."""
+    return str(typer.prompt("The swarm has autolock. Its unlock key", hide_input=True, err=True))
 
 
 def check_name(option: str, name: str) -> None:

@@ -35,10 +35,11 @@ def push(
 
     Exit code 1: a host did not get them. Run the command again; it skips hosts that have them.
     """
+    from metalswarm.advice import naming_stack
     from metalswarm.consul.connect import reachable_hosts
     from metalswarm.docker.archive import find_images
     from metalswarm.settings.validate import known_names
-    from metalswarm.swarm.images import push_images
+    from metalswarm.swarm.images import find_outdated, push_images
 
     found = [find_images(image) for image in images]
 
@@ -52,6 +53,9 @@ def push(
         failures: dict[str, MetalError] = {}
         for each in found:
             failures |= push_images(ctx, each, hosts, cluster=target)
+        if target and not failures:
+            for line in find_outdated(ctx, target, found):
+                typer.echo(naming_stack(line, stack) if stack else line, err=True)
         return failures
 
     _on_stack(stack, act)

@@ -28,7 +28,7 @@ def recover(
     from metalswarm.backup.plan import decide_recovery, edits_after
     from metalswarm.backup.recover import observe_recovery
     from metalswarm.backup.recover import recover as carry_out
-    from metalswarm.cli.arguments import context_of
+    from metalswarm.cli.arguments import ask_unlock_key, context_of
     from metalswarm.cluster.verdict import Refuse
     from metalswarm.errors import PlanRefused
     from metalswarm.settings.validate import named_hosts
@@ -43,7 +43,7 @@ def recover(
             typer.echo(line, err=True)
         if not yes:
             typer.confirm("Continue with these steps?", abort=True)
-        report = carry_out(ctx, id_, plan)
+        report = carry_out(ctx, id_, plan, ask_key=ask_unlock_key)
         generations = {name: ctx.fleet.hosts[name].generation for name in plan.dead}
     if report.servers:
         typer.echo(f"Consul of {cluster}: {', '.join(report.servers)}")

@@ -26,7 +26,7 @@ def restore(
 ) -> None:
     from metalswarm.backup.backup import BackupKind, read_label
     from metalswarm.backup.recover import check_restore, restore_consul, restore_swarm
-    from metalswarm.cli.arguments import context_of
+    from metalswarm.cli.arguments import ask_unlock_key, context_of
 
     with context_of(stack, cluster) as (ctx, id_):
         sealed = file.read_bytes()
@@ -38,5 +38,5 @@ def restore(
         if label.kind is BackupKind.CONSUL:
             typer.echo(f"Consul of {cluster} was restored through {restore_consul(ctx, id_, sealed)}")
         else:
-            swarm = restore_swarm(ctx, id_, label.host, sealed)
+            swarm = restore_swarm(ctx, id_, label.host, sealed, ask_key=ask_unlock_key)
             typer.echo(f"{label.host} is the only manager of the swarm {swarm}")

@@ -163,7 +163,8 @@ def machine_of(
         uuid=str(uuid) if uuid else "",
         uuids=(str(uuid), str(UUID(bytes=uuid.bytes_le))) if uuid else (),
         mac=next(iter(_macs(own)), ""),
-        macs=_macs(cards),
+        # A card with this link is the USB link to the BMC, whose MAC many servers share.
+        macs=_macs([card for card in cards if not link_to(card, "Links", "HostInterface")]),
         power=_text(system.get("PowerState")).lower(),
     )
 

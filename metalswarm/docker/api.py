@@ -120,6 +120,14 @@ class DockerApi:
         """Request to join a swarm. The engine keeps trying after this call; check :meth:`info`."""
         self._call("POST", "/swarm/join", body=body, timeout=max(self._timeout, 60))
 
+    def unlock_key(self) -> str:
+        """Return the key that the swarm's managers need after a restart; empty without autolock."""
+        return str(self._object("GET", "/swarm/unlockkey").get("UnlockKey") or "")
+
+    def swarm_unlock(self, key: str) -> None:
+        """Give a locked manager its key."""
+        self._call("POST", "/swarm/unlock", body={"UnlockKey": key})
+
     def swarm_leave(self, *, force: bool) -> None:
         """Leave the swarm. Only a worker may leave without `force`."""
         self._call("POST", "/swarm/leave", params={"force": str(force).lower()}, timeout=max(self._timeout, 60))

@@ -19,7 +19,7 @@ from metalswarm.context import Context
 from metalswarm.docker import spec as paths
 from metalswarm.docker.api import DockerApi, EngineSilent
 from metalswarm.docker.data import swarm_folder
-from metalswarm.docker.packet_filter import find_lost_rules
+from metalswarm.docker.packet_filter import find_lost_rules, find_no_forwarding
 from metalswarm.docker.spec import TLS_PORT, EngineSpec, EngineStatus
 from metalswarm.errors import ClusterError, HostError, HostFault, PlanRefused
 from metalswarm.host.service import ensure_active, ensure_units, observe_unit, remove_unit, stop
@@ -305,7 +305,7 @@ def observe_engine(ctx: Context, access: Access) -> EngineStatus:
     )
     if not unit.up:
         return seen
-    seen = replace(seen, lost_rules=find_lost_rules(ssh) is not None)
+    seen = replace(seen, lost_rules=find_lost_rules(ssh) is not None, no_forwarding=find_no_forwarding(ssh) is not None)
     try:
         with DockerApi(ssh, timeout=10) as api:
             info = api.info()

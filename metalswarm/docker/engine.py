@@ -14,6 +14,7 @@ from metalswarm.advice import on_host, restart_docker
 from metalswarm.context import Context
 from metalswarm.docker import spec as paths
 from metalswarm.docker.api import DockerApi, EngineSilent
+from metalswarm.docker.cleanup import ensure_cleanup
 from metalswarm.docker.config import (
     TLS_DIRECTORY,
     as_text,
@@ -26,12 +27,11 @@ from metalswarm.docker.config import (
 )
 from metalswarm.docker.data import data_folder, read_data_folder
 from metalswarm.docker.networks import changes_networks, refuse_cut_off
-from metalswarm.docker.packet_filter import find_lost_rules
+from metalswarm.docker.package import ensure_package, refuse_own_command, renew_runtime
+from metalswarm.docker.packet_filter import find_lost_rules, restore_forwarding
 from metalswarm.docker.spec import RENEW_BEFORE_DAYS, TLS_PORT, EngineResult, EngineSpec
 from metalswarm.errors import SILENT, HostError, HostFault, PlanRefused
 from metalswarm.host.data import record_data, refuse_lost_data
-from metalswarm.host.package_managers import packages_of
-from metalswarm.host.packages import Packages
 from metalswarm.host.service import (
     UNIT_FOLDER,
     ensure_active,
@@ -96,6 +96,14 @@ def restart_reasons(found: str | None, now: Started) -> tuple[str, ...]:
     return tuple(f"{key} changed" for key, value in asdict(now).items() if before.get(key) != value)
 
 
+def _package_of(started: str | None) -> str:
+    """Return the package version in the record of the last start; empty without one."""
+    try:
+        return str(json.loads(started or "")["package"])
+    except (ValueError, KeyError, TypeError):
+        return ""
+
+
 def _digest(content: str) -> str:
     return hashlib.sha256(content.encode()).hexdigest()
 
@@ -124,34 +132,30 @@ def ensure_engine(ctx: Context, spec: EngineSpec, *, disrupt: Disrupt = at_once)
     if spec.known:
         refuse_lost_data(ssh, data)
     record_data(ssh, data)
+    if spec.known and restore_forwarding(ssh):
+        ctx.run.progress(f"{spec.host}: switched IP forwarding on again")
     return made
 
 
 def _managed(ctx: Context, ssh: Ssh, spec: EngineSpec, disrupt: Disrupt) -> EngineResult:
-    deadlines, run = ctx.fleet.deadlines, ctx.run
     configuration = daemon_json(spec.daemon, host=spec.host, in_swarm=bool(spec.authority))
     found, written, started = map(as_text, ssh.read_all(paths.DAEMON_JSON, paths.WRITTEN, paths.STARTED))
     _refuse_foreign(ssh.access.host, found, written, configuration)
-    run.progress(f"{spec.host}: package {spec.package} {spec.version}")
-    packages = packages_of(ssh)
+    refuse_own_command(ssh, first=written is None)
+    ctx.run.progress(f"{spec.host}: package {spec.package} {spec.version}")
     with _Working(_unmask(ctx, ssh), disrupt) as working:
         first = not working.serves and started is None
         if first or changes_networks(found, configuration):
             # Before the installation, because some packages start the engine.
             refuse_cut_off(ctx, ssh, spec, first=first)
-        due = packages.due(spec.package, spec.version, run.deadline(deadlines.packages)) if working.serves else None
-        if due:
-            # Some packages restart a running engine during their installation.
-            working.begin(f"{spec.package} {due}")
-        package = packages.ensure(
-            spec.package, spec.version, run.deadline(deadlines.packages), along=_ALONG.get(spec.package, "")
-        )
-        _ensure_command(ssh, packages, run.deadline(deadlines.packages))
-        return _configured(ctx, ssh, spec, configuration, package, working)
-
-
-# Debian 13 has the `docker` command in a package of its own.
-_ALONG = {"docker.io": "docker-cli"}
+        last = _package_of(started)
+        package = ensure_package(ctx, ssh, spec, started=last, before=working.begin if working.serves else None)
+        if last not in ("", package):
+            _unmask(ctx, ssh)  # a package may mask its units when it is removed
+        made = _configured(ctx, ssh, spec, configuration, package, working)
+    if spec.keep_images or written is not None:
+        ensure_cleanup(ssh, spec.keep_images, deadline=ctx.run.deadline(ctx.fleet.deadlines.engine))
+    return made
 
 
 def _unmask(ctx: Context, ssh: Ssh) -> bool:
@@ -163,13 +167,6 @@ def _unmask(ctx: Context, ssh: Ssh) -> bool:
         ssh.run(["systemctl", "unmask", "--", *masked])
         ssh.run(["systemctl", "unmask", "--runtime", "--", *masked])
     return seen[paths.UNIT].up
-
-
-def _ensure_command(ssh: Ssh, packages: Packages, deadline: Deadline) -> None:
-    """Install the `docker` command if the engine came without it."""
-    if ssh.script("command -v docker", check=False).rc:
-        # Any version works with any engine, so system upgrades may replace it.
-        packages.ensure("docker-cli", "*", deadline, pin=False)
 
 
 class _Working:
@@ -234,6 +231,11 @@ def _configured(
         forget_failure(ssh, paths.UNIT, paths.SOCKET)
     elif reasons:
         run.record(Action(Verb.RESTART_ENGINE, spec.host))
+    if reasons and _package_of(before) != package:
+        # A socket whose unit file was replaced by another package stays active, but no longer listens.
+        for name in (paths.SOCKET, paths.UNIT):
+            stop(ssh, name, deadline=deadline, disable=False)
+        renew_runtime(ssh, deadline)
     ensure_active(ssh, paths.SOCKET, deadline=deadline)
     data = data_folder(ssh, spec.data_root).path
     ensure_active(ssh, paths.UNIT, deadline=deadline, restarted=bool(reasons), data=data)
@@ -394,6 +396,7 @@ def remove_engine(ctx: Context, spec: EngineSpec) -> None:
     # The socket first, because it would start the service again.
     for unit in (paths.SOCKET, paths.UNIT):
         stop(ssh, unit, deadline=deadline)
+    ensure_cleanup(ssh, None, deadline=deadline)
     ssh.remove(paths.STARTED, paths.DATA_RECORD)
     if ssh.remove(f"/etc/systemd/system/{paths.DROP_IN}"):
         ssh.run(["systemctl", "daemon-reload"])

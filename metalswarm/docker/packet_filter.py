@@ -1,12 +1,12 @@
-"""Rules of the engine in the host's packet filter, which other programs may remove."""
+"""The engine's packet filter rules and IP forwarding, which other programs may undo."""
 
 from __future__ import annotations
 
-from metalswarm.advice import refresh_docker, restart_docker
+from metalswarm.advice import on_host, refresh_docker, restart_docker
 from metalswarm.host.plan import Shortfall
 from metalswarm.ssh.session import Ssh
 
-__all__ = ["find_lost_rules"]
+__all__ = ["find_lost_rules", "find_no_forwarding", "no_forwarding", "restore_forwarding"]
 
 
 # Prints each chain that has lost its rules for Docker. An engine adds them at its start, unless its configuration says
@@ -42,3 +42,35 @@ def find_lost_rules(ssh: Ssh, *, kept: bool = False) -> Shortfall | None:
         restart_docker(host) if kept else refresh_docker(host),
         tolerated=True,
     )
+
+
+# Prints a line if an engine with a bridge runs without the forwarding that it switches on at its start.
+_NO_FORWARDING = """
+[ "$(cat /proc/sys/net/ipv4/ip_forward)" = 0 ] || exit 0
+[ -e /sys/class/net/docker0 ] || [ -e /sys/class/net/docker_gwbridge ] || exit 0
+pid=$(systemctl show --property=MainPID --value docker.service 2>/dev/null || echo 0)
+[ "${pid:-0}" != 0 ] || exit 0
+! grep -Eqs '"ip-forward" *: *false' /etc/docker/daemon.json || exit 0
+! tr '\\0' ' ' <"/proc/$pid/cmdline" | grep -q -- --ip-forward=false || exit 0
+echo off
+"""
+
+
+def find_no_forwarding(ssh: Ssh) -> Shortfall | None:
+    """Check that the host of a running engine still forwards packets. `sysctl --system` may switch that off."""
+    return no_forwarding(ssh.access.host) if ssh.script(_NO_FORWARDING).stdout else None
+
+
+def no_forwarding(host: str) -> Shortfall:
+    """Describe a host that does not forward packets."""
+    return Shortfall(
+        "IP forwarding is off (net.ipv4.ip_forward = 0), so published ports do not answer",
+        "run `pulumi up --refresh`, which switches it on without a restart. If a file sets it, "
+        f"{on_host(host, 'grep -rs ip_forward /etc/sysctl.conf /etc/sysctl.d')} shows that file",
+        tolerated=True,
+    )
+
+
+def restore_forwarding(ssh: Ssh) -> bool:
+    """Switch forwarding on if the running engine lacks it. Return True if it was off."""
+    return bool(ssh.script(f"{_NO_FORWARDING}echo 1 >/proc/sys/net/ipv4/ip_forward").stdout)

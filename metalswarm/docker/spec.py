@@ -105,6 +105,7 @@ class EngineStatus:
     :ivar drained: drained for a change and not active again yet.
     :ivar lost_rules: the packet filter has lost rules of the engine.
     :ivar edited: daemon.json is no longer the file that Metalswarm wrote.
+    :ivar no_forwarding: IP forwarding was switched off after the engine's start.
     """
 
     installed: bool
@@ -116,6 +117,7 @@ class EngineStatus:
     drained: bool = False
     lost_rules: bool = False
     edited: bool = False
+    no_forwarding: bool = False
 
     def renewal_due(self, now: datetime) -> bool:
         """Return True if the certificate ends within :data:`RENEW_BEFORE_DAYS`."""

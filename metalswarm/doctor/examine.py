@@ -8,6 +8,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TypeVar
 
+from metalswarm.advice import not_root
 from metalswarm.bmc.errors import failure
 from metalswarm.bmc.inspect import SUITE_0, SUITES, BmcInspection, LoggedIn, inspect_bmc
 from metalswarm.bmc.interface import Bmc, HasMailbox, Power
@@ -16,9 +17,10 @@ from metalswarm.bmc.pool import BmcPool
 from metalswarm.bmc.rmcp.udp import Unreachable
 from metalswarm.consul.spec import HTTPS_PORT
 from metalswarm.context import Context
-from metalswarm.docker.packet_filter import find_lost_rules
+from metalswarm.docker.packet_filter import find_lost_rules, find_no_forwarding
 from metalswarm.docker.spec import TLS_PORT
 from metalswarm.doctor.findings import judge
+from metalswarm.doctor.overlay import check_overlay
 from metalswarm.doctor.report import BmcStatus, HostState, Login, Machine, Report, SshStatus, Trouble
 from metalswarm.errors import BmcError, BmcFault, Cancelled, HostError, MetalError, SettingsError
 from metalswarm.host import plan
@@ -186,8 +188,10 @@ def observe_host(ctx: Context, facts: HostFacts, *, timeout: float = LOOK_SECOND
     try:
         ssh = ctx.ssh.connect(ctx.access(facts.name), deadline=run.deadline(timeout), auth_grace=0)
         seconds = run.clock() - began
-        if ssh.run(["id", "-u"], check=False).stdout.strip() != "0":
-            return SshStatus(seconds, root=False)
+        user = ssh.run(["id", "-u"], check=False)
+        if user.stdout.strip() != "0":
+            step = not_root(facts.name, ssh.access.user, sudo=ssh.access.sudo, said=user.stderr)
+            return SshStatus(seconds, root=False, root_advice=step)
         seen = observe_facts(ssh, ctx.fleet.docker.data_root)
         skew = measure_skew(ssh)
         holder = lock_holder(ssh, packages_of(ssh, seen).locks) or ""
@@ -195,6 +199,7 @@ def observe_host(ctx: Context, facts: HostFacts, *, timeout: float = LOOK_SECOND
         forwarding = _forwarding(ssh, wanted)
         lost_rules = find_lost_rules(ssh, kept=bool(wanted and wanted.engine is EngineRule.KEEP))
         blocked = next(iter(check_ports(ctx, ssh)), None)
+        found = {"ip-forwarding": find_no_forwarding(ssh), "overlay": None if blocked else check_overlay(ctx, ssh)}
     except (HostError, SettingsError) as error:
         return SshStatus(trouble=Trouble.of(error))
     spec, mismatch = _spec(ctx, facts), None
@@ -214,6 +219,7 @@ def observe_host(ctx: Context, facts: HostFacts, *, timeout: float = LOOK_SECOND
         forwarding=forwarding,
         lost_rules=_trouble(lost_rules),
         blocked=_trouble(blocked),
+        data_path={code: Trouble(each.seen, each.next_step) for code, each in found.items() if each},
     )
 
 

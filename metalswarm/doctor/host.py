@@ -36,6 +36,8 @@ def host_checks(machine: Machine, seen: HostState) -> dict[str, Check]:
     state = "ok" if good else "not root" if not ssh.root else "other machine"
     if good and (ssh.forwarding or ssh.lost_rules or ssh.blocked):
         good, state = False, "no forwarding" if ssh.forwarding else "firewall"
+    elif good and ssh.data_path:
+        good, state = False, "data path"
     return {"ssh": Check(state, good, ssh.release), "disk": disk, "clock": clock, "lock": lock}
 
 
@@ -61,8 +63,7 @@ def host_findings(machine: Machine, seen: HostState) -> Iterator[Finding]:
             "ssh",
             "ssh-not-root",
             "commands do not run as root",
-            "allow the user in the inventory sudo without a password (NOPASSWD: ALL) on the host, or set "
-            f"`hosts.{machine.host}.ssh.user: root` in the inventory",
+            ssh.root_advice,
         )
     if ssh.mismatch is not None:
         yield Finding("ssh", "other-machine", ssh.mismatch.what, ssh.mismatch.next_step)
@@ -95,3 +96,5 @@ def host_findings(machine: Machine, seen: HostState) -> Iterator[Finding]:
         yield Finding("ssh", "docker-rules", ssh.lost_rules.what, ssh.lost_rules.next_step)
     if ssh.blocked is not None:
         yield Finding("ssh", "ports-blocked", ssh.blocked.what, ssh.blocked.next_step)
+    for code, trouble in ssh.data_path.items():
+        yield Finding("ssh", code, trouble.what, trouble.next_step)

@@ -114,6 +114,8 @@ class SshStatus:
     :ivar forwarding: refusal of sshd to forward a connection that an update needs.
     :ivar lost_rules: rules of Docker that the packet filter has lost.
     :ivar blocked: ports that a firewall closes to the host's cluster.
+    :ivar root_advice: what lets commands run as root.
+    :ivar data_path: faults that keep packets from containers, by the code of their finding.
     """
 
     seconds: float = 0.0
@@ -128,6 +130,8 @@ class SshStatus:
     forwarding: Trouble | None = None
     lost_rules: Trouble | None = None
     blocked: Trouble | None = None
+    root_advice: str = ""
+    data_path: Mapping[str, Trouble] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)

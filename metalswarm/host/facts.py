@@ -119,7 +119,8 @@ class Facts:
     :ivar memory: bytes available to the kernel.
     :ivar serial: chassis serial number; None if missing, as in containers.
     :ivar uuid: system UUID in lower case; None if missing.
-    :ivar macs: interface name -> MAC, lower case.
+    :ivar macs: interface name -> MAC, lower case, without `usb_links`.
+    :ivar usb_links: MACs of the USB links to the BMC. Many servers share them, so they identify none.
     :ivar clock: the host's clock, seconds since 1970.
     :ivar addresses: global addresses, in the order of the interfaces.
     :ivar fitted: bytes of installed memory, including the parts reserved by firmware and kernel; None if unknown.
@@ -147,6 +148,12 @@ class Facts:
     nics: tuple[Nic, ...] = ()
     read_only: tuple[str, ...] = ()
     file_systems: tuple[FileSystem, ...] = ()
+    usb_links: frozenset[str] = frozenset()
+
+    @property
+    def own_macs(self) -> tuple[str, ...]:
+        """MACs of the network cards that identify the machine, sorted."""
+        return tuple(sorted(nic.mac for nic in self.nics if nic.mac not in self.usb_links))
 
     @property
     def release(self) -> str:
@@ -183,7 +190,7 @@ def parse_facts(text: str, *, host: str) -> Facts:
     macs: dict[str, str] = {}
     addresses: list[str] = []
     carrying: set[str] = set()
-    many: dict[str, list[str]] = {"nic": [], "disk": [], "disk_id": [], "read_only": [], "file_system": []}
+    many: dict[str, list[str]] = {key: [] for key in ("nic", "disk", "disk_id", "read_only", "file_system", "usb_link")}
     for line in text.splitlines():
         key, _, value = line.partition("=")
         value = value.strip()
@@ -214,6 +221,7 @@ def parse_facts(text: str, *, host: str) -> Facts:
             seen="empty",
             next_step=first_boot_late(host),
         )
+    usb_links = frozenset(mac.lower() for mac in many["usb_link"])
     return Facts(
         machine_id=values["machine_id"],
         boot_id=values["boot_id"],
@@ -226,7 +234,8 @@ def parse_facts(text: str, *, host: str) -> Facts:
         memory=int(values["memory_kib"]) * 1024,
         serial=hardware.known_serial(values.get("serial", "")),
         uuid=values.get("uuid", "").lower() or None,
-        macs=macs,
+        macs={name: mac for name, mac in macs.items() if mac not in usb_links},
+        usb_links=usb_links,
         clock=float(values["clock"]),
         addresses=tuple(addresses),
         fitted=_fitted(values.get("fitted", "")),

@@ -30,16 +30,20 @@ class Failure:
 
 
 # Without the messages of systemd, which do not have the cause. A crash of a Go program prints hundreds of lines.
+# Consul repeats an error of its start for a minute before it ends.
 _LOOK = """
 state=$(systemctl show --property=ActiveState,SubState --value -- "$1" | tr '\\n' ' ')
 case $state in
   failed*|*auto-restart*) echo "$state" ;;
-  *) exit 0 ;;
+  *)
+    pid=$(systemctl show --property=MainPID --value -- "$1")
+    journalctl --no-pager --output=cat --lines=1 "_SYSTEMD_UNIT=$1" "_PID=$pid" | grep -q 'startup error' || exit 0
+    echo "$state" ;;
 esac
 journalctl --no-pager --output=cat --lines=1000 "_SYSTEMD_UNIT=$1"
 """
 
-_FATAL = re.compile(r"^panic: |^fatal error: |level=fatal|failed to start|error starting", re.IGNORECASE)
+_FATAL = re.compile(r"^panic: |^fatal error: |level=fatal|failed to start|error starting|startup error", re.IGNORECASE)
 _WRONG = re.compile(r"error|fail|denied|invalid|cannot", re.IGNORECASE)
 
 
@@ -75,6 +79,12 @@ _DAMAGES = (
     _Damage("consul", r"Failed to start Raft: ", "{data}/raft", *_RAFT),
     _Damage("consul", r"^panic: .*(freelist|page)", "{data}/raft", *_RAFT),
     _Damage("consul", r"^panic: (.*\n)+.*raft-wal\.Open", "{data}/raft", *_RAFT),
+    _Damage(
+        "consul",
+        r"server_rejoin_age_max",
+        "{data}/server_metadata.json",
+        "the server, which was off for longer than server_rejoin_age_max, joins again and gets the current data",
+    ),
     _Damage("consul", r"configure keyring: ", "{data}/serf", "the agent reads the key from its configuration"),
     _Damage(
         "docker",
@@ -142,7 +152,7 @@ def refuse_damaged(ssh: Ssh, unit: str, data: str) -> None:
     failure = find_failure(ssh, unit, data)
     if failure and failure.cure:
         raise HostError(
-            f"{unit} does not start, because a file is damaged",
+            f"{unit} does not start, because a file is {'too old' if 'rejoin_age' in failure.cause else 'damaged'}",
             fault=HostFault.NOT_READY,
             host=ssh.access.host,
             tried=[f"journalctl -u {unit}"],

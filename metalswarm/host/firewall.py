@@ -13,7 +13,18 @@ from metalswarm.host.plan import Shortfall
 from metalswarm.settings.spec import EngineRule, Fleet, HostSpec, PowerState
 from metalswarm.ssh.session import Ssh
 
-__all__ = ["Answer", "Filter", "blocked", "blocked_by_peer", "check_ports", "needed_ports", "open_command"]
+__all__ = [
+    "Answer",
+    "Filter",
+    "blocked",
+    "blocked_by_peer",
+    "check_ports",
+    "find_peer",
+    "needed_ports",
+    "observe_filter",
+    "open_advice",
+    "open_command",
+]
 
 
 _SWARM, _GOSSIP, _ENGINE = "2377/tcp", ("7946/tcp", "7946/udp"), "2376/tcp"
@@ -106,22 +117,26 @@ class Answer(StrEnum):
     UNKNOWN = "unknown"
 
 
-# Arguments: `protocol/address/port`. A closed port without a firewall refuses at once. UDP does so in an ICMP message,
-# and Linux sends only one of these a second after the first ones. Only a read without any answer is repeated.
+_FIRST_SECONDS, _SECOND_SECONDS = 4, 16
+
+# Arguments: seconds, then `protocol/address/port`. A closed port without a firewall refuses at once. UDP does so in an
+# ICMP message, and Linux sends only one of these a second after the first ones. Only a read without any answer is
+# repeated.
 _PROBE = """
+seconds=$1
+shift
 probe='
   IFS=/ read -r protocol address port <<<"$0"
   exec 3<>"/dev/$protocol/$address/$port" || exit 1
   [ "$protocol" = udp ] || exit 0
-  for attempt in 1 2 3 4 5; do
+  while true; do
     printf x >&3 || exit 1
     read -r -t 1 -n 1 -u 3 && exit 0
     [ $? -gt 128 ] || exit 1
-  done
-  exit 124'
+  done'
 for target; do
   (
-    said=$(timeout 6 bash -c "$probe" "$target" 2>&1) && rc=0 || rc=$?
+    said=$(timeout "$seconds" bash -c "$probe" "$target" 2>&1) && rc=0 || rc=$?
     case "$rc $said" in
       0*) answer=open ;;
       *refused*) answer=refused ;;
@@ -155,26 +170,39 @@ def _is_blocked(port: str, answer: Answer, seen: Filter) -> bool:
 
 
 def open_command(seen: Filter, ports: Sequence[str]) -> str:
-    """Return the commands that open ports on the host. Empty if its own packet filter refuses nothing."""
+    """Return the commands that open ports on the host. Empty if its own packet filter refuses nothing.
+
+    They also allow IP protocol 50 (ESP), which carries encrypted overlay networks.
+    """
     if seen.kind == "firewalld":
-        options = " ".join([f"--zone={seen.where}", *(f"--add-port={port}" for port in ports)])
+        options = " ".join([f"--zone={seen.where}", *(f"--add-port={port}" for port in ports), "--add-protocol=esp"])
         # Without a reload, which removes the rules of other programs.
         return f"firewall-cmd --permanent {options} && firewall-cmd {options}"
     if seen.kind == "ufw":
-        return " && ".join(f"ufw allow {port}" for port in ports)
+        return " && ".join(f"ufw allow {rule}" for rule in (*ports, "proto esp from any to any"))
     numbers = {
         protocol: ",".join(port.partition("/")[0] for port in ports if port.endswith(protocol))
         for protocol in ("tcp", "udp")
     }
     if seen.kind == "nft":
         rule = "nft insert rule {where} {protocol} dport '{{ {numbers} }}' accept"
+        esp = f"nft insert rule {seen.where} meta l4proto esp accept"
     elif seen.kind == "iptables":
         rule = "iptables -I INPUT -p {protocol} -m multiport --dports {numbers} -j ACCEPT"
+        esp = "iptables -I INPUT -p esp -j ACCEPT"
     else:
         return ""
-    return " && ".join(
-        rule.format(where=seen.where, protocol=protocol, numbers=found) for protocol, found in numbers.items() if found
-    )
+    rules = [rule.format(where=seen.where, protocol=kind, numbers=found) for kind, found in numbers.items() if found]
+    return " && ".join([*rules, esp])
+
+
+def open_advice(seen: Filter, ports: Sequence[str], *, host: str, peer: str) -> str:
+    """Return the advice that opens ports of a host for its peer."""
+    command = open_command(seen, ports)
+    if not command:
+        return f"open {', '.join(ports)} and IP protocol 50 in the network between {peer} and {host}"
+    lasting = "" if seen.kind in ("firewalld", "ufw") else ", and add these rules to those that the host loads at boot"
+    return f"run {on_host(host, command)}{lasting}"
 
 
 def blocked_by_peer(peer: Ssh, ssh: Ssh, ports: Sequence[str], *, interface: str = "") -> Shortfall | None:
@@ -185,20 +213,25 @@ def blocked_by_peer(peer: Ssh, ssh: Ssh, ports: Sequence[str], *, interface: str
     """
     seen = observe_filter(ssh, interface)
     tested = [port for port in ports if port.endswith("/tcp") or port not in seen.listening]
-    targets = ["{1}/{address}/{0}".format(*port.split("/"), address=seen.address) for port in tested]
-    said = dict(line.split() for line in peer.script(_PROBE, *targets, timeout=30).stdout.splitlines())
-    closed = blocked({port: Answer(said.get(port, Answer.UNKNOWN)) for port in tested}, seen)
+    answers = _probe(peer, seen.address, tested, _FIRST_SECONDS)
+    # A busy host answers late, so only ports that stay silent for much longer count as blocked.
+    if silent := [port for port in blocked(answers, seen) if answers[port] is Answer.SILENT]:
+        answers |= _probe(peer, seen.address, silent, _SECOND_SECONDS)
+    closed = blocked(answers, seen)
     if not closed:
         return None
-    command = open_command(seen, ports)
-    lasting = "" if seen.kind in ("firewalld", "ufw") else ", and add these rules to those that the host loads at boot"
     return Shortfall(
         f"a firewall blocks {', '.join(closed)} from {peer.access.host} to {ssh.access.host}",
-        f"run {on_host(ssh.access.host, command)}{lasting}"
-        if command
-        else f"open {', '.join(ports)} in the network between {peer.access.host} and {ssh.access.host}",
+        open_advice(seen, ports, host=ssh.access.host, peer=peer.access.host),
         tolerated=True,
     )
+
+
+def _probe(peer: Ssh, address: str, ports: Sequence[str], seconds: int) -> dict[str, Answer]:
+    targets = ["{1}/{address}/{0}".format(*port.split("/"), address=address) for port in ports]
+    lines = peer.script(_PROBE, str(seconds), *targets, timeout=seconds + 30).stdout.splitlines()
+    said = dict(line.split() for line in lines)
+    return {port: Answer(said.get(port, Answer.UNKNOWN)) for port in ports}
 
 
 # Peers that are asked, and the seconds for each to answer. Others may still be installing.

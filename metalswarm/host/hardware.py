@@ -31,6 +31,9 @@ for path in /sys/class/net/*; do
   mac=$(first "$path/bonding_slave/perm_hwaddr")
   mac=${mac:-$(first "$path/address")}
   say mac "$name $mac"
+  # The BMC's USB link has the same MAC in many servers.
+  driver=$(readlink -- "$path/device/driver" 2>/dev/null || true)
+  case "${driver##*/}" in cdc_ether|cdc_eem|cdc_ncm|cdc_subset|rndis_host) say usb_link "$mac" ;; esac
   kind=virtual
   [ ! -e "$path/bridge" ] || kind=bridge
   [ ! -e "$path/device" ] || kind=card

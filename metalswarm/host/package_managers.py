@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from metalswarm.advice import on_host
 from metalswarm.errors import HostError, HostFault
@@ -48,10 +48,16 @@ get() {
 }
 """
 
-_INSTALL = f"""{_QUIETLY}
+# Arguments: package, version, option, and a package that may exist in no source.
+_ALSO = """
 also=
 [ -z "$4" ] || [ -z "$(apt-cache madison "$4")" ] || also=$4
+"""
+_INSTALL = f"""{_QUIETLY}{_ALSO}
 get install --no-install-recommends --allow-change-held-packages $3 "$1=$2" $also
+"""
+_SIMULATE = f"""{_ALSO}
+apt-get --simulate -q install --no-install-recommends --ignore-hold $3 "$1=$2" $also
 """
 
 _REMOVE = f"""{_QUIETLY}
@@ -108,6 +114,17 @@ class Apt(Packages):
     def install(self, name: str, version: str, deadline: Deadline, *, downgrade: bool, along: str = "") -> None:
         option = "--allow-downgrades" if downgrade else ""
         attempt(self.ssh, f"{name} {version} is installed", _INSTALL, name, version, option, along, deadline=deadline)
+
+    def conflicts(
+        self, name: str, version: str, deadline: Deadline, along: str, known: Collection[str]
+    ) -> tuple[str, ...]:
+        what = f"{name} {version} can be installed"
+        plan = attempt(self.ssh, what, _SIMULATE, name, version, "--allow-downgrades", along, deadline=deadline).stdout
+        return tuple(re.findall(r"^(?:Remv|Purg) ([^\s:]+)", plan, re.MULTILINE))
+
+    def give_way(self, names: Sequence[str], deadline: Deadline) -> None:
+        # apt removes them itself, after it has downloaded their successors.
+        attempt(self.ssh, f"{', '.join(names)} is not held", 'apt-mark unhold "$@"', *names, deadline=deadline)
 
     def hold(self, name: str, deadline: Deadline) -> None:
         attempt(self.ssh, f"{name} is held", _HOLD, name, deadline=deadline)
@@ -268,6 +285,16 @@ class Dnf(Packages):
         have = self.installed(name)
         verb = "downgrade" if downgrade and have is not None and older_version(version, have) else "install"
         self._attempt(f"{name} {version} is installed", _DNF_INSTALL, name, version, verb, deadline=deadline)
+
+    def conflicts(
+        self, name: str, version: str, deadline: Deadline, along: str, known: Collection[str]
+    ) -> tuple[str, ...]:
+        # dnf removes nothing by itself. It fails, and names the conflict.
+        return tuple(each for each in known if self.installed(each))
+
+    def give_way(self, names: Sequence[str], deadline: Deadline) -> None:
+        for name in names:
+            self.remove(name, deadline)
 
     def hold(self, name: str, deadline: Deadline) -> None:
         version = self.installed(name)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from fnmatch import fnmatchcase
 from typing import ClassVar
 
@@ -16,6 +16,7 @@ from metalswarm.wait import Deadline, Pending, wait_until
 
 __all__ = [
     "Packages",
+    "WouldRemove",
     "attempt",
     "choose",
     "first_boot_ended",
@@ -97,6 +98,23 @@ def judge(status: str, system: str) -> bool | Pending:
     return True
 
 
+class WouldRemove(HostError):
+    """An installation that would remove other packages. Nothing was changed.
+
+    :ivar packages: their names.
+    """
+
+    def __init__(self, name: str, packages: Sequence[str], *, host: str) -> None:
+        self.packages = tuple(packages)
+        names = ", ".join(packages)
+        super().__init__(
+            f"installing {name} would remove {names}, which Metalswarm did not install",
+            fault=HostFault.NOT_READY,
+            host=host,
+            next_step=f"if you no longer need {names}, remove it in `metalswarm ssh {host}`",
+        )
+
+
 class Packages(ABC):
     """Packages of one host. Installed versions are pinned, and their services do not start automatically."""
 
@@ -115,6 +133,7 @@ class Packages(ABC):
         downgrade: bool = False,
         pin: bool = True,
         along: str = "",
+        replaces: Collection[str] = (),
     ) -> str:
         """Install `name` in a matching version and pin it. Does not start its services.
 
@@ -125,7 +144,9 @@ class Packages(ABC):
         :param downgrade: allow a version below the installed one.
         :param pin: pin the installed version. Set False for tools that may be upgraded with the system.
         :param along: another package to install in the same step, if a source has it. Only for apt.
+        :param replaces: the only packages that the installation may remove.
         :returns: the installed version.
+        :raises WouldRemove: the installation would remove other packages.
         :raises HostError: TIMEOUT with the lock's holder; COMMAND; NOT_READY: no such version, or a downgrade.
         """
         have = self.installed(name)
@@ -134,6 +155,8 @@ class Packages(ABC):
                 self.hold(name, deadline)
             return have
         wanted = self._resolve(name, version_glob, have, deadline, downgrade=downgrade)
+        if removed := self._removals(name, wanted, deadline, along, replaces):
+            self.give_way(removed, deadline)
         self.install(name, wanted, deadline, downgrade=downgrade, along=along)
         if pin:
             self.hold(name, deadline)
@@ -148,7 +171,9 @@ class Packages(ABC):
             )
         return now
 
-    def due(self, name: str, version_glob: str, deadline: Deadline) -> str | None:
+    def due(
+        self, name: str, version_glob: str, deadline: Deadline, *, along: str = "", replaces: Collection[str] = ()
+    ) -> str | None:
         """Return the version that :meth:`ensure` would install. None if the installed version matches.
 
         :raises HostError: see :meth:`ensure`.
@@ -156,7 +181,17 @@ class Packages(ABC):
         have = self.installed(name)
         if have is not None and matches(have, version_glob):
             return None
-        return self._resolve(name, version_glob, have, deadline, downgrade=False)
+        wanted = self._resolve(name, version_glob, have, deadline, downgrade=False)
+        self._removals(name, wanted, deadline, along, replaces)
+        return wanted
+
+    def _removals(
+        self, name: str, version: str, deadline: Deadline, along: str, allowed: Collection[str]
+    ) -> tuple[str, ...]:
+        removed = self.conflicts(name, version, deadline, along, allowed)
+        if foreign := [package for package in removed if package not in allowed]:
+            raise WouldRemove(name, foreign, host=self.ssh.access.host)
+        return removed
 
     def _resolve(self, name: str, version_glob: str, have: str | None, deadline: Deadline, *, downgrade: bool) -> str:
         self.wait_free(deadline)
@@ -231,6 +266,19 @@ class Packages(ABC):
     @abstractmethod
     def install(self, name: str, version: str, deadline: Deadline, *, downgrade: bool, along: str = "") -> None:
         """Install exactly that version without starting services."""
+
+    @abstractmethod
+    def conflicts(
+        self, name: str, version: str, deadline: Deadline, along: str, known: Collection[str]
+    ) -> tuple[str, ...]:
+        """Return the installed packages that an installation of this version removes, pinned ones too.
+
+        :param known: packages that it is meant to replace.
+        """
+
+    @abstractmethod
+    def give_way(self, names: Sequence[str], deadline: Deadline) -> None:
+        """Let the next installation replace these packages."""
 
     @abstractmethod
     def hold(self, name: str, deadline: Deadline) -> None:

@@ -195,7 +195,8 @@ def check_identity(spec: ReadySpec, facts: Facts) -> None:
     if same_uuid(spec.uuid, facts.uuid) is False:
         wrong.append(f"uuid {facts.uuid}, inventory {spec.uuid}")
     macs = {mac.lower() for mac in facts.macs.values()}
-    if spec.macs and macs and not macs & {mac.lower() for mac in spec.macs}:
+    listed = {mac.lower() for mac in spec.macs} - facts.usb_links
+    if listed and macs and not macs & listed:
         wrong.append(f"MACs {', '.join(sorted(macs))}, inventory {', '.join(spec.macs)}")
     if wrong:
         raise HostError(
@@ -212,7 +213,7 @@ def check_identity(spec: ReadySpec, facts: Facts) -> None:
 
 def other_metal(spec: ReadySpec, facts: Facts) -> tuple[str, ...]:
     """List differences between the machine and the identity recorded for this incarnation. Empty for a new one."""
-    seen = {"serial": facts.serial or "", "uuid": facts.uuid or "", "macs": [nic.mac for nic in facts.nics]}
+    seen = {"serial": facts.serial or "", "uuid": facts.uuid or "", "macs": list(facts.own_macs)}
     return identity.differences(spec.known, seen)
 
 

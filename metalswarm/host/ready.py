@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import TypeVar
 
-from metalswarm.advice import clock_wrong, first_boot_late, on_host
+from metalswarm.advice import clock_wrong, first_boot_late, not_root, on_host
 from metalswarm.cluster.quorum import Rule, waives
 from metalswarm.context import Context
 from metalswarm.errors import SILENT, HostError, HostFault
@@ -265,12 +265,7 @@ def _check_root(ssh: Ssh) -> None:
         host=ssh.access.host,
         tried=[f"{'sudo -n ' if ssh.access.sudo else ''}id -u, as {ssh.access.user!r}"],
         seen=(done.stderr or done.stdout).strip() or f"status {done.rc}",
-        next_step=(
-            f"let {ssh.access.user!r} use sudo without a password: on the host's console, write "
-            f"'{ssh.access.user} ALL=(ALL) NOPASSWD: ALL' to /etc/sudoers.d/metalswarm"
-            if ssh.access.sudo
-            else f"set `hosts.{ssh.access.host}.ssh.sudo: true` in the inventory. Or name root as its user"
-        ),
+        next_step=not_root(ssh.access.host, ssh.access.user, sudo=ssh.access.sudo, said=done.stderr),
     )
 
 
@@ -288,7 +283,7 @@ def _report(ssh: Ssh, facts: Facts, marker: Marker, asked: tuple[str, ...]) -> R
         uuid=facts.uuid,
         generation=marker.generation,
         incarnation=marker.incarnation,
-        macs=tuple(sorted(nic.mac for nic in facts.nics)),
+        macs=facts.own_macs,
         hardware=hardware(facts),
         met=asked,
     )

@@ -5,12 +5,10 @@ from __future__ import annotations
 import secrets
 from dataclasses import dataclass, replace
 
-import asyncssh
-
 from metalswarm.actions import Action, Verb
 from metalswarm.bmc.interface import Bmc, BootTarget, HasMailbox
 from metalswarm.context import Context
-from metalswarm.errors import SILENT, HostError, HostFault
+from metalswarm.errors import SILENT, HostError, HostFault, SettingsError
 from metalswarm.machine.boot_device import request_boot
 from metalswarm.machine.reports import await_report
 from metalswarm.machine.spec import MachineSpec
@@ -27,7 +25,9 @@ from metalswarm.netboot.boot_host import (
 from metalswarm.netboot.seed import answers, network_config, user_data
 from metalswarm.netboot.task import Event, InstallTask
 from metalswarm.settings.access import Access
+from metalswarm.settings.credentials import correction
 from metalswarm.settings.installation import BootSpec, InstallSpec, System
+from metalswarm.ssh.keys import authorized_keys
 
 __all__ = [
     "Installed",
@@ -73,6 +73,7 @@ def boot_installer(ctx: Context, spec: MachineSpec) -> str:
     if spec.install:
         # Before the BMC is told, because a boot host that does not answer is the most frequent fault.
         boot, system = _service(ctx, spec), _system(ctx, spec.host, spec.install)
+        _public_keys(ctx, spec, system)
         ensure_service(ctx, boot, [*ctx.fleet.images(boot), system])
     with ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(ctx.fleet.deadlines.bmc)) as bmc:
         guid = bmc.guid()
@@ -124,11 +125,20 @@ def _system(ctx: Context, host: str, install: InstallSpec) -> System:
     return system
 
 
+def _public_keys(ctx: Context, spec: MachineSpec, system: System) -> str:
+    """Return the lines of the new system's authorized_keys."""
+    keys = authorized_keys(ctx.credentials.ssh_login(spec.access.key))
+    if not keys or (system.installer and len(keys) > 1):
+        name = f"metalswarm:ssh-{spec.access.key}"
+        allowed = "one key or one CA, because an answer file takes one line" if keys else "a key in OpenSSH's format"
+        raise SettingsError([f"{name}: has {len(keys)} public keys; allowed: {allowed}"], next_step=correction(name))
+    return "\n".join(keys)
+
+
 def _task(
     ctx: Context, spec: MachineSpec, install: InstallSpec, system: System, boot: BootSpec, secret: str
 ) -> InstallTask:
-    private = asyncssh.import_private_key(ctx.credentials.ssh_key(spec.access.key))
-    public = private.export_public_key().decode().strip()
+    public = _public_keys(ctx, spec, system)
     id_ = f"{spec.host}-{secrets.token_hex(8)}"
     return InstallTask(
         id=id_,

@@ -23,10 +23,10 @@ _REPORT = "(curl -fsS {url}/installed/{id} || wget -q -O - {url}/installed/{id})
 def user_data(access: Access, public_key: str, own: str) -> str:
     """Return the cloud-config of a machine. The RAM system adds the host key at its end.
 
-    :param public_key: may log in as the user of the inventory.
+    :param public_key: lines of authorized_keys for the user of the inventory.
     :param own: the user's cloud-config as YAML; empty for none. Its keys take precedence, its `users` are added.
     """
-    login: dict[str, Any] = {"name": access.user, "ssh_authorized_keys": [public_key]}
+    login: dict[str, Any] = {"name": access.user, "ssh_authorized_keys": public_key.splitlines()}
     if access.user != "root":
         login |= {"sudo": "ALL=(ALL) NOPASSWD:ALL", "shell": "/bin/bash", "lock_passwd": True}
     theirs = yaml.safe_load(own) or {}

@@ -22,6 +22,7 @@ from metalswarm.errors import HostError
 from metalswarm.host.service import observe_unit
 from metalswarm.settings.access import Access
 from metalswarm.ssh.session import Ssh
+from metalswarm.swarm.autolock import unlock
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.plan import LocalState, Role
 from metalswarm.swarm.state import Local, View, observe_local
@@ -73,13 +74,18 @@ class NodeHealth:
         return self._ctx.ssh.connect(self._access, deadline=self._ctx.run.deadline(self._ctx.fleet.deadlines.ssh))
 
     def learn(self) -> Local | None:
-        """Read the host's swarm membership from its own engine. Return None if the engine does not answer."""
+        """Read the host's swarm membership from its own engine, and unlock a locked manager.
+
+        Return None if the engine does not answer.
+        """
         ssh, self.is_hung = self.ssh(), False
         if not observe_unit(ssh, "docker.service").up:
             return None
         try:
             with DockerApi(ssh, timeout=_LOOK_SECONDS) as api:
                 local = observe_local(ssh, api)
+                if local.state is LocalState.LOCKED and unlock(self._ctx, api, local, self._managers):
+                    local = observe_local(ssh, api)
         except EngineSilent:
             self.is_hung = True
             return None

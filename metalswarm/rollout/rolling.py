@@ -21,6 +21,7 @@ from metalswarm.rollout.slots import await_slot, read_neighbours
 from metalswarm.run_state import Neighbours, slot_of
 from metalswarm.settings.access import Access
 from metalswarm.settings.spec import OnStuck
+from metalswarm.swarm.autolock import remember_key
 from metalswarm.swarm.drain import (
     WorkLeft,
     await_empty,
@@ -301,6 +302,7 @@ class _Disruption:
             self.ctx.run.record(Action(Verb.DRAIN, self.host))
             self._ask_manager("is drained", self._drain_by)
             if self.health.is_manager and self.layer in (Layer.ENGINE, Layer.SYSTEM):
+                self._ask_manager("can be unlocked", lambda manager, view: remember_key(self.ctx, manager, view))
                 self._ask_manager("does not lead the swarm", lambda _, view: hand_over(self.ctx, self.health, view))
 
     def _drain_by(self, manager: DockerApi, view: View) -> None:

@@ -32,7 +32,11 @@ from metalswarm.volumes.preview import VolumesUpdate
 __all__ = ["IMPLIED", "summarise_fleet"]
 
 # Of updates that change no host by themselves.
-_EFFECTS = {"labels": "labels, by which services may move"}
+_EFFECTS = {
+    "labels": "labels, by which services may move",
+    "keep_images": "daily removal of unused images",
+    "no_forwarding": "IP forwarding is switched on again",
+}
 # The state keeps a hook with `drain` whose command has failed, but there is nothing to undo.
 _IF_SUCCEEDED = ", if it has ever succeeded"
 

@@ -8,13 +8,14 @@ import json
 import os
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, NoReturn
 
 from metalswarm.errors import SettingsError
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import Fleet
+from metalswarm.settings.ssh_login import SshLogin, has_passphrase
 from metalswarm.settings.yaml_files import read_yaml
 
 __all__ = ["SEED_BYTES", "BmcLogin", "Credentials", "correction", "secret_names", "setup_commands"]
@@ -23,11 +24,13 @@ __all__ = ["SEED_BYTES", "BmcLogin", "Credentials", "correction", "secret_names"
 SEED_BYTES = 32
 
 _PROJECT = "metalswarm"
+_AGENT = "SSH_AUTH_SOCK"
 
 # Commands that set a secret by standard input or prompt, so that it does not enter the shell's history, and a remark.
 _COMMANDS = {
     "bmc": ("pulumi config set --secret metalswarm:bmc-{profile}", "asks for user:password"),
-    "ssh": ("pulumi config set --secret metalswarm:ssh-{profile} < {key}", "a key without a passphrase"),
+    "ssh": ("pulumi config set --secret metalswarm:ssh-{profile} < {key}", "or its .pub file, to use ssh-agent"),
+    "passphrase": ("pulumi config set --secret metalswarm:passphrase-{profile}", "asks for it"),
     "manager": ("pulumi config set --secret metalswarm:manager-{profile}", "asks for the key"),
     "hook": ("pulumi config set --secret metalswarm:hook-{profile}", "asks for it"),
     "secret": ("pulumi config set --secret metalswarm:secret-{profile}", "asks for it; add < FILE to read a file"),
@@ -103,7 +106,7 @@ class Credentials:
             project = _nearest_project()
         return cls(
             {key: value for key, value in config.items() if key.startswith((f"{_PROJECT}:", f"{project}:"))},
-            {key: value for key, value in env.items() if key.startswith(f"{_PROJECT.upper()}_")},
+            {key: value for key, value in env.items() if key.startswith(f"{_PROJECT.upper()}_") or key == _AGENT},
         )
 
     def check(self, names: Iterable[str]) -> None:
@@ -139,19 +142,27 @@ class Credentials:
         return BmcLogin(*self._find_login("bmc", profile, problem))
 
     def ssh_key(self, profile: str) -> str:
-        """Return the private key of an SSH profile, as OpenSSH PEM with a final newline.
+        """Return the text of an SSH profile with a final newline; see :class:`SshLogin`.
 
-        :raises SettingsError: missing, not a private key, or protected by a passphrase.
+        :raises SettingsError: missing, or neither a private key nor public keys.
         """
         text, source = self._find("ssh", profile)
-        text = text.strip()
-        if not (text.startswith("-----BEGIN ") and "PRIVATE KEY-----" in text.splitlines()[0]):
-            _refuse(source, "is not a private key; allowed: the content of an OpenSSH private key file")
-        if _has_passphrase(text):
-            _refuse(
-                source, "has a passphrase; allowed: a private key without one (ssh-keygen -p removes it from a copy)"
-            )
-        return text + "\n"
+        if SshLogin.parse(text) is None:
+            allowed = "a private key file, or public keys as in authorized_keys; certificates may follow"
+            _refuse(source, f"is not an SSH key; allowed: {allowed}")
+        return text.strip() + "\n"
+
+    def ssh_login(self, profile: str) -> SshLogin:
+        """Return the keys of an SSH profile, with its passphrase and this user's agent.
+
+        :raises SettingsError: see :meth:`ssh_key`.
+        """
+        login = SshLogin.parse(self.ssh_key(profile))
+        assert login is not None
+        key, variable = _names("passphrase", profile)
+        is_set = key in self._config or variable in self._env or f"{variable}_FILE" in self._env
+        passphrase = self._find("passphrase", profile)[0].rstrip("\r\n") if is_set else ""
+        return replace(login, profile=profile, passphrase=passphrase, agent=self._env.get(_AGENT, ""))
 
     def manager_key(self, profile: str) -> str:
         """Return the customer key of the container manager.
@@ -284,18 +295,6 @@ def _names(kind: str, profile: str | None) -> tuple[str, str]:
     return key, "_".join([_PROJECT, kind, *([profile] if profile else [])]).upper().replace("-", "_")
 
 
-def _has_passphrase(key: str) -> bool:
-    if "ENCRYPTED" in key:
-        return True
-    try:
-        content = base64.b64decode("".join(key.splitlines()[1:-1]))
-    except ValueError:
-        return False
-    # The format's name is followed by the length and the name of the cipher.
-    magic = b"openssh-key-v1\0"
-    return content.startswith(magic) and not content.startswith(magic + b"\0\0\0\x04none")
-
-
 def _login(text: str) -> tuple[str, str]:
     if text.lstrip().startswith("{"):
         try:
@@ -333,14 +332,12 @@ def _store_key(command: str) -> str:
     :param command: takes :data:`_SSH_KEY`.
     """
     keys = [name for name in (_OWN_KEY, *_USUAL_KEYS) if os.access(Path(name).expanduser(), os.R_OK)]
-    free = [name for name in keys if not _has_passphrase(Path(name).expanduser().read_text(errors="replace").strip())]
+    free = [name for name in keys if not has_passphrase(Path(name).expanduser().read_text(errors="replace").strip())]
     if free:
         return f"`{command.replace(_SSH_KEY, free[0])}`"
-    make = (
-        f"cp {keys[0]} {_OWN_KEY} && ssh-keygen -p -N '' -f {_OWN_KEY}"
-        if keys
-        else f"ssh-keygen -t ed25519 -N '' -f {_OWN_KEY}"
-    )
+    if keys:
+        return f"`{command.replace(_SSH_KEY, keys[0] + '.pub')}`. Before each update, load the key with ssh-add"
+    make = f"ssh-keygen -t ed25519 -N '' -f {_OWN_KEY}"
     return f"`{make}`, then `{command.replace(_SSH_KEY, _OWN_KEY)}`. The hosts must accept this key"
 
 

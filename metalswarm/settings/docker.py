@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Annotated, Any
 
-from metalswarm.settings.fields import Line, Profile, Text
+from metalswarm.settings.fields import Line, Positive, Profile, Text
 from metalswarm.settings.rules import Rules, Setting, problem
 
 if TYPE_CHECKING:
@@ -34,11 +34,13 @@ class DockerSpec(Setting):
     :ivar package: package name in the host's distribution ("docker.io", "docker-ce").
     :ivar version: version or glob ("20.10.24*"), as the package manager matches it.
     :ivar daemon: more keys for daemon.json.
+    :ivar keep_images: remove unused images daily, except for this many tags of each repository; default: keep all.
     """
 
     package: Annotated[str, Rules(pattern=r"^[a-z0-9][a-z0-9.+-]+$")] = "docker.io"
     version: Annotated[str, Rules(_package_version)] = "*"
     daemon: Mapping[str, Any] = field(default_factory=dict)
+    keep_images: Positive | None = field(default=None, kw_only=True)
 
     @property
     def data_root(self) -> str:

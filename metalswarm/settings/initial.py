@@ -37,8 +37,8 @@ def first_fleet(inventory: Sequence[str], hosts: Collection[HostFacts], cluster:
         "consul": {"datacenter": cluster},
         "swarm": {"address_pool": free_address_pool(filter(None, addresses))},
     }
-    # Docker's default driver has no limit, and fills the disk.
-    docker = {"daemon": {"log-driver": "local"}}
+    # By default, Docker keeps all logs and images until the disk is full.
+    docker = {"daemon": {"log-driver": "local"}, "keep_images": 3}
     return {
         "inventory": list(inventory),
         "docker": docker,

@@ -14,8 +14,9 @@ from typing import TypeVar
 
 import asyncssh
 
-from metalswarm.errors import HostError, HostFault
+from metalswarm.errors import HostError, HostFault, SettingsError
 from metalswarm.settings.access import with_port
+from metalswarm.settings.ssh_login import SshLogin
 from metalswarm.ssh.forwarding import ForwardingForbidden, is_forbidden
 from metalswarm.ssh.host_key import (
     HostKeyCheck,
@@ -26,6 +27,7 @@ from metalswarm.ssh.host_key import (
     same_key,
     text_of,
 )
+from metalswarm.ssh.keys import client_keys
 
 __all__ = [
     "JUMP",
@@ -152,7 +154,6 @@ class Endpoint:
     """Address and credentials of a connection.
 
     :ivar name: for messages: the host's inventory name, or `jump host <address>`.
-    :ivar private_key: OpenSSH PEM.
     :ivar host_key: `type base64`, or None to accept any key at first contact.
     """
 
@@ -162,7 +163,7 @@ class Endpoint:
     user: str
     key: str
     host_key: str | None
-    private_key: str = field(repr=False)
+    login: SshLogin = field(repr=False)
 
     @property
     def shown(self) -> str:
@@ -170,10 +171,14 @@ class Endpoint:
 
 
 class Attempt(Exception):
-    """Failed connection attempt. `verdict` shows if another one makes sense."""
+    """Failed connection attempt. `verdict` shows if another one makes sense.
 
-    def __init__(self, verdict: Verdict, seen: str) -> None:
+    :ivar next_step: advice, if the cause is on this workstation.
+    """
+
+    def __init__(self, verdict: Verdict, seen: str, next_step: str = "") -> None:
         self.verdict = verdict
+        self.next_step = next_step
         self.seen = seen
         super().__init__(seen)
 
@@ -362,29 +367,33 @@ class Connection:
         tunnel = await self._dial_through()
         check = HostKeyCheck(self.host_key)
         try:
-            key = asyncssh.import_private_key(endpoint.private_key)
-            sock = None if tunnel else await connected_socket(endpoint.address, endpoint.port, seconds=_CONNECT_SECONDS)
-            connection = await asyncssh.connect(
-                endpoint.address,
-                endpoint.port,
-                username=endpoint.user,
-                client_keys=[key],
-                client_factory=lambda: check,
-                known_hosts=_NO_KNOWN_HOSTS,
-                server_host_key_algs=algorithms_for(self.host_key),
-                tunnel=tunnel or (),
-                sock=sock,
-                config=None,
-                agent_path=None,
-                preferred_auth="publickey",
-                gss_host=None,
-                connect_timeout=_CONNECT_SECONDS + _LOGIN_SECONDS,
-                login_timeout=_LOGIN_SECONDS,
-                keepalive_interval=_KEEPALIVE_SECONDS,
-                keepalive_count_max=_KEEPALIVE_COUNT,
-            )
+            async with client_keys(endpoint.login) as keys:
+                sock = None
+                if not tunnel:
+                    sock = await connected_socket(endpoint.address, endpoint.port, seconds=_CONNECT_SECONDS)
+                connection = await asyncssh.connect(
+                    endpoint.address,
+                    endpoint.port,
+                    username=endpoint.user,
+                    client_keys=list(keys),
+                    client_factory=lambda: check,
+                    known_hosts=_NO_KNOWN_HOSTS,
+                    server_host_key_algs=algorithms_for(self.host_key),
+                    tunnel=tunnel or (),
+                    sock=sock,
+                    config=None,
+                    agent_path=None,
+                    preferred_auth="publickey",
+                    gss_host=None,
+                    connect_timeout=_CONNECT_SECONDS + _LOGIN_SECONDS,
+                    login_timeout=_LOGIN_SECONDS,
+                    keepalive_interval=_KEEPALIVE_SECONDS,
+                    keepalive_count_max=_KEEPALIVE_COUNT,
+                )
         except asyncio.CancelledError:
             raise
+        except SettingsError as error:
+            raise Attempt(Verdict.FATAL, "; ".join(error.problems), error.next_step) from None
         except Exception as error:
             if check.seen and self.host_key and not same_key(check.seen, self.host_key):
                 is_jump = endpoint.name.startswith(JUMP)
@@ -415,7 +424,7 @@ class Connection:
             raise
         except Attempt as failed:
             verdict = Verdict.FATAL if failed.verdict is Verdict.FATAL else Verdict.JUMP
-            raise Attempt(verdict, f"through {self.through.endpoint.name}: {failed.seen}") from None
+            raise Attempt(verdict, f"through {self.through.endpoint.name}: {failed.seen}", failed.next_step) from None
 
 
 async def _start(connection: asyncssh.SSHClientConnection, command: str) -> asyncssh.SSHClientProcess[bytes]:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import base64
 import re
 import shutil
 import subprocess
@@ -15,6 +17,8 @@ import asyncssh
 from metalswarm.errors import SettingsError
 from metalswarm.settings.access import Access, Jump
 from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.ssh_login import SshLogin
+from metalswarm.ssh.keys import client_keys, private_key
 
 __all__ = ["openssh"]
 
@@ -50,26 +54,47 @@ def openssh(access: Access, credentials: Credentials, host_key: str) -> Iterator
     logins: dict[str, tuple[Access | Jump, str]] = {"host": (access, host_key)}
     if access.jump:
         logins["jump"] = (access.jump, access.jump.host_key)
-    keys = {login.key: credentials.ssh_key(login.key) for login, _ in logins.values()}
-    with tempfile.TemporaryDirectory(prefix="metalswarm-") as name, _agent(keys) as agent:
+    profiles = {alias: credentials.ssh_login(login.key) for alias, (login, _) in logins.items()}
+    own = {
+        each.profile: private_key(each).export_private_key().decode()
+        for each in profiles.values()
+        if not each.uses_agent
+    }
+    with tempfile.TemporaryDirectory(prefix="metalswarm-") as name, _agent(own) as agent:
         folder = Path(name)
-        for profile, key in keys.items():
-            # OpenSSH offers the agent's key that belongs to this public key.
-            (folder / f"{profile}.pub").write_bytes(asyncssh.import_private_key(key).export_public_key())
         (folder / "known_hosts").write_text("".join(f"{alias} {key}\n" for alias, (_, key) in logins.items()))
-        hosts = [_entry(alias, login, folder) for alias, (login, _) in logins.items()]
+        hosts = [
+            _entry(alias, login) + _identities(profiles[alias], folder / alias, agent)
+            for alias, (login, _) in logins.items()
+        ]
         if access.jump:
             hosts[0] += "  ProxyJump jump\n"
-        files = f'  IdentityAgent "{agent}"\n  UserKnownHostsFile "{folder / "known_hosts"}"\n'
-        (folder / "config").write_text("".join([*hosts, _COMMON, files]))
+        (folder / "config").write_text("".join([*hosts, _COMMON, f'  UserKnownHostsFile "{folder / "known_hosts"}"\n']))
         yield ["ssh", "-F", str(folder / "config"), "host"]
 
 
-def _entry(alias: str, login: Access | Jump, folder: Path) -> str:
+def _entry(alias: str, login: Access | Jump) -> str:
     return (
-        f"Host {alias}\n  HostName {login.address}\n  HostKeyAlias {alias}\n  Port {login.port}\n"
-        f'  User {login.user}\n  IdentityFile "{folder / login.key}.pub"\n'
+        f"Host {alias}\n  HostName {login.address}\n  HostKeyAlias {alias}\n  Port {login.port}\n  User {login.user}\n"
     )
+
+
+def _identities(login: SshLogin, stem: Path, agent: str) -> str:
+    """Write the public keys and certificates to offer, and return their options. OpenSSH finds them in the agent.
+
+    :param agent: socket of the agent with the stack's own private keys.
+    """
+
+    async def offered() -> list[asyncssh.SSHKeyPair]:
+        async with client_keys(login) as pairs:
+            return list(pairs)
+
+    options = f'  IdentityAgent "{login.agent if login.uses_agent else agent}"\n'
+    for number, pair in enumerate(asyncio.run(offered())):
+        path = stem.with_suffix(f".{number}.pub")
+        path.write_text(f"{pair.get_algorithm()} {base64.b64encode(pair.public_data).decode()}\n")
+        options += f'  {"CertificateFile" if "-cert-" in pair.get_algorithm() else "IdentityFile"} "{path}"\n'
+    return options
 
 
 @contextmanager

@@ -31,7 +31,7 @@ class _Refusals:
 
 
 class SshPool:
-    """SSH connections by host. Ignores the user's agent, ssh_config and known_hosts, so results are reproducible."""
+    """SSH connections by host. Ignores the user's ssh_config and known_hosts, so results are reproducible."""
 
     def __init__(self, credentials: Credentials) -> None:
         self._credentials = credentials
@@ -66,7 +66,7 @@ class SshPool:
                 if verdict is Verdict.FATAL:
                     key = correction(f"metalswarm:ssh-{access.key}")
                     other = f"If the key is right, correct `hosts.{access.host}.ssh` in the inventory"
-                    raise _not_set_up(access, failed.seen, f"{key}. {other}") from None
+                    raise _not_set_up(access, failed.seen, failed.next_step or f"{key}. {other}") from None
                 if failed.verdict is Verdict.REFUSED:
                     refusals.count += 1
                     refusals.since = run.clock() if refusals.since is None else refusals.since
@@ -144,7 +144,7 @@ class SshPool:
                 user=jump.user,
                 key=jump.key,
                 host_key=_checked_key(jump.host_key, f"jump host {jump.address}"),
-                private_key=self._credentials.ssh_key(jump.key),
+                login=self._credentials.ssh_login(jump.key),
             )
             connection = self._jumps[jump] = Connection(endpoint, None)
         return connection
@@ -157,7 +157,7 @@ class SshPool:
             user=access.user,
             key=access.key,
             host_key=_checked_key(access.host_key, access.host),
-            private_key=self._credentials.ssh_key(access.key),
+            login=self._credentials.ssh_login(access.key),
         )
 
 
@@ -165,7 +165,7 @@ def _fits(connection: Connection, wanted: Endpoint, through: Connection | None) 
     have = connection.endpoint
     if (have.address, have.port, have.user, have.key) != (wanted.address, wanted.port, wanted.user, wanted.key):
         return False
-    if connection.through is not through or have.private_key != wanted.private_key:
+    if connection.through is not through or have.login != wanted.login:
         return False
     if wanted.host_key is None:
         return True

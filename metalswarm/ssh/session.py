@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import re
 import secrets
 import shlex
 import shutil
@@ -13,7 +14,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, TypeVar
 
-from metalswarm.advice import disk_full, disk_read_only, on_host
+from metalswarm.advice import disk_full, disk_read_only, not_root, on_host
 from metalswarm.errors import HostError, HostFault
 from metalswarm.settings.access import Access
 from metalswarm.ssh import process as tunnel
@@ -109,6 +110,7 @@ _DISK_FAULTS = (
     ("Read-only file system", "its file system is read-only", disk_read_only),
     ("No space left on device", "a file system is full", disk_full),
 )
+_SUDO_REFUSES = re.compile(r"^sudo: .*(must have a tty|password is required)", re.MULTILINE)
 _FILE_SECONDS = 120.0
 _TUNNEL_SECONDS = 10.0
 _TAIL_CHARACTERS = 2000
@@ -387,12 +389,14 @@ class Ssh:
                     seen=output,
                     next_step=advice(self.access.host),
                 )
+        refused = self._sudo and _SUDO_REFUSES.search(done.stderr)
         raise HostError(
             f"a command failed with exit status {done.rc}",
             fault=HostFault.COMMAND,
             host=self.access.host,
             tried=[shown],
             seen=output or "no output",
+            next_step=not_root(self.access.host, self.access.user, sudo=True, said=done.stderr) if refused else None,
         )
 
     def _call(self, work: Coroutine[Any, Any, T]) -> T:

@@ -114,6 +114,7 @@ def _steps(found: FleetStatus) -> Iterator[str]:
     yield _switched(hosts)
     yield from _silent(hosts)
     yield from (host.ready.next_step or UP for host in hosts if host.ready.good is False)
+    yield from (host.swarm.next_step for host in hosts if host.swarm.state == "locked")
     for layer in _LAYERS_ABOVE:
         bad = [host for host in hosts if layer in host.faults]
         yield from (_layer(host, layer).next_step for host in bad)

@@ -29,6 +29,7 @@ from metalswarm.status.report import (
     HostStatus,
     consul_check,
     engine_check,
+    locked_check,
     power_check,
     ready_check,
     swarm_check,
@@ -38,6 +39,7 @@ from metalswarm.status.strangers import fixed_settings, unknown_members, unknown
 from metalswarm.status.volumes import VolumeStatus, observe_volumes
 from metalswarm.swarm.advice import SwarmServices, read_swarm
 from metalswarm.swarm.managers import open_manager
+from metalswarm.swarm.plan import LocalState
 from metalswarm.swarm.services import group_tasks
 from metalswarm.swarm.state import Node, SwarmState, View
 from metalswarm.swarm.task_errors import TaskErrors
@@ -203,6 +205,9 @@ def _observe_host(host: HostSpec, own: HostAnswers, cluster: _ClusterAnswers) ->
     if own.lost_rules and engine.good:
         lost = own.lost_rules
         engine = Check(f"{engine.state}, firewall rules lost", False, lost.seen, lost.next_step)
+    swarm = _advised(swarm_check(host, node, nodes.why, own.moved), nodes)
+    if host.cluster and own.engine and own.engine.value and own.engine.value.swarm == LocalState.LOCKED:
+        swarm = locked_check(host.name, has_leader=nodes.value is not None)
     return HostStatus(
         host=host.name,
         address=host.access.address,
@@ -212,7 +217,7 @@ def _observe_host(host: HostSpec, own: HostAnswers, cluster: _ClusterAnswers) ->
         ready=held or ready_check(host, own.ready),
         engine=held or engine,
         consul=_unless_held(host, _advised(consul_check(host, member, members.why, own.consul), members)),
-        swarm=_unless_held(host, _advised(swarm_check(host, node, nodes.why, own.moved), nodes)),
+        swarm=_unless_held(host, swarm),
         manager=_unless_held(host, _advised(_container_manager_check(host, managed), managed)),
         hold=host.hold or "",
         versions=_versions(own, member),

@@ -9,6 +9,7 @@ from typing import Any
 from metalswarm.advice import naming_stack, on_host, refresh_docker
 from metalswarm.cluster.verdict import Check
 from metalswarm.consul.state import CatalogMember
+from metalswarm.docker.packet_filter import no_forwarding
 from metalswarm.docker.spec import EngineStatus
 from metalswarm.errors import BmcError, BmcFault, MetalError, SettingsError
 from metalswarm.host.service import UnitState
@@ -29,6 +30,7 @@ __all__ = [
     "bmc_state",
     "consul_check",
     "engine_check",
+    "locked_check",
     "power_check",
     "ready_check",
     "swarm_check",
@@ -215,6 +217,9 @@ def engine_check(host: HostSpec, seen: EngineStatus | None, why: str = "") -> Ch
         return Check(
             f"{seen.version or 'silent'}, other daemon.json", False, "it was changed by hand", refresh_docker(host.name)
         )
+    if seen.no_forwarding:
+        found = no_forwarding(host.name)
+        return Check(f"{seen.version or 'silent'}, no IP forwarding", False, found.seen, found.next_step)
     return Check(seen.version, True) if seen.version else Check("silent", False, "does not answer")
 
 
@@ -248,6 +253,13 @@ def consul_check(host: HostSpec, member: CatalogMember | None, why: str = "", un
     if not member.swarm_passing:
         return Check(f"{role}, {_NODE_FAILS}", False, "the check of its swarm node fails")
     return Check(role, True)
+
+
+def locked_check(host: str, *, has_leader: bool) -> Check:
+    """Describe a manager of a swarm with autolock that has restarted."""
+    typed = f"run `metalswarm ssh --tty {host} docker swarm unlock`, and type the swarm's unlock key"
+    step = f"{UP}: it unlocks {host} with the key from another manager" if has_leader else typed
+    return Check("locked", False, "the manager has restarted and is locked (autolock)", step)
 
 
 _JOIN_AGAIN = {

@@ -17,12 +17,13 @@ from metalswarm.errors import Cancelled, HostError, MetalError
 from metalswarm.settings.access import with_port
 from metalswarm.settings.validate import known_names
 from metalswarm.ssh.session import Ssh
+from metalswarm.swarm.managers import open_manager
 from metalswarm.swarm.record import open_record
 from metalswarm.swarm.spec import HOST_LABEL
 from metalswarm.swarm.state import View
 from metalswarm.wait import LOOK_SECONDS
 
-__all__ = ["copy_recorded", "push_images", "remove_images"]
+__all__ = ["copy_recorded", "find_outdated", "push_images", "remove_images"]
 
 _AT_ONCE = 8
 # Attempts to copy an image, each from another host.
@@ -55,6 +56,31 @@ def push_images(
                 entries.add_image(name, api.image_ids(name))
 
     return failures | (on_engines(ctx, push.holders[:1], record) if cluster else {})
+
+
+def find_outdated(ctx: Context, cluster: str, images: Sequence[LocalImages]) -> list[str]:
+    """Describe the services whose containers run an earlier image under a pushed name, each with its next step."""
+    pushed = {id_ for each in images for ids in each.ids.values() for id_ in ids}
+    with open_manager(ctx, cluster) as (manager, _):
+        specs = {entry["ID"]: entry["Spec"] for entry in manager.services()}
+        through = manager.host
+    outdated: dict[str, set[str]] = {}
+
+    def look(host: str, _ssh: Ssh, api: DockerApi) -> None:
+        for container in api.containers():
+            if spec := specs.get((container.get("Labels") or {}).get("com.docker.swarm.service.id")):
+                ids = api.image_ids(spec["TaskTemplate"]["ContainerSpec"]["Image"].partition("@")[0])
+                if ids & pushed and container["ImageID"] not in ids:
+                    outdated.setdefault(spec["Name"], set()).add(host)
+
+    on_engines(ctx, reachable_hosts(ctx, ctx.fleet.clusters[cluster].hosts), look)
+    names = {spec["Name"]: spec["TaskTemplate"].get("ContainerSpec", {}).get("Image", "") for spec in specs.values()}
+    update = "docker service update --force --no-resolve-image --image {image} {name}"
+    return [
+        f"service {name} still runs the old image on {', '.join(sorted(hosts))}\n"
+        f"  next: run {on_host(through, update.format(image=names[name].partition('@')[0], name=name))}"
+        for name, hosts in sorted(outdated.items())
+    ]
 
 
 def remove_images(ctx: Context, cluster: str, names: Sequence[str]) -> dict[str, MetalError]:

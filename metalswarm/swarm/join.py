@@ -19,6 +19,7 @@ from metalswarm.errors import ClusterError, PlanRefused
 from metalswarm.locks import Disrupt, at_once, cluster_lock, timeout
 from metalswarm.settings.access import with_port
 from metalswarm.swarm.addresses import observe_move
+from metalswarm.swarm.autolock import unlock
 from metalswarm.swarm.engine import await_local, initialise, join, join_addresses, leave
 from metalswarm.swarm.gates import before_demotion
 from metalswarm.swarm.images import copy_recorded
@@ -124,6 +125,8 @@ class _Member:
             if self.spec.known:
                 refuse_lost_membership(self.ssh, read_data_folder(self.api))
             local = self.own.look()
+            if local.state is LocalState.LOCKED and unlock(self.ctx, self.api, local, self.managers):
+                local = self.own.look()
             self._check_name(local)
             if local.state is LocalState.ACTIVE and not self.spec.known:
                 self._record(Verb.JOIN)  # an existing membership becomes one of this stack

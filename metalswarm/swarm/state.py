@@ -87,15 +87,17 @@ class Node:
 
 @dataclass(frozen=True)
 class SwarmState:
-    """Settings of a swarm that nothing changes after its creation.
+    """Settings of a swarm that Metalswarm does not change after its creation.
 
     :ivar pools: CIDRs for overlay networks; empty if unknown.
+    :ivar autolock: its managers need a key after each restart.
     """
 
     id: str
     pools: tuple[str, ...] = ()
     subnet_size: int = 24
     data_path_port: int = 4789
+    autolock: bool = False
 
     @classmethod
     def of(cls, said: Mapping[str, Any]) -> SwarmState:
@@ -105,6 +107,7 @@ class SwarmState:
             pools=tuple(str(one) for one in said.get("DefaultAddrPool") or ()),
             subnet_size=int(said.get("SubnetSize") or cls.subnet_size),
             data_path_port=int(said.get("DataPathPort") or cls.data_path_port),
+            autolock=bool(((said.get("Spec") or {}).get("EncryptionConfig") or {}).get("AutoLockManagers")),
         )
 
     def differences(self, wanted: SwarmSpec) -> tuple[str, ...]:

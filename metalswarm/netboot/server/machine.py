@@ -57,7 +57,7 @@ def parse_machine(text: str, booted: str = "") -> Machine:
     return Machine(
         serial=known_serial("".join(found.get("serial", ())[:1])) or "",
         uuid="".join(found.get("uuid", ())[:1]).lower(),
-        macs=tuple(value.rpartition(" ")[2].lower() for value in found.get("mac", ())),
+        macs=tuple(mac for mac in cards if mac == booted.lower() or mac not in found.get("usb_link", ())),
         disks=parse_disks(found.get("disk", ()), found.get("disk_id", ())),
         booted=booted,
         card=cards.get(booted.lower(), ""),

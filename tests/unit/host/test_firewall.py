@@ -16,7 +16,8 @@ PORTS = ("2377/tcp", "7946/tcp", "7946/udp", "4789/udp")
 
 
 @pytest.fixture
-def hosts() -> Iterator[tuple[Host, Host]]:
+def hosts(monkeypatch: pytest.MonkeyPatch) -> Iterator[tuple[Host, Host]]:
+    monkeypatch.setattr("metalswarm.host.firewall._SECOND_SECONDS", 5)
     with two_hosts() as hosts:
         yield hosts
 
@@ -49,6 +50,22 @@ def test_a_firewall_is_named_before_the_cluster_runs_and_the_command_opens_it(
     assert "--dports 7946,4789 -j ACCEPT" in command
     hosts[1].run("sh", "-c", command)
     assert blocks(hosts) == ""
+    assert "-A INPUT -p esp -j ACCEPT" in hosts[1].run("iptables", "-S", "INPUT")
+
+
+@pytest.mark.root
+def test_a_port_that_answers_late_is_not_blocked(hosts: tuple[Host, Host], monkeypatch: pytest.MonkeyPatch) -> None:
+    hosts[1].run("iptables", "-A", "INPUT", "-p", "tcp", "-j", "DROP")
+    script = hosts[0].script
+
+    def then_answering(*arguments: str, **options: object) -> object:
+        done = script(*arguments, **options)
+        hosts[1].run("iptables", "-F", "INPUT")
+        return done
+
+    monkeypatch.setattr(hosts[0], "script", then_answering)
+    with hosts[1].listening(PORTS):
+        assert blocks(hosts) == ""
 
 
 @pytest.mark.root
@@ -62,12 +79,13 @@ def test_a_closed_port_of_a_running_cluster_is_named(hosts: tuple[Host, Host], h
 @pytest.mark.parametrize(
     ("seen", "command"),
     [(Filter("firewalld", "public"),
-      "firewall-cmd --permanent --zone=public --add-port=2377/tcp --add-port=4789/udp && "
-      "firewall-cmd --zone=public --add-port=2377/tcp --add-port=4789/udp"),
-     (Filter("ufw"), "ufw allow 2377/tcp && ufw allow 4789/udp"),
+      "firewall-cmd --permanent --zone=public --add-port=2377/tcp --add-port=4789/udp --add-protocol=esp && "
+      "firewall-cmd --zone=public --add-port=2377/tcp --add-port=4789/udp --add-protocol=esp"),
+     (Filter("ufw"), "ufw allow 2377/tcp && ufw allow 4789/udp && ufw allow proto esp from any to any"),
      (Filter("nft", "inet filter input"),
       "nft insert rule inet filter input tcp dport '{ 2377 }' accept && "
-      "nft insert rule inet filter input udp dport '{ 4789 }' accept"),
+      "nft insert rule inet filter input udp dport '{ 4789 }' accept && "
+      "nft insert rule inet filter input meta l4proto esp accept"),
      (Filter(), "")],
 )  # fmt: skip
 def test_each_firewall_has_its_command(seen: Filter, command: str) -> None:

@@ -137,14 +137,14 @@ def test_only_its_own_variables_are_kept() -> None:
 
 @pytest.mark.parametrize("form", ["openssh", "pkcs8-pem"])
 @pytest.mark.parametrize("passphrase", [None, "x"])
-def test_a_key_with_a_passphrase_is_refused(form: str, passphrase: str | None) -> None:
+def test_a_key_with_a_passphrase_needs_it_or_the_agent(form: str, passphrase: str | None) -> None:
     key = asyncssh.generate_private_key("ssh-ed25519").export_private_key(form, passphrase=passphrase).decode()
     credentials = Credentials({"metalswarm:ssh-default": key}, {})
-    if passphrase is None:
-        assert credentials.ssh_key("default") == key
-    else:
-        with pytest.raises(SettingsError, match="has a passphrase"):
-            credentials.ssh_key("default")
+    assert credentials.ssh_key("default") == key
+    assert credentials.ssh_login("default").uses_agent == bool(passphrase)
+    given = Credentials({"metalswarm:ssh-default": key}, {"METALSWARM_PASSPHRASE_DEFAULT": SECRET})
+    assert not given.ssh_login("default").uses_agent
+    assert SECRET not in repr(given.ssh_login("default"))
 
 
 def test_the_secrets_of_services_and_registries_are_known() -> None:

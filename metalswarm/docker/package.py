@@ -1,0 +1,134 @@
+"""The package of Docker Engine: its installation, and refusals that protect what others have installed."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Sequence
+from pathlib import PurePosixPath
+
+from metalswarm.advice import on_host
+from metalswarm.context import Context
+from metalswarm.docker import spec as paths
+from metalswarm.docker.spec import TLS_PORT, EngineSpec
+from metalswarm.errors import PlanRefused
+from metalswarm.host.package_managers import packages_of
+from metalswarm.host.packages import WouldRemove
+from metalswarm.host.service import restart
+from metalswarm.ssh.session import Ssh
+from metalswarm.wait import Deadline
+
+__all__ = ["ensure_package", "refuse_own_command", "renew_runtime"]
+
+# Debian 13 has the `docker` command in a package of its own.
+_ALONG = {"docker.io": "docker-cli"}
+# The packages that come with an engine, and go when another engine replaces it.
+_PARTS = {
+    "docker.io": ("docker-cli", "containerd", "runc"),
+    "docker-ce": ("docker-ce-cli", "containerd.io"),
+    "moby-engine": ("docker-cli", "moby-cli", "containerd", "moby-containerd", "runc", "moby-runc"),
+}
+
+
+def ensure_package(
+    ctx: Context, ssh: Ssh, spec: EngineSpec, *, started: str, before: Callable[[str], None] | None
+) -> str:
+    """Install and pin the engine's package with the `docker` command, and return its version.
+
+    :param started: package version that Metalswarm started last. Only this engine may be replaced.
+    :param before: called with the reason before a running engine gets another package; None if no engine runs.
+    :raises PlanRefused: it would remove a package of somebody else, or replace the engine by an older one.
+    """
+
+    def deadline() -> Deadline:
+        return ctx.run.deadline(ctx.fleet.deadlines.packages)
+
+    packages, along = packages_of(ssh), _ALONG.get(spec.package, "")
+    changes = started and packages.installed(spec.package) is None
+    former = next((name for name in _PARTS if changes and packages.installed(name) == started), "")
+    replaces = (former, *_PARTS[former]) if former else ()
+    try:
+        if (before or former) and (
+            due := packages.due(spec.package, spec.version, deadline(), along=along, replaces=replaces)
+        ):
+            if former:
+                _refuse_older(spec, due, former, started)
+            if before:
+                # Some packages restart a running engine during their installation.
+                before(f"{spec.package} {due}")
+        version = packages.ensure(spec.package, spec.version, deadline(), along=along, replaces=replaces)
+    except WouldRemove as error:
+        pool = ctx.fleet.hosts[spec.host].pool
+        raise PlanRefused(error.what, host=spec.host, next_step=_choices(spec.host, pool, error.packages)) from None
+    if ssh.script("command -v docker", check=False).rc:
+        # Any version works with any engine, so system upgrades may replace it.
+        packages.ensure("docker-cli", "*", deadline(), pin=False)
+    return version
+
+
+def _choices(host: str, pool: str, removed: Sequence[str]) -> str:
+    remove = f"remove {', '.join(removed)} yourself in `metalswarm ssh {host}`"
+    engine = next((name for name in removed if name in _PARTS), None)
+    if engine is None:
+        return f"{remove}; or set `docker.package` in the stack file to a package that works with it"
+    return (
+        f"set `docker.package: {engine}` in the stack file, which lets Metalswarm manage this engine; "
+        f"or set `pools.{pool}.engine: keep`, which leaves it as it is; or {remove}, which stops its containers"
+    )
+
+
+def _refuse_older(spec: EngineSpec, due: str, former: str, have: str) -> None:
+    """Refuse another package with an earlier release, which may not find the images and containers."""
+    if _major(due) < _major(have):
+        raise PlanRefused(
+            f"Docker Engine would be downgraded from {former} {have} to {spec.package} {due}",
+            host=spec.host,
+            next_step=f"set `docker.package: {former}` in the stack file; or increase the `generation` of the host, "
+            "which reinstalls it and erases its disks",
+        )
+
+
+def _major(version: str) -> int:
+    found = re.match(r"\d+", version.split(":", 1)[-1])
+    return int(found[0]) if found else 0
+
+
+# Prints each drop-in that sets the engine's command, after "yes" if it has the port $1.
+_COMMANDS = """
+for file in /etc/systemd/system/docker.service.d/*.conf /run/systemd/system/docker.service.d/*.conf; do
+  grep -Eqs '^[[:space:]]*ExecStart[[:space:]]*=' "$file" || continue
+  if grep -q ":$1" "$file"; then echo "yes $file"; else echo "no $file"; fi
+done
+"""
+
+
+def refuse_own_command(ssh: Ssh, *, first: bool) -> None:
+    """Refuse a drop-in of somebody else that sets the engine's command. systemd would use only theirs or ours.
+
+    :param first: Metalswarm has not configured this engine yet. Later, only a drop-in that closes our port is refused.
+    :raises PlanRefused: naming the file.
+    """
+    host, ours = ssh.access.host, PurePosixPath(paths.DROP_IN).name
+    for line in ssh.script(_COMMANDS, str(TLS_PORT)).stdout.splitlines():
+        listens, file = line.split(" ", 1)
+        name = PurePosixPath(file).name
+        if name != ours and (first or (name > ours and listens == "no")):
+            remove = on_host(host, f"sed -i.old -z -E 's/(^|\\n)\\s*ExecStart\\s*=(\\\\\\n|[^\\n])*//g' {file}")
+            raise PlanRefused(
+                f"{file} sets the command of Docker Engine (ExecStart), which Metalswarm needs for port {TLS_PORT}",
+                host=host,
+                next_step=f"run {remove}, which removes only these lines, and move the options that you need to "
+                "`docker.daemon` in the stack file; or set `engine: keep` for the host's pool",
+            )
+
+
+_REPLACED = """
+pid=$(systemctl show --property=MainPID --value containerd.service)
+case $(readlink "/proc/${pid:-0}/exe" || true) in *' (deleted)') echo yes ;; esac
+"""
+
+
+def renew_runtime(ssh: Ssh, deadline: Deadline) -> None:
+    """Restart containerd if a package has replaced its program. The old one cannot run the new one's helpers."""
+    if ssh.script(_REPLACED).stdout:
+        deadline.run.progress(f"{ssh.access.host}: restarting containerd, which was upgraded")
+        restart(ssh, "containerd.service", deadline=deadline)

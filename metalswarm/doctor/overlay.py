@@ -1,0 +1,118 @@
+"""Test of a swarm's data path: small and full-size packets from one host to another, through the ingress network."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from metalswarm.advice import on_host
+from metalswarm.context import Context
+from metalswarm.host.firewall import Filter, find_peer, needed_ports, observe_filter, open_advice
+from metalswarm.host.plan import Shortfall
+from metalswarm.settings.spec import ClusterSpec
+from metalswarm.ssh.session import Ssh
+
+__all__ = ["End", "check_overlay", "judge_overlay"]
+
+# Bytes that an overlay adds to each packet over IPv4, and that IP and UDP add to their payload.
+_VXLAN, _HEADERS = 50, 28
+_SANDBOX = "/var/run/docker/netns/ingress_sbox"
+
+# Each node has an interface in the ingress network. Arguments: its namespace, and the host's address in the swarm.
+_OBSERVE = """
+[ -e "$1" ] || exit 0
+inside() { nsenter --net="$1" ip -o -4 "$2" show dev eth0; }
+link=$(ip -o addr show | awk -v a="$2" '{sub("/.*", "", $4)} $4 == a {print $2; exit}')
+echo $(inside "$1" addr | awk '{sub("/.*", "", $4); print $4; exit}') \\
+  $(inside "$1" link | sed 's/.* mtu \\([0-9]*\\) .*/\\1/') $link $(cat "/sys/class/net/$link/mtu")
+"""
+
+# Arguments: namespace, address, and payload sizes. Prints the sizes that arrive, up to the first one that does not. The
+# other end refuses each datagram, which proves its arrival without a program there.
+_SEND = """
+send='
+  exec 3<>"/dev/udp/$0/9"
+  for attempt in 1 2 3 4 5 6 7 8; do
+    said=$({ dd if=/dev/zero bs="$1" count=1 status=none >&3 && read -r -t 1 -n 1 -u 3; } 2>&1)
+    case $said in *refused*) exit 0 ;; esac
+  done
+  exit 1'
+sandbox=$1 address=$2
+shift 2
+for size; do
+  nsenter --net="$sandbox" bash -c "$send" "$address" "$size" || exit 0
+  echo "$size"
+done
+"""
+
+
+@dataclass(frozen=True)
+class End:
+    """One host at an end of the data path.
+
+    :ivar address, mtu: of its interface in the overlay.
+    :ivar link, link_mtu: the host's interface that carries the overlay.
+    :ivar ports: all that the host needs open.
+    """
+
+    host: str
+    address: str
+    mtu: int
+    link: str
+    link_mtu: int
+    filter: Filter
+    ports: tuple[str, ...]
+
+
+def check_overlay(ctx: Context, ssh: Ssh) -> Shortfall | None:
+    """Send packets from another node to this host. None if they arrive, or if one of the two has no ingress network."""
+    host = ctx.fleet.hosts.get(ssh.access.host)
+    peer = find_peer(ctx, host) if host else None
+    if host is None or host.cluster is None or peer is None:
+        return None
+    cluster = ctx.fleet.clusters[host.cluster]
+    source, target = (_observe(ctx, each, cluster) for each in (peer, ssh))
+    if source is None or target is None:
+        return None
+    sizes = ("1", str(source.mtu - _HEADERS))
+    arrived = peer.script(_SEND, _SANDBOX, target.address, *sizes).stdout.split()
+    return judge_overlay(cluster, source, target, small=sizes[0] in arrived, full=sizes[1] in arrived)
+
+
+def _observe(ctx: Context, ssh: Ssh, cluster: ClusterSpec) -> End | None:
+    seen = observe_filter(ssh, cluster.swarm.interface or "")
+    words = ssh.script(_OBSERVE, _SANDBOX, seen.address, check=False).stdout.split()
+    if len(words) != 4:
+        return None
+    host = ctx.fleet.hosts[ssh.access.host]
+    return End(host.name, words[0], int(words[1]), words[2], int(words[3]), seen, needed_ports(ctx.fleet, host))
+
+
+def judge_overlay(cluster: ClusterSpec, source: End, target: End, *, small: bool, full: bool) -> Shortfall | None:
+    """Name the cause of lost packets.
+
+    :param small, full: packets of this size have arrived, and so has their answer.
+    """
+    if full:
+        return None
+    between = f"from {source.host} to {target.host}"
+    if not small:
+        closed, other = (source, target) if source.filter.kind and not target.filter.kind else (target, source)
+        by = f"the firewall of {closed.host}" if closed.filter.kind else "the network"
+        return Shortfall(
+            f"overlay packets {between} get no answer; {by} may drop {cluster.swarm.data_path_port}/udp",
+            open_advice(closed.filter, closed.ports, host=closed.host, peer=other.host),
+        )
+    needed, setting = source.mtu + _VXLAN, f"clusters.{cluster.name}.swarm.mtu"
+    lost = f"full-size overlay packets {between} are lost: they need MTU {needed}"
+    narrow = min(target, source, key=lambda end: end.link_mtu)
+    if narrow.link_mtu < needed:
+        return Shortfall(
+            f"{lost}, but {narrow.link} of {narrow.host} has MTU {narrow.link_mtu}",
+            f"run {on_host(narrow.host, f'ip link set {narrow.link} mtu {needed}')}, and keep this MTU in the host's "
+            f"network configuration; or set `{setting}: {narrow.link_mtu}` in the stack file",
+        )
+    return Shortfall(
+        f"{lost}. Both hosts have it, but the network between them does not",
+        f"raise the MTU of the switch ports and routers between the two hosts to {needed}; or set `{setting}` in the "
+        "stack file to the MTU of that network",
+    )
