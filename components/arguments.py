@@ -25,6 +25,7 @@ __all__ = [
     "ReadyArgs",
     "SshArgs",
     "StackEngineArgs",
+    "StorageArgs",
     "SwarmArgs",
     "SwarmClusterArgs",
 ]
@@ -79,6 +80,7 @@ class DiskArgs(TypedDict, total=False):
 class DockerHostArgs(TypedDict, total=False):
     address: Required[Input[Any]]
     availability: Input[Literal["active", "pause", "drain"]]
+    bios: Input[Mapping[str, str | int | bool]]
     blank: Input[bool | None]
     bmc: Required[Input[str | BmcArgs]]
     boot_device: Input[Literal["default", "disk", "pxe"]]
@@ -94,6 +96,7 @@ class DockerHostArgs(TypedDict, total=False):
     lost: Input[bool]
     macs: Input[Sequence[str]]
     max_unavailable: Input[int | None]
+    network: Input[Mapping[str, Any] | None]
     on_destroy: Input[Literal["keep", "off", "reinstall"]]
     on_leave: Input[Literal["keep", "off", "reinstall"]]
     on_stuck: Input[Literal["wait", "force", "stop"]]
@@ -106,8 +109,10 @@ class DockerHostArgs(TypedDict, total=False):
     serial: Input[str | int | None]
     settings: Input[HostSettingsArgs]
     ssh: Input[SshArgs]
+    storage: Input[StorageArgs | None]
     system: Input[str | None]
     tuning: Input[str | None]
+    upgrade: Input[str | int | None]
     user_data: Input[str | None]
     uuid: Input[str | None]
     wipe: Input[Literal["system", "all"] | Sequence[DiskArgs] | None]
@@ -180,6 +185,7 @@ class NicArgs(TypedDict, total=False):
 
 class PoolArgs(TypedDict, total=False):
     availability: Input[Literal["active", "pause", "drain"]]
+    bios: Input[Mapping[str, str | int | bool]]
     boot_device: Input[Literal["default", "disk", "pxe"]]
     boot_mode: Input[Literal["uefi", "legacy"] | None]
     disk: Input[DiskArgs | None]
@@ -189,6 +195,7 @@ class PoolArgs(TypedDict, total=False):
     hosts: Required[Input[Sequence[str]]]
     labels: Input[Mapping[str, str | int]]
     max_unavailable: Input[int | None]
+    network: Input[Mapping[str, Any] | None]
     on_destroy: Input[Literal["keep", "off", "reinstall"]]
     on_leave: Input[Literal["keep", "off", "reinstall"]]
     on_stuck: Input[Literal["wait", "force", "stop"]]
@@ -197,8 +204,10 @@ class PoolArgs(TypedDict, total=False):
     ready: Input[ReadyArgs | None]
     reboot: Input[str | int | None]
     settings: Input[HostSettingsArgs]
+    storage: Input[StorageArgs | None]
     system: Input[str | None]
     tuning: Input[str | None]
+    upgrade: Input[str | int | None]
     user_data: Input[str | None]
     wipe: Input[Literal["system", "all"] | Sequence[DiskArgs] | None]
 
@@ -231,10 +240,16 @@ class StackEngineArgs(TypedDict, total=False):
     version: Input[str | None]
 
 
+class StorageArgs(TypedDict, total=False):
+    docker: Input[DiskArgs | None]
+    system: Input[DiskArgs]
+
+
 class SwarmArgs(TypedDict, total=False):
     address_pool: Input[str]
     data_path_port: Input[int]
     interface: Input[str | None]
+    mtu: Input[int | None]
     port: Input[int]
     rebalance: Input[bool]
     subnet_size: Input[int]
@@ -248,6 +263,7 @@ class SwarmClusterArgs(TypedDict, total=False):
     identity: Input[IdentityArgs]
     interface: Input[str | None]
     manager: Input[ManagerArgs]
+    mtu: Input[int | None]
     override: Input[
         Sequence[Literal["address", "birth", "identity", "last", "needed", "networks", "quorum", "tolerance", "voters"]]
     ]

@@ -53,6 +53,7 @@ class SwarmCluster(pulumi.ComponentResource):
                 **cluster_inputs(cluster, fleet),
                 "parent_id": consul.identity.id,
                 **({"rotation": raised} if raised else {}),
+                **({"mtu": cluster.swarm.mtu} if cluster.swarm.mtu else {}),
             },
             pulumi.ResourceOptions(parent=self, depends_on=[consul.formed]),
         )

@@ -25,6 +25,7 @@ from lab.network import ensure_network, remove_network
 from lab.process import locked, output, put_link, running
 from lab.register import add_lab, other_lab, remove_lab
 from lab.spec import LabError, LabSpec, lab_file, read_lab, refuse_other_lab, write_lab
+from lab.switch import ensure_switch, remove_switch
 from metalswarm.wait import Run
 
 __all__ = ["Lab", "Part"]
@@ -133,7 +134,7 @@ class Lab:
             ensure_image(self.spec.cache, self.spec.system, self._run)
             return not known
         if part is Part.NETWORK:
-            return ensure_network(self.spec)
+            return ensure_network(self.spec) | ensure_switch(self.spec, self._run)
         if part is Part.MIRROR:
             return ensure_mirror(self.spec, self._run)
         _ensure_key(self.spec.key, f"metalswarm-{self.spec.name}")
@@ -153,6 +154,7 @@ class Lab:
                 changed |= part is Part.BMCS and host.unplug()
                 changed |= host.kill()
         if part is Part.NETWORK:
+            remove_switch(self.spec, self._quiet)
             return remove_network(self.spec) or changed
         if part is Part.MIRROR:
             return mirror_daemon(self.spec).stop(self._quiet)
@@ -209,7 +211,7 @@ class Lab:
                 host.name: {
                     "address": str(host.address),
                     "bmc": str(host.bmc),
-                    "macs": [host.mac],
+                    "macs": list(host.macs),
                     **(identity_of(host) if host.firmware else {}),
                 }
                 for host in self.spec.machines

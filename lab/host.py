@@ -14,6 +14,7 @@ from lab.faults.kinds import ArmedFault, Player, arm, armed, disarm, kind_named
 from lab.faults.rules import Fault
 from lab.faults.system import fault_units, unit_script
 from lab.machine.disk import MachineDisk
+from lab.machine.parts import Part, insert_part, pull_part
 from lab.machine.power import is_on, pull_power
 from lab.network import set_cable
 from lab.spec import HostSpec, LabError, LabSpec
@@ -108,11 +109,27 @@ class LabHost:
 
     def unplug_network(self) -> None:
         """Disconnect the host from the switch; the host keeps running, and its BMC answers."""
-        set_cable(self._lab, self.name, plugged=False)
+        if self.spec.redundant:
+            self.pull(Part.CABLE_1)
+            self.pull(Part.CABLE_2)
+        else:
+            set_cable(self._lab, self.name, plugged=False)
 
     def plug_network(self) -> None:
         """Connect the host to the switch again."""
-        set_cable(self._lab, self.name, plugged=True)
+        if self.spec.redundant:
+            self.insert(Part.CABLE_1)
+            self.insert(Part.CABLE_2)
+        else:
+            set_cable(self._lab, self.name, plugged=True)
+
+    def pull(self, part: str) -> None:
+        """Take a disk or a cable out of a redundant machine; see :class:`lab.machine.parts.Part`."""
+        pull_part(self._lab, self.spec, Part(part), running=is_on(self.spec))
+
+    def insert(self, part: str, *, new: bool = False) -> None:
+        """Put a pulled part back, or an empty disk in its place."""
+        insert_part(self._lab, self.spec, Part(part), running=is_on(self.spec), new=new)
 
     def ignore_network_boot(self, ignore: bool = True) -> None:
         """Boot from disk whatever the boot device is, like firmware with a wrong boot order."""

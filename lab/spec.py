@@ -79,10 +79,11 @@ class HostSpec:
 
     :ivar name: name in the inventory, and of the host's port at the switch.
     :ivar bmc: loopback address of the BMC.
-    :ivar mac: hardware address of the only network interface; it never changes.
+    :ivar mac: hardware address of the first network interface; it never changes.
     :ivar directory: folder with the host's disk, BMC settings and logs.
     :ivar redfish_port: TCP port of the BMC's Redfish service; 0 for none.
     :ivar firmware: of an emulated machine; None for a container, which needs no firmware.
+    :ivar redundant: see :class:`LabSpec`.
     """
 
     name: str
@@ -93,6 +94,12 @@ class HostSpec:
     directory: Path
     redfish_port: int = 0
     firmware: Firmware | None = None
+    redundant: bool = False
+
+    @property
+    def macs(self) -> tuple[str, ...]:
+        """Return the hardware addresses of all network interfaces."""
+        return (self.mac, f"06{self.mac[2:]}") if self.redundant else (self.mac,)
 
     @property
     def bmc_directory(self) -> Path:
@@ -124,6 +131,8 @@ class LabSpec:
     :ivar install_limit: number of network installs in a row without an owner; the next one is refused.
     :ivar bios, uefi: the last hosts are emulated machines with this firmware, so many of each. They boot from the
         network like real servers, and take a minute instead of a second.
+    :ivar redundant: emulated machines have two system disks, two network cards on a switch with LACP and VLANs, and
+        Secure Boot with UEFI.
     :ivar system: system of the next network installs; `up` changes it in an existing lab.
     :ivar cache: folder that all labs share, with image, packages and programs.
     """
@@ -138,6 +147,7 @@ class LabSpec:
     redfish_port: int = 0
     bios: int = 0
     uefi: int = 0
+    redundant: bool = False
     system: System = field(default=System.DEBIAN_13, compare=False)
     directory: Path = CHECKOUT / ".metalswarm" / "lab"
     cache: Path = _CACHE
@@ -153,6 +163,8 @@ class LabSpec:
         problems += [f"{key} {port}: 1 to 65535" for key, port in self._ports() if not 1 <= port <= 65535]
         if self.bios + self.uefi > self.hosts:
             problems.append(f"bios {self.bios}, uefi {self.uefi}: together at most the number of hosts")
+        if self.redundant and not self.emulated:
+            problems.append("redundant: only with emulated machines (bios or uefi)")
         if self.install_limit < 1:
             problems.append(f"install_limit {self.install_limit}: at least 1")
         problems += [
@@ -203,6 +215,7 @@ class LabSpec:
             directory=self.directory / "hosts" / name,
             redfish_port=self.redfish_port,
             firmware=firmware[number - 1],
+            redundant=self.redundant and number > containers,
         )
 
     @property
@@ -253,6 +266,7 @@ class LabSpec:
             redfish_port=int(values.get("redfish_port", 0)),
             bios=int(values.get("bios", 0)),
             uefi=int(values.get("uefi", 0)),
+            redundant=bool(values.get("redundant")),
             system=System(str(values.get("system", cls.system))),
             directory=Path(str(values["directory"])),
             cache=Path(str(values["cache"])),

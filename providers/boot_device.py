@@ -54,6 +54,8 @@ class BootDeviceProvider(HostResource):
         known = killed.props if killed and killed.operation == "create" else before
         system = known.get("system") if report.system is None else report.system
         made = {"device": report.device, "installed": report.installed, "bmc_guid": report.guid}
+        storage = str(spec.install.storage or "") if spec.install and report.system else known.get("storage")
+        made |= {"storage": storage} if storage else {}
         return made if system is None else {**made, "system": system}
 
     def refresh(self, props: dict[str, Any]) -> dict[str, Any]:
@@ -67,7 +69,8 @@ class BootDeviceProvider(HostResource):
         if not spec.get("hold") and "installed" in seen:
             install = decode(InstallSpec, spec["install"]) if spec.get("install") else None
             begun = generation_of(id_.partition("/")[2]) if "system" in seen else 0
-            installed = Installed(int(seen["installed"]), str(seen.get("system", "")), begun, install)
+            storage = str(seen.get("storage", ""))
+            installed = Installed(int(seen["installed"]), str(seen.get("system", "")), begun, install, storage)
             process.preview.note_installed(str(spec["host"]), installed)
             self._refuse_lower_generation(str(spec["owner"]), str(spec["host"]), int(spec["generation"]))
             if is_replaced(seen, spec):
@@ -125,6 +128,8 @@ class BootDeviceProvider(HostResource):
                 f"{after.host}: has a host_key in the inventory, but its installation makes a new one",
                 next_step=f"remove `hosts.{after.host}.host_key` from the inventory",
             )
+        if install and install.storage and install.storage.docker and not replaced:
+            _refuse_used_disk(after.host, install, str(olds.get("storage", "")))
         return {
             "disks": loss,
             "power": after.power.value if moved else "",
@@ -144,6 +149,17 @@ class BootDeviceProvider(HostResource):
             installed=int(props.get("installed", 0)),
             superseded=process.leaving(spec.host) is DeleteReason.REPLACED,
             guid=str(props.get("bmc_guid") or ""),
+        )
+
+
+def _refuse_used_disk(host: str, install: InstallSpec, present: str) -> None:
+    """Refuse a reinstallation that would stop at Docker's disk, after the host has left its cluster."""
+    assert install.storage is not None
+    if "Docker" in present and set(install.wipe) <= {install.storage.system}:
+        raise PlanRefused(
+            f"{host}: its disk for Docker holds data, which a reinstallation erases only if `wipe` names that disk",
+            next_step=f"add a selector for that disk to `wipe` of the pool of {host} in the stack file, such as "
+            "`wipe: [{kind: nvme}]`",
         )
 
 
@@ -170,7 +186,7 @@ def machine_spec(props: dict[str, Any]) -> MachineSpec:
 class BootDevice(Resource, module="metalswarm", name="BootDevice"):
     """Outputs: `device` (permanent boot device), `installed` (generation of the installed system), `bmc_guid`
     (identifies the BMC at any address), `system` (name of the system that was installed; empty if another server than
-    the boot service installed it).
+    the boot service installed it), `storage` (the disks of that installation).
     """
 
     device: pulumi.Output[str]

@@ -64,10 +64,13 @@ class SwarmFormedProvider(_Formed):
 
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
         from metalswarm.swarm.gates import wait_formed
+        from metalswarm.swarm.ingress import ensure_ingress
         from metalswarm.swarm.maintain import rotate_swarm
 
         ctx, cluster = process.ctx(str(props["owner"])), str(props["cluster"])
         wait_formed(ctx, cluster)
+        if props.get("mtu") or before.get("mtu"):
+            ensure_ingress(ctx, cluster, int(props.get("mtu") or 0) or None)
         raised = props.get("rotation") or {}
         if raised:
             left = rotate_swarm(ctx, cluster, join=int(raised.get("join", 1)), ca=int(raised.get("swarm", 1)))
@@ -95,7 +98,7 @@ class ConsulFormed(Resource, module="metalswarm", name="ConsulFormed"):
 
 class SwarmFormed(Resource, module="metalswarm", name="SwarmFormed"):
     """A barrier that is created when all wanted managers are ready and reachable. It also rotates the swarm's CA and
-    tokens.
+    tokens, and sets the MTU of the ingress network.
     """
 
     def __init__(self, name: str, props: dict[str, Any], opts: pulumi.ResourceOptions | None = None) -> None:

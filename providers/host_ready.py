@@ -12,6 +12,7 @@ from metalswarm.host.spec import ReadyResult, ReadySpec
 from metalswarm.machine.plan import OFF, SEEN_WRONG, wipes
 from metalswarm.machine.spec import MachineSpec, generation_of
 from metalswarm.providers.resource import HostResource, incarnation_of, pinned_access, spec_of
+from metalswarm.rollout.change import first_disruptions
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.spec import Moment, OnLeave
 
@@ -25,7 +26,7 @@ class HostReadyProvider(HostResource):
     starts_with_host = True
     # `host_key` is an output of this resource and an input of the others only.
     quiet = ()
-    disruptive = frozenset({"reboot"})
+    disruptive = frozenset({"bios", "network", "reboot", "upgrade"})
 
     def identity(self, props: dict[str, Any]) -> str:
         return f"{props['host']}/{incarnation_of(props)}/ready"
@@ -34,6 +35,7 @@ class HostReadyProvider(HostResource):
         from metalswarm.machine.lifecycle import begin_incarnation
         from metalswarm.rollout.reboot import ensure_rebooted
         from metalswarm.rollout.rolling import Layer, rolling
+        from metalswarm.rollout.system import change_system
 
         owner = str(props["owner"])
         ctx = process.ctx(owner)
@@ -49,6 +51,7 @@ class HostReadyProvider(HostResource):
             process.warn(line)
         known = replace(access, host_key=report.host_key)
         with rolling(ctx, access.host, known, Layer.SYSTEM) as disrupt:
+            change_system(ctx, known, spec, disrupt=disrupt)
             ensure_rebooted(
                 ctx,
                 known,
@@ -85,7 +88,7 @@ class HostReadyProvider(HostResource):
             process.warn(f"{props['host']}: {condition}: {seen.cause}{advice}")
             if seen.report is None:
                 return {"condition": condition}
-        # A host that is only low on disk space keeps its outputs, so that the next update does not touch it.
+        # A host that is degraded or low on disk space keeps its outputs, so that the next update does not touch it.
         assert seen.report is not None
         # Other values in place of the inputs are a difference that the next update corrects.
         return {**_outputs(seen.report), **({"settings": dict(seen.report.settings)} if seen.report.settings else {})}
@@ -98,7 +101,8 @@ class HostReadyProvider(HostResource):
     def foresee(self, olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
         was = olds.get("settings") or {}
         changed = {name: value for name, value in (news.get("settings") or {}).items() if was.get(name) != value}
-        return {"settings": tuple(f"{name} becomes {value}" for name, value in changed.items())}
+        found: dict[str, Any] = {"settings": tuple(f"{name} becomes {value}" for name, value in changed.items())}
+        return found if olds else found | {"disrupts": first_disruptions(news)}
 
     def delete_remote(self, props: dict[str, Any]) -> None:
         from metalswarm.machine.lifecycle import end_incarnation

@@ -1,4 +1,7 @@
-"""Disk image of Debian with cloud-init, like those that distributions publish, for emulated machines."""
+"""Disk image of Debian with cloud-init, like the one that Debian publishes, for emulated machines.
+
+It has the same partitions, finds its root by PARTUUID, uses netplan and Debian's signed boot loaders, and has no mdadm.
+"""
 
 from __future__ import annotations
 
@@ -21,13 +24,16 @@ _PACKAGES = (
     "cloud-init",
     "curl",
     "dbus",
-    "grub-efi-amd64-bin",
-    "grub-pc-bin",
-    "grub2-common",
+    "e2fsprogs",
+    "grub-cloud-amd64",
+    "grub-efi-amd64-signed",
     "initramfs-tools",
     "iproute2",
+    "iputils-ping",
     "linux-image-cloud-amd64",
+    "netplan.io",
     "openssh-server",
+    "shim-signed",
     "sudo",
     "systemd-sysv",
     "udev",
@@ -35,21 +41,26 @@ _PACKAGES = (
 )
 
 _SECTOR, _MIB = 512, 2**20
-_BIOS_START, _ESP_START, _ROOT_START = 1 * _MIB, 2 * _MIB, 18 * _MIB
+_BIOS_START, _ESP_START, _ROOT_START = 1 * _MIB, 4 * _MIB, 128 * _MIB
+_ROOT_ID, _ESP_ID = (f"5c0e1a6e-7d3b-4f0a-9a51-0000000000{number:02}" for number in (1, 15))
+_FILE_SYSTEM_ID = "0b9d6a52-3c1f-4e87-b6d4-7a2e5f90c311"
 
 _TABLE = """\
 label: gpt
-start={bios}, size={one}, type=21686148-6449-6E6F-744E-656564454649, name=bios
-start={esp}, size={esp_size}, type=C12A7328-F81F-11D2-BA4B-00A0C93EC93B, name=esp
-start={root}, size={root_size}, type=4F68BCE3-E8CD-4DB1-96E7-FBCAF984B709, name=root
+p14 : start={bios}, size={bios_size}, type=21686148-6449-6E6F-744E-656564454649
+p15 : start={esp}, size={esp_size}, type=C12A7328-F81F-11D2-BA4B-00A0C93EC93B, uuid={esp_id}
+p1 : start={root}, size={root_size}, type=4F68BCE3-E8CD-4DB1-96E7-FBCAF984B709, uuid={root_id}
 """
 
 _FILES = {
     # Only virtio drivers, so that the emulated processor unpacks little.
     "etc/initramfs-tools/conf.d/lab": "MODULES=list\nCOMPRESS=zstd\nCOMPRESSLEVEL=1\nFSTYPE=ext4\n",
-    "etc/initramfs-tools/modules": "virtio_pci\nvirtio_blk\nvirtio_net\next4\n",
+    "etc/initramfs-tools/modules": "virtio_pci\nvirtio_blk\nvirtio_scsi\nsd_mod\nvirtio_net\next4\n",
     # For a menu that the system writes anew, after the installation of another kernel.
-    "etc/default/grub": 'GRUB_TIMEOUT=0\nGRUB_TERMINAL=console\nGRUB_CMDLINE_LINUX="quiet console=ttyS0,115200"\n',
+    "etc/default/grub.d/20_lab.cfg": (
+        'GRUB_TIMEOUT=0\nGRUB_TERMINAL_OUTPUT=console\nGRUB_CMDLINE_LINUX="quiet console=ttyS0,115200"\n'
+    ),
+    "etc/default/grub.d/10_cloud.cfg": "GRUB_DISABLE_LINUX_UUID=true\nGRUB_DISABLE_LINUX_PARTUUID=false\n",
 }
 
 # Modules that an installed host needs. Each costs the emulated processor about a second.
@@ -63,17 +74,18 @@ system_info:
   distro: debian
   default_user: {name: debian, lock_passwd: true, shell: /bin/bash}
   paths: {cloud_dir: /var/lib/cloud, templates_dir: /etc/cloud/templates}
-  network: {renderers: [networkd]}
+  network: {renderers: [netplan]}
 """
 
 _GRUB = """\
 set timeout=0
-linux /boot/{kernel} root=LABEL=root ro quiet console=ttyS0,115200
+linux /boot/{kernel} root=PARTUUID={root} ro quiet console=ttyS0,115200
 initrd /boot/{initrd}
 boot
 """
-_FIND_ROOT = "search --no-floppy --label root --set=root\nset prefix=($root)/boot/grub\nconfigfile $prefix/grub.cfg\n"
-_GRUB_MODULES = ("part_gpt", "ext2", "search", "search_label", "normal", "linux", "configfile")
+_FIND_ROOT = f"search.fs_uuid {_FILE_SYSTEM_ID} root\nset prefix=($root)/boot/grub\nconfigfile $prefix/grub.cfg\n"
+_FSTAB = f"PARTUUID={_ROOT_ID} / ext4 rw,noatime,x-systemd.growfs 0 1\nPARTUUID={_ESP_ID} /boot/efi vfat defaults 0 0\n"
+_GRUB_MODULES = ("part_gpt", "ext2", "search", "search_fs_uuid", "normal", "linux", "configfile")
 
 
 def ensure_cloud_image(cache: Path, system: System, run_: Run) -> Path:
@@ -129,33 +141,34 @@ def _configure(root: Path) -> None:
     (root / "etc/machine-id").write_text("")
     # cloud-init replaces this file by the user's sources, and no other.
     next((root / "etc/apt/sources.list.d").iterdir()).rename(root / "etc/apt/sources.list")
-    (root / "etc/fstab").write_text("LABEL=root / ext4 defaults,noatime 0 1\n")
+    (root / "etc/fstab").write_text(_FSTAB)
+    (root / "boot/efi").mkdir(exist_ok=True)
+    # With this file, an update of grub-cloud-amd64 installs the boot loaders.
+    (root / "etc/grub.d/enable_cloud").touch()
     (root / "etc/cloud/cloud.cfg").write_text(_CLOUD)
     output(["chroot", str(root), "systemctl", "enable", "systemd-networkd.service"])
     kernel, initrd = (next((root / "boot").glob(name)).name for name in ("vmlinuz-*", "initrd.img-*"))
     (root / "boot/grub").mkdir(exist_ok=True)
     shutil.copytree(root / "usr/lib/grub/i386-pc", root / "boot/grub/i386-pc")
-    (root / "boot/grub/grub.cfg").write_text(_GRUB.format(kernel=kernel, initrd=initrd))
+    (root / "boot/grub/grub.cfg").write_text(_GRUB.format(kernel=kernel, initrd=initrd, root=_ROOT_ID))
     (root / "find-root.cfg").write_text(_FIND_ROOT)
-    for target, extra, name in (("i386-pc", ("biosdisk",), "core.img"), ("x86_64-efi", (), "boot.efi")):
-        make = ["grub-mkimage", "-O", target, "-p", "/boot/grub", "-c", "/find-root.cfg", "-o", f"/{name}"]
-        output(["chroot", str(root), *make, *extra, *_GRUB_MODULES])
+    make = ["grub-mkimage", "-O", "i386-pc", "-p", "/boot/grub", "-c", "/find-root.cfg", "-o", "/core.img"]
+    output(["chroot", str(root), *make, "biosdisk", *_GRUB_MODULES])
     for folder in ("var/cache/apt", "var/lib/apt/lists"):
         shutil.rmtree(root / folder)
 
 
 def _write_disk(disk: Path, root: Path, work: Path) -> None:
     """Write a partitioned disk without loop devices, which containers often lack."""
-    core, efi = (work / name for name in ("core.img", "boot.efi"))
-    for loader in (core, efi):
-        (root / loader.name).rename(loader)
-    (root / "find-root.cfg").unlink()
+    core, find_root = ((root / name).rename(work / name) for name in ("core.img", "find-root.cfg"))
     used = int(output(["du", "-sm", str(root)]).split()[0])
     size = (used + used // 8 + 64) * _MIB
     _make_file(disk, _ROOT_START + size + _MIB)
     table = _TABLE.format(
         bios=_BIOS_START // _SECTOR,
-        one=_MIB // _SECTOR,
+        bios_size=(_ESP_START - _BIOS_START) // _SECTOR,
+        esp_id=_ESP_ID,
+        root_id=_ROOT_ID,
         esp=_ESP_START // _SECTOR,
         esp_size=(_ROOT_START - _ESP_START) // _SECTOR,
         root=_ROOT_START // _SECTOR,
@@ -165,12 +178,18 @@ def _write_disk(disk: Path, root: Path, work: Path) -> None:
     script.write_text(table)
     output(["sh", "-c", 'exec sfdisk --quiet "$1" <"$2"', "sfdisk", str(disk), str(script)])
     place = f"offset={_ROOT_START},lazy_itable_init=1"
-    output(["mke2fs", "-q", "-t", "ext4", "-L", "root", "-d", str(root), "-E", place, str(disk), f"{size // 1024}k"])
+    content = ["-U", _FILE_SYSTEM_ID, "-d", str(root)]
+    output(["mke2fs", "-q", "-t", "ext4", *content, "-E", place, str(disk), f"{size // 1024}k"])
     esp = work / "esp"
     _make_file(esp, _ROOT_START - _ESP_START)
     output(["mkfs.vfat", "-n", "ESP", str(esp)])
-    output(["mmd", "-i", str(esp), "::/EFI", "::/EFI/BOOT"])
-    output(["mcopy", "-i", str(esp), str(efi), "::/EFI/BOOT/BOOTX64.EFI"])
+    output(["mmd", "-i", str(esp), "::/EFI", "::/EFI/BOOT", "::/EFI/debian"])
+    for source, target in (
+        (root / "usr/lib/shim/shimx64.efi.signed", "BOOT/BOOTX64.EFI"),
+        (root / "usr/lib/grub/x86_64-efi-signed/grubx64.efi.signed", "BOOT/grubx64.efi"),
+        (find_root, "debian/grub.cfg"),
+    ):
+        output(["mcopy", "-i", str(esp), str(source), f"::/EFI/{target}"])
     with disk.open("r+b") as file:
         file.seek(_ESP_START)
         file.write(esp.read_bytes())

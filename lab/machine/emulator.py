@@ -11,9 +11,11 @@ import subprocess
 import uuid
 from pathlib import Path
 
+from lab.machine.parts import MONITOR, Part, disk_device, disk_drive, is_pulled
 from lab.network import BRIDGE
 from lab.process import replace_file
 from lab.spec import Firmware, HostSpec, LabSpec
+from lab.switch import plug_script
 
 __all__ = ["PACKAGES", "Emulator", "identity_of"]
 
@@ -25,6 +27,7 @@ PACKAGES = (
     "ipxe-qemu",
     "mmdebstrap",
     "mtools",
+    "openvswitch-switch",
     "ovmf",
     "qemu-system-x86",
     "qemu-utils",
@@ -33,7 +36,7 @@ PACKAGES = (
 """Debian packages that only labs with emulated machines need."""
 
 _OVMF = Path("/usr/share/OVMF")
-_SYSTEM_SIZE, _DATA_SIZE = 6 * 2**30, 2**28
+_SYSTEM_SIZE, _DATA_SIZE, _DOCKER_SIZE = 6 * 2**30, 2**28, 3 * 2**30
 
 # QEMU calls it with the name of its tap interface, which then moves to the lab's switch.
 _PLUG = """\
@@ -60,6 +63,7 @@ class Emulator:
         with self._log.open("wb") as output:
             self.process = subprocess.Popen(
                 _command(lab, host, from_network=from_network),
+                cwd=self._folder,
                 stdin=subprocess.PIPE,
                 stdout=output,
                 stderr=subprocess.STDOUT,
@@ -67,6 +71,9 @@ class Emulator:
                 preexec_fn=lambda: signal.pthread_sigmask(signal.SIG_SETMASK, ()),
             )
         self._tell("qmp_capabilities")
+        for cable in (Part.CABLE_1, Part.CABLE_2):
+            if is_pulled(host, cable):
+                self._tell("set_link", name=cable, up=False)
 
     def shut_down(self) -> None:
         """Press the power button."""
@@ -76,47 +83,27 @@ class Emulator:
         """Return True if the machine has ended for a restart, not to switch itself off."""
         return "guest-reset" in self._log.read_text(errors="replace")
 
-    def _tell(self, command: str) -> None:
+    def _tell(self, command: str, **arguments: object) -> None:
         assert self.process.stdin is not None
         with contextlib.suppress(BrokenPipeError):
-            self.process.stdin.write(json.dumps({"execute": command}).encode() + b"\n")
+            self.process.stdin.write(json.dumps({"execute": command, "arguments": arguments}).encode() + b"\n")
             self.process.stdin.flush()
 
 
 def _command(lab: LabSpec, host: HostSpec, *, from_network: bool) -> list[str]:
     folder = host.machine_directory
-    disks = {folder / "system.raw": _SYSTEM_SIZE, folder / "data.raw": _DATA_SIZE}
-    for disk, size in disks.items():
-        if not disk.exists():
-            with disk.open("wb") as file:
-                file.truncate(size)
-    replace_file(folder / "plug", _PLUG.format(switch=lab.switch, port=host.name, bridge=BRIDGE), 0o755)
-    card, system = (1, 2) if from_network else (2, 1)
     known = identity_of(host)
-    raw = "format=raw,cache=unsafe,discard=unmap,detect-zeroes=unmap"
-    network, firmware = f"mac={host.mac},bootindex={card}", []
-    if host.firmware is Firmware.UEFI:
-        # Its own network boot, not that of the card.
-        network += ",romfile="
-        variables = folder / "variables.fd"
-        if not variables.exists():
-            shutil.copy(_OVMF / "OVMF_VARS_4M.fd", variables)
-        flash = "if=pflash,format=raw"
-        firmware = ["-drive", f"{flash},unit=0,readonly=on,file={_OVMF / 'OVMF_CODE_4M.fd'}"]
-        firmware += ["-drive", f"{flash},unit=1,file={variables}"]
+    # Secure Boot needs the system management mode, which protects the firmware's keys.
+    secure = host.redundant and host.firmware is Firmware.UEFI
     return [
         "qemu-system-x86_64",
-        *("-name", f"{lab.name}-{host.name}", "-machine", "q35", "-accel", "tcg,thread=multi"),
-        *("-cpu", "qemu64", "-smp", "2", "-m", "1024"),
+        *("-name", f"{lab.name}-{host.name}", "-machine", "q35,smm=on" if secure else "q35"),
+        *("-accel", "tcg,thread=multi", "-cpu", "qemu64", "-smp", "2", "-m", "1536" if host.redundant else "1024"),
         *("-nodefaults", "-no-user-config", "-display", "none", "-no-reboot", "-qmp", "stdio"),
-        *firmware,
-        # At most 15 characters, and no other lab has it.
-        *("-netdev", f"tap,id=lan,ifname={lab.name}-{host.name},script={folder}/plug,downscript=no"),
-        *("-device", f"virtio-net-pci,netdev=lan,{network}"),
-        *("-drive", f"if=none,id=system,file={folder}/system.raw,{raw}"),
-        *("-device", f"virtio-blk-pci,drive=system,bootindex={system},serial=SYSTEM-{host.name}"),
-        *("-drive", f"if=none,id=data,file={folder}/data.raw,{raw}"),
-        *("-device", f"nvme,drive=data,serial=DATA-{host.name}"),
+        *("-qmp", f"unix:{MONITOR},server=on,wait=off"),
+        *(_uefi(folder, secure=secure) if host.firmware is Firmware.UEFI else ()),
+        *_cards(lab, host, first=1 if from_network else 3),
+        *_disks(host, first=3 if from_network else 1),
         *("-device", "virtio-rng-pci"),
         *("-smbios", f"type=1,manufacturer=QEMU,serial={known['serial']},uuid={known['uuid']}"),
         # The system interface of the same BMC that answers over the network.
@@ -124,3 +111,61 @@ def _command(lab: LabSpec, host: HostSpec, *, from_network: bool) -> list[str]:
         *("-device", "ipmi-bmc-extern,id=bmc0,chardev=bmc", "-device", "isa-ipmi-kcs,bmc=bmc0"),
         *("-serial", f"file:{folder}/console.log"),
     ]
+
+
+def _uefi(folder: Path, *, secure: bool) -> list[str]:
+    """:param secure: with Microsoft's keys, as servers are delivered."""
+    ending = ".ms.fd" if secure else ".fd"
+    variables = folder / "variables.fd"
+    if not variables.exists():
+        shutil.copy(_OVMF / f"OVMF_VARS_4M{ending}", variables)
+    flash = "if=pflash,format=raw"
+    return [
+        *(("-global", "driver=cfi.pflash01,property=secure,value=on") if secure else ()),
+        *("-drive", f"{flash},unit=0,readonly=on,file={_OVMF}/OVMF_CODE_4M{ending}"),
+        *("-drive", f"{flash},unit=1,file={variables}"),
+    ]
+
+
+def _cards(lab: LabSpec, host: HostSpec, *, first: int) -> list[str]:
+    """:param first: place of the first card in the boot order."""
+    plug = host.machine_directory / "plug"
+    simple = _PLUG.format(switch=lab.switch, port=host.name, bridge=BRIDGE)
+    replace_file(plug, plug_script(lab, host) if host.redundant else simple, 0o755)
+    options = []
+    for number, mac in enumerate(host.macs, 1):
+        # At most 15 characters, and no other lab has it.
+        tap = f"tap,id=lan{number},ifname={lab.name}-{host.name}-{number},script={plug},downscript=no"
+        card = f"virtio-net-pci,id=cable-{number},netdev=lan{number},mac={mac}"
+        card += f",bootindex={first}" if number == 1 else ""
+        # UEFI has its own network boot, not that of the card.
+        card += ",romfile=" if host.firmware is Firmware.UEFI or number > 1 else ""
+        if host.redundant:
+            # The switch needs complete frames. Without speed and duplex, Linux sends no LACP.
+            tap, card = f"{tap},vnet_hdr=off", f"{card},speed=25000,duplex=full"
+        options += ["-netdev", tap, "-device", card]
+    return options
+
+
+def _disks(host: HostSpec, *, first: int) -> list[str]:
+    """:param first: place of the first system disk in the boot order."""
+
+    def drive(name: str, size: int) -> list[str]:
+        file = host.machine_directory / f"{name}.raw"
+        if not file.exists():
+            with file.open("wb") as content:
+                content.truncate(size)
+        return ["-drive", f"if=none,id={name},file={file},format=raw,cache=unsafe,discard=unmap,detect-zeroes=unmap"]
+
+    if host.redundant:
+        options = ["-device", "virtio-scsi-pci"]
+        for part in (part for part in (Part.DISK_1, Part.DISK_2) if not is_pulled(host, part)):
+            device = f"{disk_device(host, part)},bootindex={first + part.number - 1}"
+            options += ["-drive", disk_drive(host, part), "-device", device]
+    else:
+        device = f"virtio-blk-pci,drive=system,bootindex={first},serial=SYSTEM-{host.name}"
+        options = [*drive("system", _SYSTEM_SIZE), "-device", device]
+    if not is_pulled(host, Part.DATA):
+        size = _DOCKER_SIZE if host.redundant else _DATA_SIZE
+        options += [*drive("data", size), "-device", f"nvme,drive=data,serial=DATA-{host.name}"]
+    return options

@@ -20,6 +20,7 @@ from lab.faults.kinds import KINDS
 from lab.host import HostStatus
 from lab.install import fill_cache
 from lab.install import install as install_packages
+from lab.machine.parts import Part as MachinePart
 from lab.spec import NAME, LabError, LabSpec, System, lab_names, read_lab, refuse_other_lab
 from metalswarm.wait import Run
 
@@ -104,6 +105,14 @@ def lab(
     uefi: Annotated[
         int, typer.Option(min=0, help="Emulated machines with UEFI among the hosts.", rich_help_panel=_MAKING)
     ] = _STANDARD.uefi,
+    redundant: Annotated[
+        bool,
+        typer.Option(
+            "--redundant",
+            help="Emulated machines have two system disks, two cards on an LACP switch, and Secure Boot.",
+            rich_help_panel=_MAKING,
+        ),
+    ] = False,
     system: Annotated[
         System,
         typer.Option(help="What the next network installs put on a host.", rich_help_panel=_MAKING),
@@ -121,6 +130,7 @@ def lab(
         "redfish_port": redfish_port,
         "bios": bios,
         "uefi": uefi,
+        "redundant": redundant,
         "system": system,
     }
     context.obj = _Asked(folder, {key: value for key, value in described.items() if _was_given(context, key)})
@@ -223,6 +233,23 @@ def cable(context: typer.Context, host: _Host, plugged: Annotated[str, typer.Arg
     if plugged not in ("in", "out"):
         raise typer.BadParameter(f"{plugged!r}: out or in")
     machine.plug_network() if plugged == "in" else machine.unplug_network()
+
+
+@app.command()
+def pull(context: typer.Context, host: _Host, part: MachinePart) -> None:
+    """Take a disk or a cable out of a redundant machine."""
+    _lab(context).host(host).pull(part)
+
+
+@app.command()
+def insert(
+    context: typer.Context,
+    host: _Host,
+    part: MachinePart,
+    new: Annotated[bool, typer.Option("--new", help="An empty disk instead of the old one.")] = False,
+) -> None:
+    """Put a pulled disk or cable back."""
+    _lab(context).host(host).insert(part, new=new)
 
 
 _KINDS = "\n\n".join(

@@ -20,7 +20,10 @@ from metalswarm.compose.document import find_line, read_document
 from metalswarm.compose.source import Source, below
 from metalswarm.errors import SettingsError
 
-__all__ = ["ConfigCommand", "config_command", "has_docker", "normalise_here", "read_config"]
+__all__ = ["MTU_OPTION", "ConfigCommand", "config_command", "has_docker", "normalise_here", "read_config"]
+
+MTU_OPTION = "com.docker.network.driver.mtu"
+"""Option of an overlay network with the MTU of the network below it."""
 
 _SECONDS = 60
 _SETTING = r"(?:services|networks|volumes|secrets|configs)\.\S+"
@@ -123,6 +126,8 @@ def read_config(source: Source, status: int, output: str, errors: str, *, folder
         for limit in (service.get("ulimits") or {}).values():
             if isinstance(limit, dict):
                 limit.update({"soft": 0, "hard": 0, **limit})
+    if source.mtu:
+        _set_mtu(document, source.mtu)
     missing = []
     for kind in ("secrets", "configs"):
         for name, entry in (document.get(kind) or {}).items():
@@ -134,6 +139,20 @@ def read_config(source: Source, status: int, output: str, errors: str, *, folder
     if missing:
         raise SettingsError(missing)
     return document
+
+
+def _set_mtu(document: dict[str, Any], mtu: int) -> None:
+    """Give the MTU to each overlay network that the stack creates, unless it has its own."""
+    networks = {name: entry or {} for name, entry in (document.get("networks") or {}).items()}
+    if any(
+        "default" in (service.get("networks") or ["default"]) for service in (document.get("services") or {}).values()
+    ):
+        networks.setdefault("default", {})
+    for entry in networks.values():
+        if not entry.get("external") and entry.get("driver", "overlay") == "overlay":
+            entry["driver_opts"] = {MTU_OPTION: str(mtu), **(entry.get("driver_opts") or {})}
+    if networks:
+        document["networks"] = networks
 
 
 def _explain(source: Source, errors: str) -> str:

@@ -37,6 +37,7 @@ class Source:
     :ivar environment: values of variables.
     :ivar secrets: values of external secrets that come from the stack's configuration, by their name in the files.
     :ivar place: path of the settings that the only file was made from; empty for files of the user.
+    :ivar mtu: of its overlay networks; 0 for Docker's default.
     """
 
     name: str
@@ -46,6 +47,7 @@ class Source:
     environment: Mapping[str, str] = field(default_factory=dict, repr=False)
     secrets: Mapping[str, str] = field(default_factory=dict, repr=False)
     place: str = ""
+    mtu: int = 0
 
     def digest(self, seed: bytes) -> str:
         """Return a text that differs if anything of the stack does."""
@@ -55,6 +57,7 @@ class Source:
             "attached": {path: hashlib.sha256(content).hexdigest() for path, content in contents.items()},
             "environment": dict(self.environment),
             "secrets": dict(self.secrets),
+            **({"mtu": self.mtu} if self.mtu else {}),
         }
         return digest_with(seed, whole)
 

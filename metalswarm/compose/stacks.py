@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from pathlib import Path
 
 from metalswarm.compose.names import PORTAINER, WORKLOADS
@@ -43,4 +44,4 @@ def read_sources(fleet: Fleet, cluster: str, root: Path, values: Mapping[str, st
     if spec.workloads:
         found.append(translate_workloads(spec, root, values, problems))
     problems.raise_if_any()
-    return tuple(source for source in found if source is not None)
+    return tuple(replace(source, mtu=spec.swarm.mtu or 0) for source in found if source is not None)

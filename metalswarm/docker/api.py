@@ -187,6 +187,9 @@ class DockerApi:
         """Return the networks of the swarm and those of this engine."""
         return self._list("/networks")
 
+    def network_create(self, body: Mapping[str, Any]) -> None:
+        self._call("POST", "/networks/create", body=body)
+
     def remove(self, kind: str, id_: str) -> None:
         """Remove a network, secret or config. Succeeds if the object does not exist.
 

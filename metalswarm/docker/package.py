@@ -23,7 +23,7 @@ __all__ = ["ensure_package", "refuse_own_command", "renew_runtime"]
 _ALONG = {"docker.io": "docker-cli"}
 # The packages that come with an engine, and go when another engine replaces it.
 _PARTS = {
-    "docker.io": ("docker-cli", "containerd", "runc"),
+    "docker.io": ("docker-cli", "containerd", "runc", "tini", "tini-static"),
     "docker-ce": ("docker-ce-cli", "containerd.io"),
     "moby-engine": ("docker-cli", "moby-cli", "containerd", "moby-containerd", "runc", "moby-runc"),
 }
@@ -45,7 +45,9 @@ def ensure_package(
     packages, along = packages_of(ssh), _ALONG.get(spec.package, "")
     changes = started and packages.installed(spec.package) is None
     former = next((name for name in _PARTS if changes and packages.installed(name) == started), "")
-    replaces = (former, *_PARTS[former]) if former else ()
+    # A new version of the same package may drop parts too.
+    parts = _PARTS.get(former or spec.package, ()) if started else ()
+    replaces = (former, *parts) if former else parts
     try:
         if (before or former) and (
             due := packages.due(spec.package, spec.version, deadline(), along=along, replaces=replaces)

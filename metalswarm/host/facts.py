@@ -9,8 +9,9 @@ from dataclasses import dataclass
 from metalswarm.advice import first_boot_late
 from metalswarm.errors import HostError, HostFault
 from metalswarm.host import hardware
-from metalswarm.host.hardware import Disk
-from metalswarm.settings.requirements import spell_speed
+from metalswarm.host.hardware import Disk, Nic
+from metalswarm.host.redundancy import SCRIPT as _REDUNDANCY
+from metalswarm.host.redundancy import Array, BondState, parse_arrays, parse_bonds
 from metalswarm.ssh.session import Ssh
 
 __all__ = [
@@ -46,6 +47,7 @@ say machine_id "$(first /etc/machine-id)"
 say boot_id "$(first /proc/sys/kernel/random/boot_id)"
 """
     + _RELEASE
+    + _REDUNDANCY
     + """
 say kernel "$(uname -r)"
 say arch "$(uname -m)"
@@ -64,6 +66,12 @@ done
 if command -v ip >/dev/null 2>&1; then
   ip -o addr show scope global | while read -r _ name _ address _; do say address "$name ${address%%/*}"; done
 fi
+# A container has no kernel in /boot.
+newest=$(ls /boot/vmlinuz-* 2>/dev/null | sort -V | tail -n 1)
+if [ -n "$newest" ] && [ "${newest#*-}" != "$(uname -r)" ]; then say reboot "kernel ${newest#*-} is installed"
+elif [ -e /run/reboot-required ]; then say reboot "a package asks for it"
+elif grep -qs '\\.so.* (deleted)$' /proc/1/maps; then say reboot "system libraries were replaced"
+fi
 say clock "$(date +%s.%N)"
 """
 )
@@ -79,22 +87,6 @@ class Release:
 
     family: str
     release: str
-
-
-@dataclass(frozen=True)
-class Nic:
-    """One network card. In a container, an interface that has an address.
-
-    :ivar mac: the card's own address in lower case, even if it is part of a bond.
-    :ivar speed: speed of its link in Mb/s; None without a link or if unknown.
-    """
-
-    name: str
-    mac: str
-    speed: int | None = None
-
-    def __str__(self) -> str:
-        return f"{self.name} {spell_speed(self.speed) if self.speed else 'without link'}"
 
 
 @dataclass(frozen=True)
@@ -127,6 +119,7 @@ class Facts:
     :ivar disks, nics: sorted by name.
     :ivar read_only: folders that should be writable but are not.
     :ivar file_systems: those with data of Docker, Consul or Metalswarm, or where it will be.
+    :ivar reboot: why the host needs a reboot; empty if it needs none.
     """
 
     machine_id: str
@@ -149,6 +142,9 @@ class Facts:
     read_only: tuple[str, ...] = ()
     file_systems: tuple[FileSystem, ...] = ()
     usb_links: frozenset[str] = frozenset()
+    arrays: tuple[Array, ...] = ()
+    bonds: tuple[BondState, ...] = ()
+    reboot: str = ""
 
     @property
     def own_macs(self) -> tuple[str, ...]:
@@ -190,7 +186,8 @@ def parse_facts(text: str, *, host: str) -> Facts:
     macs: dict[str, str] = {}
     addresses: list[str] = []
     carrying: set[str] = set()
-    many: dict[str, list[str]] = {key: [] for key in ("nic", "disk", "disk_id", "read_only", "file_system", "usb_link")}
+    repeated = ("nic", "disk", "disk_id", "read_only", "file_system", "usb_link", "array", "bond_member")
+    many: dict[str, list[str]] = {key: [] for key in repeated}
     for line in text.splitlines():
         key, _, value = line.partition("=")
         value = value.strip()
@@ -236,11 +233,14 @@ def parse_facts(text: str, *, host: str) -> Facts:
         uuid=values.get("uuid", "").lower() or None,
         macs={name: mac for name, mac in macs.items() if mac not in usb_links},
         usb_links=usb_links,
+        arrays=parse_arrays(many["array"]),
+        bonds=parse_bonds(many["bond_member"]),
+        reboot=values.get("reboot", ""),
         clock=float(values["clock"]),
         addresses=tuple(addresses),
         fitted=_fitted(values.get("fitted", "")),
         disks=hardware.parse_disks(many["disk"], many["disk_id"]),
-        nics=_nics(many["nic"], carrying),
+        nics=hardware.parse_nics(many["nic"], carrying),
         read_only=tuple(dict.fromkeys(many["read_only"])),
         file_systems=tuple({each.mount: each for each in map(_file_system, many["file_system"])}.values()),
     )
@@ -259,17 +259,6 @@ def _fitted(text: str) -> int | None:
     """
     blocks, _, size = text.partition(" ")
     return int(blocks) * int(size, 16) if blocks and size else None
-
-
-def _nics(lines: list[str], carrying: set[str]) -> tuple[Nic, ...]:
-    """Parse the network cards. Without any, as in a container, use the interfaces that have an address."""
-    parts = [tuple(part.strip() for part in line.split("|", 3)) for line in lines]
-    cards = [part for part in parts if part[1] == "card"]
-    cards = cards or [part for part in parts if part[1] == "virtual" and part[0] in carrying]
-    return tuple(
-        Nic(name, mac.lower(), int(speed) if speed.isdigit() and speed != "0" else None)
-        for name, _, speed, mac in sorted(cards)
-    )
 
 
 def _family(os_id: str, like: str) -> str:

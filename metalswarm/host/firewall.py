@@ -24,6 +24,7 @@ __all__ = [
     "observe_filter",
     "open_advice",
     "open_command",
+    "was_ready",
 ]
 
 
@@ -245,7 +246,7 @@ def find_peer(ctx: Context, host: HostSpec) -> Ssh | None:
         return None
     members = list(ctx.fleet.members(host.cluster))
     place = members.index(host)
-    peers = [peer for peer in (*members[place + 1 :], *members[:place]) if _was_ready(ctx, peer)]
+    peers = [peer for peer in (*members[place + 1 :], *members[:place]) if was_ready(ctx, peer)]
     for peer in peers[:_PEERS]:
         try:
             return ctx.ssh.connect(ctx.access(peer.name), deadline=ctx.run.deadline(_PEER_SECONDS), auth_grace=0)
@@ -254,7 +255,7 @@ def find_peer(ctx: Context, host: HostSpec) -> Ssh | None:
     return None
 
 
-def _was_ready(ctx: Context, host: HostSpec) -> bool:
+def was_ready(ctx: Context, host: HostSpec) -> bool:
     """Return True if the host may answer: its key is known, and the settings let Metalswarm contact it."""
     return host.power is PowerState.ON and not host.hold and not host.lost and bool(ctx.access(host.name).host_key)
 

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 
 from metalswarm.settings.identifiers import own_serial
-from metalswarm.settings.requirements import DiskKind, DiskSpec, spell_size
+from metalswarm.settings.requirements import DiskKind, DiskSpec, NicSpec, spell_size, spell_speed
 
-__all__ = ["MEASURED", "SCRIPT", "Disk", "fitting", "known_serial", "parse_disks"]
+__all__ = ["MEASURED", "SCRIPT", "Disk", "Nic", "fitting", "is_nic", "known_serial", "parse_disks", "parse_nics"]
 
 MEASURED = 0.02
 """Relative difference between a labelled size and a measured one."""
@@ -120,6 +120,44 @@ def _fits(spec: DiskSpec, disk: Disk) -> bool:
             spec.size is None or spec.size.fits(disk.size, within=MEASURED),
             not spec.model or fnmatchcase(disk.model.lower(), spec.model.lower()),
             not spec.id or any(fnmatchcase(name, spec.id) for name in disk.ids),
+        )
+    )
+
+
+@dataclass(frozen=True)
+class Nic:
+    """One network card. In a container, an interface that has an address.
+
+    :ivar mac: the card's own address in lower case, even if it is part of a bond.
+    :ivar speed: speed of its link in Mb/s; None without a link or if unknown.
+    """
+
+    name: str
+    mac: str
+    speed: int | None = None
+
+    def __str__(self) -> str:
+        return f"{self.name} {spell_speed(self.speed) if self.speed else 'without link'}"
+
+
+def parse_nics(lines: Iterable[str], carrying: Collection[str] = ()) -> tuple[Nic, ...]:
+    """Parse the network cards. Without any, as in a container, use the interfaces that have an address."""
+    parts = [tuple(part.strip() for part in line.split("|", 3)) for line in lines]
+    cards = [part for part in parts if part[1] == "card"]
+    cards = cards or [part for part in parts if part[1] == "virtual" and part[0] in carrying]
+    return tuple(
+        Nic(name, mac.lower(), int(speed) if speed.isdigit() and speed != "0" else None)
+        for name, _, speed, mac in sorted(cards)
+    )
+
+
+def is_nic(spec: NicSpec, nic: Nic) -> bool:
+    """Return True if a card is of the wanted kind."""
+    return all(
+        (
+            not spec.name or fnmatchcase(nic.name, spec.name),
+            not spec.mac or nic.mac == spec.mac,
+            spec.speed is None or (nic.speed is not None and spec.speed.fits(nic.speed)),
         )
     )
 

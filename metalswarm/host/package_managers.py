@@ -48,10 +48,11 @@ get() {
 }
 """
 
-# Arguments: package, version, option, and a package that may exist in no source.
+# Arguments: package, version, option, and a package that may exist in no source. It gets the same version if it can.
 _ALSO = """
 also=
-[ -z "$4" ] || [ -z "$(apt-cache madison "$4")" ] || also=$4
+offered=$([ -z "$4" ] || apt-cache madison "$4")
+case $offered in *" $2 |"*) also=$4=$2 ;; ?*) also=$4 ;; esac
 """
 _INSTALL = f"""{_QUIETLY}{_ALSO}
 get install --no-install-recommends --allow-change-held-packages $3 "$1=$2" $also
@@ -290,7 +291,7 @@ class Dnf(Packages):
         self, name: str, version: str, deadline: Deadline, along: str, known: Collection[str]
     ) -> tuple[str, ...]:
         # dnf removes nothing by itself. It fails, and names the conflict.
-        return tuple(each for each in known if self.installed(each))
+        return tuple(each for each in known if self.installed(each) and not self.installed(name))
 
     def give_way(self, names: Sequence[str], deadline: Deadline) -> None:
         for name in names:

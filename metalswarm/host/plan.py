@@ -12,8 +12,9 @@ from metalswarm.advice import clock_wrong, disk_full, disk_read_only, on_host
 from metalswarm.errors import HostError, HostFault
 from metalswarm.host import identity
 from metalswarm.host.facts import Facts, Nic, Skew
-from metalswarm.host.hardware import MEASURED, Disk, fitting
+from metalswarm.host.hardware import MEASURED, Disk, fitting, is_nic
 from metalswarm.host.marker import MARKER_PATH, Marker, MarkerState
+from metalswarm.host.redundancy import find_degraded
 from metalswarm.host.spec import ReadyResult, ReadySpec
 from metalswarm.settings.identifiers import same_serial, same_uuid
 from metalswarm.settings.requirements import Amount, DiskSpec, NicSpec, spell_size
@@ -26,6 +27,7 @@ __all__ = [
     "check_identity",
     "claim",
     "clock_lacks",
+    "degraded",
     "disk_shortfalls",
     "hardware",
     "other_metal",
@@ -112,13 +114,19 @@ def _shortfalls(spec: ReadySpec, facts: Facts, skew: Skew) -> Iterator[Shortfall
     for disk in expect.disks:
         yield from _counted(disk, fitting(disk, facts.disks), facts.disks)
     for nic in expect.nics:
-        yield from _counted(nic, [one for one in facts.nics if _is_nic(nic, one)], facts.nics)
+        yield from _counted(nic, [one for one in facts.nics if is_nic(nic, one)], facts.nics)
     if facts.read_only:
         yield Shortfall(
             f"cannot write to {', '.join(facts.read_only)}: the file system is read-only",
             disk_read_only(spec.host, facts.read_only),
         )
     yield from disk_shortfalls(spec, facts)
+
+
+def degraded(host: str, facts: Facts) -> tuple[Shortfall, ...]:
+    """List the arrays and bonds that have lost a member."""
+    found = find_degraded(host, facts.arrays, facts.bonds)
+    return tuple(Shortfall(seen, next_step, tolerated=True) for seen, next_step in found)
 
 
 def disk_shortfalls(spec: ReadySpec, facts: Facts) -> Iterator[Shortfall]:
@@ -140,16 +148,6 @@ def _counted(
     if not sort.count.fits(len(fitting)):
         names = ", ".join(one.describe() if isinstance(one, Disk) else str(one) for one in found) or "none at all"
         yield Shortfall(f"{sort}: {len(fitting)} found; required: {sort.count.spell()} (present: {names})")
-
-
-def _is_nic(spec: NicSpec, nic: Nic) -> bool:
-    return all(
-        (
-            not spec.name or fnmatchcase(nic.name, spec.name),
-            not spec.mac or nic.mac == spec.mac,
-            spec.speed is None or (nic.speed is not None and spec.speed.fits(nic.speed)),
-        )
-    )
 
 
 def _any(text: str, globs: Iterable[str]) -> bool:

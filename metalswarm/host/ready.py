@@ -196,7 +196,7 @@ def make_ready(
     for change in change_settings(ssh, spec.settings):
         ctx.run.progress(f"{access.host}: changed {change}")
     # No error: a hook may open the ports before the cluster needs them.
-    blocked = check_ports(ctx, ssh, both_ways=True)
+    blocked = (*check_ports(ctx, ssh, both_ways=True), *plan.degraded(spec.host, facts))
     return replace(report, warnings=tuple(f"{found}\n  next: {found.next_step}" for found in blocked))
 
 
@@ -231,13 +231,17 @@ def observe_ready(
     if changed:
         return ReadyStatus(None, "on other metal", "; ".join(changed))
     lacking = plan.shortfalls(spec, facts, Skew(0.0, 0.0)) if spec else ()
+    condition = "low disk space" if lacking else "degraded"
+    lacking += plan.degraded(access.host, facts) if spec else ()
     cause, next_step = "; ".join(map(str, lacking)), "; ".join(dict.fromkeys(each.next_step for each in lacking))
     if any(not each.tolerated for each in lacking):
         return ReadyStatus(None, "not as expected", cause, next_step)
     report = _report(ssh, facts, marker, requirements(spec) if spec else ())
-    if lacking or spec is None:
-        return ReadyStatus(report, "low disk space" if lacking else "ready", cause, next_step)
+    if spec is None:
+        return ReadyStatus(report, "ready")
     report = replace(report, settings=read_settings(ssh, spec.settings))
+    if lacking:
+        return ReadyStatus(report, condition, cause, next_step)
     other = other_settings(spec.settings, report.settings)
     return ReadyStatus(report, "other settings" if other else "ready", "; ".join(other))
 
@@ -286,4 +290,5 @@ def _report(ssh: Ssh, facts: Facts, marker: Marker, asked: tuple[str, ...]) -> R
         macs=facts.own_macs,
         hardware=hardware(facts),
         met=asked,
+        reboot=facts.reboot,
     )

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from metalswarm.settings.codec import LOCAL
+from metalswarm.settings.layout import NetworkSpec
 from metalswarm.settings.requirements import Expectations
 from metalswarm.settings.spec import Fleet, OnLeave, ReadyFloors
 
@@ -24,6 +25,9 @@ class ReadySpec:
     :ivar expect: further requirements from `ready`.
     :ivar settings: values to set on the host, by name.
     :ivar reboot: label; each new label reboots the host once.
+    :ivar upgrade: label; each new label upgrades the host's packages once.
+    :ivar network: None leaves the host's network as it is.
+    :ivar bios: settings by the vendor's names.
     :ivar assignment: cluster or purpose of the host.
     :ivar on_leave: action when the host leaves its pool.
     :ivar generation, incarnation: from the id of the host's `BootDevice`, which decides on installs.
@@ -47,6 +51,9 @@ class ReadySpec:
     generation: int = field(default=0, metadata=LOCAL)
     incarnation: str = field(default="", metadata=LOCAL)
     known: Mapping[str, Any] = field(default_factory=dict, metadata=LOCAL)
+    upgrade: str = ""
+    network: NetworkSpec | None = None
+    bios: Mapping[str, Any] = field(default_factory=dict)
 
     @classmethod
     def of(cls, fleet: Fleet, host: str) -> ReadySpec:
@@ -65,6 +72,9 @@ class ReadySpec:
             expect=wanted.ready.expect,
             settings=wanted.settings,
             reboot=wanted.reboot,
+            upgrade=wanted.upgrade,
+            network=wanted.network,
+            bios=wanted.bios,
             assignment=wanted.assignment,
             on_leave=wanted.on_leave,
         )
@@ -84,6 +94,7 @@ class ReadyResult:
     :ivar identified_by: how the machine was known when the boot service installed it; empty if another server did.
     :ivar settings: the host's values of the settings in the spec.
     :ivar warnings: problems that do not make the host less ready, with their next steps.
+    :ivar reboot: why the host needs a reboot; empty if it needs none.
     """
 
     host_key: str
@@ -104,6 +115,7 @@ class ReadyResult:
     identified_by: str = ""
     settings: Mapping[str, str] = field(default_factory=dict)
     warnings: tuple[str, ...] = ()
+    reboot: str = ""
 
     @property
     def fingerprint(self) -> dict[str, Any]:
@@ -116,8 +128,8 @@ class ReadyStatus:
     """Result of one check of a host.
 
     :ivar report: None if the host did not answer or has another owner.
-    :ivar condition: "ready", "low disk space", "unreachable", "refused" (key or login), "unclaimed", "claimed by
-        <owner>", "other settings", or another difference from the settings.
+    :ivar condition: "ready", "low disk space", "degraded", "unreachable", "refused" (key or login),
+        "unclaimed", "claimed by <owner>", "other settings", or another difference from the settings.
     :ivar cause: text for a warning in one line, without the host's name; empty if ready.
     :ivar next_step: advice for the operator; empty if the next update corrects the condition.
     """

@@ -154,6 +154,9 @@ def _task(
         user_data="" if system.installer else user_data(spec.access, public, install.user_data),
         network_config="" if system.installer else network_config(spec.access, boot, install.user_data),
         answers=answers(spec.access, boot, public, system.answers, id_, system.installer) if system.installer else "",
+        storage=install.storage,
+        data_root=ctx.fleet.docker.data_root if install.storage else "",
+        network=wanted.network if (wanted := ctx.fleet.hosts.get(spec.host)) else None,
     )
 
 

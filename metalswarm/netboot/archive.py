@@ -13,6 +13,7 @@ _ROOT = Path(__file__).parents[2]
 _MODULES = (
     "metalswarm/host/__init__.py",
     "metalswarm/host/hardware.py",
+    "metalswarm/host/network_plan.py",
     "metalswarm/netboot/__init__.py",
     "metalswarm/netboot/task.py",
     "metalswarm/settings/__init__.py",
@@ -20,6 +21,7 @@ _MODULES = (
     "metalswarm/settings/codec.py",
     "metalswarm/settings/identifiers.py",
     "metalswarm/settings/installation.py",
+    "metalswarm/settings/layout.py",
     "metalswarm/settings/requirements.py",
 )
 """Modules that the program shares with Metalswarm. They need the standard library only."""

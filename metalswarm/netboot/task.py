@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from metalswarm.settings.installation import System
+from metalswarm.settings.layout import NetworkSpec, StorageSpec
 from metalswarm.settings.requirements import DiskSpec
 
 __all__ = ["ARMED_SECONDS", "PORT", "Event", "InstallTask"]
@@ -42,6 +43,9 @@ class InstallTask:
         and UUID identify the machine.
     :ivar user_data, network_config: documents for cloud-init.
     :ivar answers: answer file for an installer. `{url}`, `{mac}` and `{disk}` are not filled in yet.
+    :ivar storage: replaces `disk`.
+    :ivar data_root: where Docker's disk is mounted.
+    :ivar network: replaces `network_config`.
     """
 
     id: str
@@ -57,3 +61,6 @@ class InstallTask:
     network_config: str = ""
     answers: str = ""
     incarnation: str = ""
+    storage: StorageSpec | None = None
+    data_root: str = ""
+    network: NetworkSpec | None = None

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 from fnmatch import fnmatchcase
@@ -11,9 +11,11 @@ from typing import Any
 from metalswarm.actions import Action, Line, Verb
 from metalswarm.cluster.hooks import HookChange
 from metalswarm.machine.plan import DiskLoss
+from metalswarm.settings.codec import decode
 from metalswarm.settings.installation import InstallSpec
+from metalswarm.settings.layout import NetworkSpec
 
-__all__ = ["Change", "Installed", "Operation", "disruptions", "explained", "joins_again"]
+__all__ = ["Change", "Installed", "Operation", "disruptions", "explained", "first_disruptions", "joins_again"]
 
 
 class Operation(StrEnum):
@@ -70,12 +72,14 @@ class Installed:
     :ivar system: its name; empty if another server than the boot service installed it.
     :ivar begun: generation that this stack has begun to install; 0 for a system that was there before.
     :ivar install: what the boot service would install now; None for another installer.
+    :ivar storage: description of the disks that it was installed on; empty without `storage`.
     """
 
     generation: int = 0
     system: str = ""
     begun: int = 0
     install: InstallSpec | None = None
+    storage: str = ""
 
 
 _ENGINE = (
@@ -119,7 +123,35 @@ def disruptions(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection
         found.append(Line(text, may=map(Action, again)) if "unless" in text else Line(text, map(Action, again)))
     if "reboot" in keys and new["reboot"] not in ("", old.get("rebooted")):
         found.append(Line(f"the host reboots ({new['reboot']})", [Action(Verb.REBOOT)]))
-    return tuple(found)
+    return (*_system_changes(old, new, keys), *found)
+
+
+def _system_changes(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection[str]) -> Iterator[Line]:
+    if "network" in keys and new.get("network"):
+        text = f"the network changes ({decode(NetworkSpec, new['network'])}; rolled back unless it works)"
+        yield Line(text, may=[Action(Verb.CHANGE_NETWORK)])
+    if "upgrade" in keys and new.get("upgrade"):
+        text = f"packages are upgraded ({new['upgrade']}), with a reboot if needed"
+        yield Line(text, may=map(Action, (Verb.UPGRADE, Verb.REBOOT)))
+    was = old.get("bios") or {}
+    wanted = (new.get("bios") or {}).items() if "bios" in keys else ()
+    if values := [f"{name}: {_plain(value)}" for name, value in wanted if was.get(name) != value]:
+        text = f"the host reboots unless its BIOS has these settings already ({', '.join(values)})"
+        yield Line(text, may=map(Action, (Verb.CHANGE_BIOS, Verb.REBOOT)))
+
+
+def _plain(value: Any) -> Any:
+    """Return a whole number as it was written. The engine has made a float of it."""
+    return int(value) if isinstance(value, float) else value
+
+
+def first_disruptions(new: Mapping[str, Any]) -> tuple[Line, ...]:
+    """Describe what a new `HostReady` changes. An installation configures the network itself, except an earlier one."""
+    lines = tuple(_system_changes({}, new, ("upgrade", "bios")))
+    if not new.get("network"):
+        return lines
+    text = f"the network becomes {decode(NetworkSpec, new['network'])}, unless the host has it already"
+    return (Line(text, may=[Action(Verb.CHANGE_NETWORK)]), *lines)
 
 
 def explained(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection[str]) -> tuple[str, ...]:

@@ -195,11 +195,15 @@ def describe_kept_systems(
     kept: dict[tuple[int, int], list[str]] = {}
     other: dict[tuple[str, str], list[str]] = {}
     idle: dict[str, list[str]] = {}
+    relaid: list[str] = []
     for name, host in sorted(new.hosts.items()):
         was, seen = old.hosts.get(name), installed.get(name, Installed())
         has, system = seen.generation, host.install.system if host.install else ""
         if seen.system and system not in ("", seen.system) and name not in unfinished | reinstalled:
             other.setdefault((seen.system, system), []).append(name)
+        storage = str(host.install.storage or "") if host.install else seen.storage
+        if has and storage != seen.storage and name not in unfinished | reinstalled:
+            relaid.append(name)
         if was and was.generation != host.generation <= has and name not in unfinished:
             kept.setdefault((host.generation, has), []).append(name)
         if was is None and system and not host.generation:
@@ -213,6 +217,8 @@ def describe_kept_systems(
         )
     for (system, wanted_system), hosts in other.items():
         yield f"{names_in_short(hosts)}: {system} stays; increase `generation` to install {wanted_system}"
+    if relaid:
+        yield f"{names_in_short(relaid)}: the disks stay as they are; increase `generation` to apply `storage`"
 
 
 def _by_install(

@@ -121,6 +121,7 @@ class _Summary:
         yield from describe_losses(*self._plans, self._stacks, self._built)
         for name, cluster in self._new.clusters.items():
             yield from (line.about([name], f"{cluster.name}: {line}") for line in self._members(name))
+        yield from self._ingress()
         yield from self._rejoins()
         yield from self._leavers()
         yield from describe_due(self._old, self._new, self._built)
@@ -190,6 +191,14 @@ class _Summary:
             roles = {"manager": nodes[host]["role"] == "manager", "consul_server": bool(agents[host].get("server"))}
             found[host] = replace(before.get(host) or after[host], **roles)
         return found
+
+    def _ingress(self) -> Iterator[Line]:
+        for name, cluster in self._new.clusters.items():
+            if name in self._old.clusters and self._old.clusters[name].swarm.mtu != cluster.swarm.mtu:
+                yield Line(
+                    f"{cluster.name}: the ingress network is created again with MTU {cluster.swarm.mtu or 1500}; "
+                    "this is refused while a service publishes a port through it"
+                )
 
     def _rejoins(self) -> Iterator[Line]:
         """Name the members that follow a voter whose data is abandoned (`override: [last]`)."""

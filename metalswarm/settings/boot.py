@@ -14,6 +14,7 @@ from metalswarm.settings.access import Access, BmcProtocol
 from metalswarm.settings.answers import check_answers, check_cloud_config
 from metalswarm.settings.boot_model import SYSTEMS, BootModel, SystemModel
 from metalswarm.settings.installation import BootSpec, Dhcp, InstallSpec, System
+from metalswarm.settings.layout_checks import check_layout, resolve_storage
 from metalswarm.settings.problems import Path, Problems, spell
 from metalswarm.settings.requirements import DiskSpec
 from metalswarm.settings.spec import Purpose
@@ -100,12 +101,14 @@ def resolve_install(pool: PoolModel, own: HostIntent) -> InstallSpec | None:
         return None
     chosen = own.disk or pool.disk
     disk = chosen.resolve() if chosen else DiskSpec()
-    wipe = {"all": (DiskSpec(),), "system": (disk,), None: ()}
+    storage = resolve_storage(pool.storage) if pool.storage else None
+    wipe = {"all": (DiskSpec(),), "system": (storage.system if storage else disk,), None: ()}
     return InstallSpec(
         pool.system,
         disk,
         tuple(each.resolve() for each in pool.wipe) if isinstance(pool.wipe, list) else wipe[pool.wipe],
         pool.user_data or "",
+        storage,
     )
 
 
@@ -120,6 +123,7 @@ def check_boot(intent: Intent, inventory: Inventory, problems: Problems) -> None
     for name, pool in intent.pools.items():
         if pool:
             _check_pool(("pools", name), pool, intent, inventory, problems)
+    check_layout(intent, inventory, problems)
 
 
 def _check_service(path: Path, boot: BootModel, inventory: Inventory, problems: Problems) -> None:

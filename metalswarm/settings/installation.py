@@ -8,6 +8,7 @@ from enum import StrEnum
 from ipaddress import ip_address, ip_network
 
 from metalswarm.settings.access import Access
+from metalswarm.settings.layout import StorageSpec
 from metalswarm.settings.requirements import DiskSpec
 
 __all__ = ["BootSpec", "Dhcp", "InstallSpec", "Installer", "System"]
@@ -100,24 +101,28 @@ class InstallSpec:
     :ivar disk: exactly one disk must fit.
     :ivar wipe: every disk that fits one of these is erased first.
     :ivar user_data: cloud-config of the user as YAML; empty for none.
+    :ivar storage: replaces `disk`.
     """
 
     system: str
     disk: DiskSpec = field(default=DiskSpec())
     wipe: tuple[DiskSpec, ...] = ()
     user_data: str = ""
+    storage: StorageSpec | None = None
 
     @property
     def spares_disks(self) -> bool:
         """True if the host may have other disks that keep their data."""
-        return self.disk != DiskSpec() and DiskSpec() not in self.wipe
+        return (self.storage is not None or self.disk != DiskSpec()) and DiskSpec() not in self.wipe
 
     def __str__(self) -> str:
         """Describe what an installation changes, as in "debian-13 on the only disk"."""
         kind = f"{self.disk.kind.value} disk" if self.disk.kind else "disk"
         where = f"the only {kind}" if replace(self.disk, kind=None) == DiskSpec() else f"the {self.disk}"
         erased = "all disks" if DiskSpec() in self.wipe else ", ".join(f"each {disk}" for disk in self.wipe)
-        return f"{self.system} on {where}" + (f", after {erased} {_is(erased)} erased" if erased else "")
+        return f"{self.system} on {self.storage or where}" + (
+            f", after {erased} {_is(erased)} erased" if erased else ""
+        )
 
 
 def _is(subject: str) -> str:

@@ -73,6 +73,7 @@ class Deadlines(Setting):
     evict: Duration = 60
     job: Duration = 3600
     move: Duration = 21600
+    network: Duration = 120
 
     def __post_init__(self) -> None:
         # An error says which setting to increase.

@@ -14,6 +14,7 @@ from metalswarm.settings.codec import LOCAL
 from metalswarm.settings.data_folder import USUAL_FOLDER, DataFolder
 from metalswarm.settings.docker import DATA_ROOT, DockerSpec, DockerStackSpec
 from metalswarm.settings.installation import BootSpec, InstallSpec, System
+from metalswarm.settings.layout import NetworkSpec
 from metalswarm.settings.limits import Deadlines, DestroyRule, Limits
 from metalswarm.settings.requirements import Expectations
 from metalswarm.settings.swarm import BackupSpec, Identity, SwarmSpec
@@ -341,6 +342,9 @@ class HostSpec(HostFacts):
     :ivar settings: of its system, by name; see :mod:`metalswarm.settings.host_settings`.
     :ivar daemon: keys for daemon.json from its tuning profile.
     :ivar install: system that the boot service installs; None if Metalswarm installs none.
+    :ivar network: None leaves the host's network as it is.
+    :ivar upgrade: any text; a change upgrades the host's packages once. Empty for none.
+    :ivar bios: settings by the vendor's names.
     """
 
     generation: int
@@ -367,6 +371,9 @@ class HostSpec(HostFacts):
     settings: Mapping[str, str] = field(default_factory=dict, kw_only=True)
     daemon: Mapping[str, Any] = field(default_factory=dict, kw_only=True)
     install: InstallSpec | None = field(default=None, kw_only=True)
+    network: NetworkSpec | None = field(default=None, kw_only=True)
+    upgrade: str = field(default="", kw_only=True)
+    bios: Mapping[str, Any] = field(default_factory=dict, kw_only=True)
 
     @property
     def assignment(self) -> str:

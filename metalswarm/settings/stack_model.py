@@ -15,9 +15,11 @@ from metalswarm.settings.boot_model import BootModel, SystemModel
 from metalswarm.settings.data_folder import USUAL_FOLDER
 from metalswarm.settings.docker import DockerStack, StackName
 from metalswarm.settings.fields import (
+    Cidr,
     Duration,
     Flag,
     Folder,
+    Interface,
     KeySource,
     LabelKey,
     LabelValue,
@@ -36,6 +38,7 @@ from metalswarm.settings.fields import (
 from metalswarm.settings.hooks import HookModel, Hooks
 from metalswarm.settings.host_settings import HostSettingsModel
 from metalswarm.settings.inventory_model import Model
+from metalswarm.settings.layout import Bond
 from metalswarm.settings.requirements import Amount, DiskKind, DiskSpec, Expectations, NicSpec
 from metalswarm.settings.rules import Rules, problem
 from metalswarm.settings.spec import (
@@ -68,9 +71,11 @@ __all__ = [
     "FleetModel",
     "HostIntent",
     "ManagerModel",
+    "NetworkModel",
     "NicModel",
     "PoolModel",
     "ReadyModel",
+    "StorageModel",
     "resolve_ready",
 ]
 
@@ -192,6 +197,43 @@ class NicModel(Model):
     name: Glob = Field(default="*", description="glob over interface names")
     mac: Mac | None = None
 
+    def resolve(self) -> NicSpec:
+        return NicSpec(self.count, self.speed, _some(self.name), self.mac or "")
+
+
+class StorageModel(Model):
+    """Disks for the system and for Docker. `count` is 1, or 2 for a mirror; exactly so many disks must match."""
+
+    system: DiskModel = DiskModel()
+    docker: DiskModel | None = Field(default=None, description="default: Docker's data is on the system's disks")
+
+
+_Mtu = Annotated[int, Rules(strict=True, ge=1280, le=9216)]
+
+
+class VlanModel(Model):
+    id: Annotated[int, Rules(strict=True, ge=1, le=4094)]
+    subnet: Cidr = Field(description="each host has the same host number here as in its inventory address")
+    mtu: _Mtu | None = Field(default=None, description="default: that of the pool's network")
+
+
+class NetworkModel(Model):
+    """Network cards, bond and VLANs. The inventory's address is untagged."""
+
+    nics: NicModel | None = Field(default=None, description="exactly `count` must match; default: the card that booted")
+    bond: Bond | None = None
+    mtu: _Mtu = 1500
+    vlans: dict[Interface, VlanModel] = Field(default_factory=dict, description="by the name of their interface")
+
+
+def _bios_value(value: Any) -> Any:
+    if not isinstance(value, str | int):
+        raise problem("has the wrong type", "text, a whole number, true or false")
+    return value
+
+
+_BiosValue = Annotated[Any, Rules(_bios_value, schema={"type": ["string", "integer", "boolean"]})]
+
 
 def _globs(value: Any) -> Any:
     return [value] if isinstance(value, str) else value
@@ -229,7 +271,7 @@ def resolve_ready(fleet: ReadyModel, pool: ReadyModel | None = None) -> ReadyFlo
             kernel=tuple(ready.kernel),
             time_sync=ready.time_sync,
             disks=tuple(disk.resolve() for disk in ready.disks),
-            nics=tuple(NicSpec(one.count, one.speed, _some(one.name), one.mac or "") for one in ready.nics),
+            nics=tuple(one.resolve() for one in ready.nics),
             free_space=ready.free_space,
             free_inodes=ready.free_inodes,
         ),
@@ -368,6 +410,10 @@ class PoolModel(Model):
         default=None, description="disks that each installation erases completely; default: only overwrites"
     )
     user_data: str | None = Field(default=None, description="file with cloud-config for the first boot")
+    storage: StorageModel | None = Field(default=None, description="mirrors and a disk for Docker; replaces `disk`")
+    network: NetworkModel | None = Field(default=None, description="default: the card that booted")
+    upgrade: LabelValue | None = Field(default=None, description="any text; a change upgrades each host's packages")
+    bios: dict[Line, _BiosValue] = Field(default_factory=dict, description="BIOS settings by the vendor's names")
 
 
 def _inventory_file(value: Any) -> str | Mapping[str, Any]:

@@ -22,6 +22,7 @@ class SwarmSpec(Setting):
     :ivar interface: interface whose address is advertised; default: the host's inventory address.
     :ivar port: port of the Docker API with mutual TLS on managers.
     :ivar rebalance: spread services over new workers.
+    :ivar mtu: MTU of the network between the hosts, which overlay networks follow; default: 1500.
     """
 
     address_pool: Cidr = "10.0.0.0/8"
@@ -30,6 +31,7 @@ class SwarmSpec(Setting):
     interface: Interface | None = None
     port: Port = 2475
     rebalance: Flag = field(default=False, metadata=LOCAL)
+    mtu: Annotated[int, Rules(strict=True, ge=1280, le=9216)] | None = field(default=None, metadata=LOCAL)
 
 
 @dataclass(frozen=True)

@@ -132,6 +132,7 @@ def small_lab(
     redfish_port: int = 0,
     bios: int = 0,
     uefi: int = 0,
+    redundant: bool = False,
     system: System = LabSpec.system,
 ) -> Iterator[Lab]:
     """Start a lab with networks of its own, all hosts off, and remove it at the end.
@@ -145,7 +146,9 @@ def small_lab(
     keeper = current_test()[0] if os.environ.get("METALSWARM_TEST_LAB") == "keep" else ""
     with free_slot(keeper) as slot:
         ports = {"bmc_port": bmc_port, "redfish_port": redfish_port}
-        lab = Lab.from_spec(replace(slot, hosts=hosts, **ports, bios=bios, uefi=uefi, system=system))
+        lab = Lab.from_spec(
+            replace(slot, hosts=hosts, **ports, bios=bios, uefi=uefi, redundant=redundant, system=system)
+        )
         STANDING.append(lab.spec)
         try:
             lab.up()

@@ -61,10 +61,9 @@ def test_a_push_names_the_services_with_the_old_image(stack, person, tmp_path):
     stack.ssh("n1", f"docker service create --quiet --no-resolve-image {run}")
     stack.load_image("n5", tar)
     saved = tmp_path / "new.tar"
-    rebuilt = (
-        f"docker create --name b {IMAGE} other >/dev/null; docker commit b {IMAGE} >/dev/null; docker save {IMAGE}"
-    )
-    assert person.run(f"metalswarm ssh n5 '{rebuilt}' >{saved}").returncode == 0
+    rebuilt = f"docker create --name b {IMAGE} other >&2 && docker commit b {IMAGE} >&2 && docker save {IMAGE}"
+    built = person.run(f"metalswarm ssh n5 '{rebuilt}' >{saved}")
+    assert built.returncode == 0, built.stdout
     person.follow(f"metalswarm image push {saved}")
     assert "service old still runs the old image on n4" in "".join(stack.said)
     wait_for("no old image runs", lambda: "old image" not in person.run(f"metalswarm image push {saved}").stdout)

@@ -13,7 +13,7 @@ root=$work/root stage=$work/stage
 . /etc/os-release
 case $ID in ubuntu) kernel=linux-image-generic ;; *) kernel=linux-image-amd64 ;; esac
 programs='busybox-static kexec-tools kmod udev zstd openssl openssh-client fdisk util-linux ipmitool nvme-cli
-    dosfstools e2fsprogs xfsprogs'
+    dosfstools e2fsprogs xfsprogs mdadm'
 
 # With an empty list of installed packages, apt fetches everything that they need.
 mkdir -p "$work/debs/partial" "$root/usr/bin" "$root/usr/sbin" "$root/usr/lib" "$root/usr/lib64"
@@ -44,7 +44,7 @@ add() { # PATH: a program and the libraries that it is linked with
 cp "$root/usr/bin/busybox" "$stage/usr/bin/" # static
 ln -s busybox "$stage/usr/bin/sh"
 for program in kmod udevadm zstd openssl ssh-keygen sfdisk blkdiscard blkid blockdev e2fsck fatlabel ipmitool kexec nvme \
-    resize2fs tune2fs xfs_db; do
+    mdadm resize2fs tune2fs wipefs xfs_db; do
     path=$(cd "$root" && ls usr/sbin/$program usr/bin/$program 2>/dev/null | head -n 1)
     add "/$path"
 done
@@ -68,7 +68,7 @@ modules=lib/modules/$version
 choose() { # PATTERN
     grep -E "$1" "$root/$modules/modules.dep" | tr -d : | tr ' ' '\n' | sort -u
 }
-choose '/(virtio_(net|blk|pci|scsi)|nvme|ahci|sd_mod|e1000e?|igb|ext4|vfat|xfs|crc32c[^/]*|nls_(cp437|ascii|iso8859-1|utf8)|ipmi_(si|devintf))\.ko' \
+choose '/(virtio_(net|blk|pci|scsi)|nvme|ahci|sd_mod|e1000e?|igb|raid1|ext4|vfat|xfs|crc32c[^/]*|nls_(cp437|ascii|iso8859-1|utf8)|ipmi_(si|devintf))\.ko' \
     >"$work/common"
 # Disks can be behind controllers that the kernel counts among the buses, like Intel's VMD.
 choose '/drivers/(ata|block|char/ipmi|message|net/(ethernet|phy|mdio)|nvme|pci/controller|scsi|usb/(host|storage)|virtio)/' \

@@ -84,22 +84,40 @@ if [ -z "$card" ]; then
 fi
 ip link set lo up
 ip link set "$card" up
+if [ -z "$mask" ]; then # behind a router, with a boot loader that does not tell
+    printf '#!/bin/sh\n[ "$1" != bound ] || echo "ip=$ip mask=$subnet gateway=${router%%%% *}" >/run/lease\n' >/run/bound
+    chmod 755 /run/bound
+    udhcpc -i "$card" -f -q -n -C -t 20 -s /run/bound && . /run/lease
+fi
 ip address add "$ip/$mask" dev "$card"
 case $gateway in '' | 0.0.0.0) ;; *) ip route add default via "$gateway" ;; esac
 
 secret=$(read_secret)
 nonce=$(cat /proc/sys/kernel/random/uuid)
-hardware=$(sh /hardware.sh; sh /drivers.sh)
-# A switch port may need half a minute until it forwards packets.
-for _ in $(seq 60); do
-    wget -q -O /run/answer --post-data "$hardware" \
-        "$url/start?mac=$mac&nonce=$nonce&proof=$(printf 'start %s' "$nonce" | sign)" && break
-    sleep 1
+
+ask_again() { # REASON: the task needs more cards. They tell their speed only when they are on and have their link.
+    [ "$round" -lt 12 ] || fail "$1"
+    echo 1 >/proc/sys/net/ipv4/conf/all/arp_ignore
+    for path in /sys/class/net/*; do ip link set "${path##*/}" up; done
+    sleep 5
+    again=yes
+}
+
+again=yes round=0
+while [ "$again" ]; do
+    again='' round=$((round + 1))
+    hardware=$(sh /hardware.sh; sh /drivers.sh)
+    # A switch port may need half a minute until it forwards packets.
+    for _ in $(seq 60); do
+        wget -q -O /run/answer --post-data "$hardware" \
+            "$url/start?mac=$mac&nonce=$nonce&proof=$(printf 'start %s' "$nonce" | sign)" && break
+        sleep 1
+    done
+    # The first line proves the rest.
+    tail -n +2 /run/answer >/run/task
+    if [ "$secret" ] && [ "$(head -n 1 /run/answer)" != "$({ echo "$nonce"; cat /run/task; } | sign)" ]; then
+        fail "the task is not from the program that armed it; nothing was changed"
+    fi
+    . /run/task
 done
-# The first line proves the rest.
-tail -n +2 /run/answer >/run/task
-if [ "$secret" ] && [ "$(head -n 1 /run/answer)" != "$({ echo "$nonce"; cat /run/task; } | sign)" ]; then
-    fail "the task is not from the program that armed it; nothing was changed"
-fi
-. /run/task
 reboot -f

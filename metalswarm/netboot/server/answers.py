@@ -1,16 +1,18 @@
-"""Answers of the boot service to machines: what iPXE boots, and what the RAM system does. No I/O."""
+"""Answers of the boot service to machines: what iPXE or GRUB boots, and what the RAM system does. No I/O."""
 
 from __future__ import annotations
 
 import hashlib
 import hmac
+import json
 import re
 import shlex
 from collections.abc import Mapping
 from importlib.resources import files
 
 from metalswarm.host.hardware import Disk, fitting
-from metalswarm.netboot.server.fit import refuse_disk, refuse_drivers
+from metalswarm.host.network_plan import choose_cards, network_document
+from metalswarm.netboot.server.fit import choose_layout, refuse_disk, refuse_drivers, refuse_image, refuse_small
 from metalswarm.netboot.server.image import DiskImage
 from metalswarm.netboot.server.machine import Machine, parse_machine
 from metalswarm.netboot.task import InstallTask
@@ -24,6 +26,7 @@ __all__ = [
     "boot_script",
     "choose_disks",
     "end_script",
+    "grub_script",
     "machine_script",
     "parse_machine",
     "prove",
@@ -59,6 +62,25 @@ def boot_script(url: str, *, armed: bool, ended: bool, maker: str) -> str:
     )
 
 
+_GRUB = """\
+smbios --type 1 --get-string 4 --set maker
+linux {files}/kernel metalswarm.url={url} metalswarm.mac=$net_default_mac metalswarm.ip=$net_default_ip \
+metalswarm.mask={mask} scsi_mod.scan=sync console=tty0 console=ttyS0,115200 panic=30 quiet
+if [ "$maker" = QEMU ]; then initrd {files}/ram; else initrd {files}/ram {files}/drivers; fi
+boot
+"""
+
+
+def grub_script(url: str, *, armed: bool, ended: bool, mask: str) -> str:
+    """Return the script for GRUB; see :func:`boot_script`.
+
+    :param mask: of the machine's network, which GRUB does not tell. Without it, the RAM system asks DHCP again.
+    """
+    if ended or not armed:
+        return boot_script(url, armed=armed, ended=ended, maker="").removeprefix("#!ipxe\n")
+    return _GRUB.format(url=url, files=f"(http,{url.removeprefix('http://')})/ram", mask=mask)
+
+
 def prove(secret: str, text: str) -> str:
     """Return the proof that somebody who knows the secret has written the text; empty without a secret."""
     return hmac.new(bytes.fromhex(secret), text.encode(), hashlib.sha256).hexdigest() if secret else ""
@@ -80,12 +102,27 @@ def machine_script(
             return _step("inspect.sh")
         if not digests:
             raise ValueError(f"the boot host does not have {system.url}; nothing was changed")
-        disk, doomed = choose_disks(task, machine)
+        if task.storage:
+            disks, data = choose_layout(task.storage, machine.disks)
+            disk, doomed = disks[0], _doomed(task, machine)
+        else:
+            disk, doomed = choose_disks(task, machine)
+            disks, data = [disk], []
         if image:
-            refuse_disk(image, disk, uefi=machine.uefi)
-            refuse_drivers(image.drivers, machine.drivers, (disk.name, machine.card))
+            refuse_image(image, task)
+            if task.storage:
+                refuse_small(image, disks)
+            else:
+                refuse_disk(image, disk, uefi=machine.uefi)
+            refuse_drivers(image.drivers, machine.drivers, (*(each.name for each in (*disks, *data)), machine.card))
     except ValueError as why:
         return f"fail {shlex.quote(str(why))}\n"
+    try:
+        network = task.network and network_document(
+            task.network, choose_cards(task.network, machine.nics, machine.booted)
+        )
+    except ValueError as why:
+        return f"ask_again {shlex.quote(f'{why}. Nothing was changed')}\n"
     values = {
         "source": system.url.rpartition("/")[2] or system.url,
         "folder": system.folder,
@@ -107,17 +144,28 @@ def machine_script(
         "digest": digests["disk.zst"],
         "user_data": task.user_data,
         "meta_data": f"instance-id: {task.id}",
-        "network_config": task.network_config,
+        "network_config": json.dumps(network, indent=2) if network else task.network_config,
     }
     if image:
-        kept = (f"/dev/{each.name}" for each in machine.disks if each != disk)
+        kept = (f"/dev/{each.name}" for each in machine.disks if each not in (*disks, *data))
         values |= {
             "packages": digests.get("packages.tar", ""),
             "root": str(image.root),
             "names": "\n".join(image.names),
             "others": " ".join(each for each in kept if each not in doomed),
         }
-    return _assignments(values) + _step("common.sh") + _step("others.sh") + _step("packages.sh") + _step("install.sh")
+    steps = ["common.sh", "others.sh", "packages.sh", "seed.sh", "layout.sh" if task.storage else "install.sh"]
+    if task.storage and image:
+        values |= {
+            "disks": " ".join(f"/dev/{each.name}" for each in disks),
+            "data": " ".join(f"/dev/{each.name}" for each in data),
+            "data_root": task.data_root,
+            "root_start": str(image.root_start),
+            "root_size": str(image.root_size),
+            "layout": digests["layout.tar"],
+            "tool": _step("metalswarm-disks.sh"),
+        }
+    return _assignments(values) + "".join(map(_step, steps))
 
 
 # The card that booted is the one that reaches the answer file.
@@ -177,13 +225,22 @@ def choose_disks(task: InstallTask, machine: Machine) -> tuple[Disk, list[str]]:
         if named:
             present += f". To name one, add `hosts: {{{task.host}: {{disk: {{id: {named}}}}}}}` to the stack file"
         raise ValueError(f"{why}. Nothing was changed. Present: {present}")
+    return found[0], _doomed(task, machine)
+
+
+def _doomed(task: InstallTask, machine: Machine) -> list[str]:
     doomed: dict[str, None] = {}
     for spec in task.wipe:
-        fit = fitting(spec, machine.disks)
+        is_system = task.storage is not None and spec == task.storage.system
+        fit = (
+            choose_layout(task.storage, machine.disks)[0]
+            if task.storage and is_system
+            else fitting(spec, machine.disks)
+        )
         if not spec.count.fits(len(fit)):
             raise ValueError(f"{len(fit)} disks fit `wipe: {spec}`; nothing was changed")
         doomed |= {f"/dev/{disk.name}": None for disk in fit}
-    return found[0], list(doomed)
+    return list(doomed)
 
 
 def _refuse_other_machine(task: InstallTask, machine: Machine) -> None:

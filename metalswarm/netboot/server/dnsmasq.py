@@ -10,8 +10,9 @@ from typing import Any
 from metalswarm.netboot.task import PORT
 from metalswarm.settings.installation import BootSpec, Dhcp
 
-__all__ = ["configuration", "find_address", "known_hosts"]
+__all__ = ["SHIM", "configuration", "find_address", "known_hosts"]
 
+SHIM = "shimx64.efi"
 _BIOS, _UEFI = "undionly.kpxe", "snponly.efi"
 _KNOWN = "metalswarm"
 
@@ -59,12 +60,13 @@ dhcp-boot=tag:ipxe,{script},,{address}
 """
 
 
-def configuration(spec: BootSpec, address: IPv4Interface, folder: Path, loaders: Path) -> str:
+def configuration(spec: BootSpec, address: IPv4Interface, folder: Path, loaders: Path, *, signed: bool = False) -> str:
     """Return the text of dnsmasq.conf.
 
     :param address: of the interface, with its network.
     :param folder: of this service.
     :param loaders: with iPXE for each firmware.
+    :param signed: it also has shim and GRUB, which machines with UEFI then get.
     """
     parts = {"none": "", "proxy": _DHCP + _PROXY, "full": _DHCP + _FULL}
     network = IPv4Network(spec.subnet) if spec.subnet else address.network
@@ -80,7 +82,7 @@ def configuration(spec: BootSpec, address: IPv4Interface, folder: Path, loaders:
         address=address.ip,
         script=f"http://{address.ip}:{PORT}/boot.ipxe?mac=${{net0/mac:hexhyp}}&maker=${{manufacturer:uristring}}",
         bios=_BIOS,
-        uefi=_UEFI,
+        uefi=SHIM if signed else _UEFI,
         gateway=f",{spec.gateway}" if spec.gateway else "",
         dns="".join(f",{each}" for each in spec.dns),
     )

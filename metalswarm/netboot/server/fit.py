@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from fnmatch import fnmatchcase
 
-from metalswarm.host.hardware import Disk
+from metalswarm.host.hardware import Disk, fitting
 from metalswarm.netboot.server.image import DiskImage, Drivers
 from metalswarm.netboot.server.machine import Driver
+from metalswarm.netboot.task import InstallTask
+from metalswarm.settings.layout import StorageSpec
 from metalswarm.settings.requirements import spell_size
 
-__all__ = ["lacks", "refuse_disk", "refuse_drivers"]
+__all__ = ["choose_layout", "lacks", "refuse_disk", "refuse_drivers", "refuse_image", "refuse_small"]
 
 _SEED = 18 * 2**20
 """Room that install.sh takes at the end of the disk."""
+_LAYOUT = 2**30
+"""Room that layout.sh takes for boot partitions, the array's header and packages."""
 _MBR_LIMIT = 2**32 * 512
 _WILD = re.compile(r"[*?[]")
 
@@ -45,6 +49,44 @@ def refuse_disk(image: DiskImage, disk: Disk, *, uefi: bool | None) -> None:
             "the image has no boot loader for BIOS, and this machine boots with BIOS",
             "take another image, or set `boot_mode: uefi` for the pool",
         )
+
+
+def choose_layout(storage: StorageSpec, disks: Sequence[Disk]) -> tuple[list[Disk], list[Disk]]:
+    """Return the disks for the system and those for Docker. A disk that fits both is Docker's.
+
+    :raises ValueError: the numbers differ from the settings.
+    """
+    data = fitting(storage.docker, disks) if storage.docker else []
+    system = [disk for disk in fitting(storage.system, disks) if disk not in data]
+    for key, wanted, found in (("docker", storage.docker, data), ("system", storage.system, system)):
+        if wanted and not wanted.count.fits(len(found)):
+            present = ", ".join(disk.describe() for disk in disks) or "no disk"
+            why = f"{len(found)} disks fit `storage.{key}`, and {wanted.count.spell()} must"
+            raise _refusal(why, f"correct the selector. Present: {present}")
+    return system, data
+
+
+def refuse_image(image: DiskImage, task: InstallTask) -> None:
+    """Refuse an image that cannot have the task's `storage` or `network`.
+
+    :raises ValueError: with the reason and the next step.
+    """
+    step = "take Debian's image, or an installer with an answer file"
+    if task.storage and (image.release.id != "debian" or not image.root):
+        raise _refusal("`storage` needs an image of Debian with its system on ext4", step)
+    if task.network and not image.netplan:
+        raise _refusal("`network` needs an image with netplan", step)
+
+
+def refuse_small(image: DiskImage, disks: Iterable[Disk]) -> None:
+    """Refuse disks that are too small for `storage`.
+
+    :raises ValueError: with the sizes and the next step.
+    """
+    needed = image.root_size + _LAYOUT
+    for disk in (disk for disk in disks if disk.size < needed):
+        why = f"{disk.describe()} is too small for the system, which needs {spell_size(needed)}"
+        raise _refusal(why, "choose other disks by `storage.system`")
 
 
 def _refusal(why: str, next_step: str) -> ValueError:

@@ -11,7 +11,9 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-__all__ = ["DiskImage", "Drivers", "Release", "read_drivers", "read_image"]
+__all__ = ["FORMAT", "DiskImage", "Drivers", "Release", "read_drivers", "read_image"]
+
+FORMAT = 2
 
 _SECTOR = 512
 _BOOT_CODE = 440
@@ -59,6 +61,9 @@ class DiskImage:
     :ivar names: UUIDs of its disk, partitions and file systems, and labels of its file systems.
     :ivar root: number of the partition with the system; 0 if packages cannot be added there, because it is no ext4.
     :ivar drivers: empty if they are not known.
+    :ivar root_start, root_size: of that partition, in bytes.
+    :ivar netplan: it has netplan, without which cloud-init silently creates no bond or VLAN.
+    :ivar format: of this description. One with a lower number lacks fields.
     """
 
     size: int
@@ -70,6 +75,10 @@ class DiskImage:
     root: int = 0
     release: Release = Release()
     drivers: Drivers = Drivers()
+    root_start: int = 0
+    root_size: int = 0
+    netplan: bool = False
+    format: int = 1
 
 
 def read_image(disk: Path, apt: Path) -> DiskImage:
@@ -100,6 +109,10 @@ def read_image(disk: Path, apt: Path) -> DiskImage:
         root=_number(root) if root and "TYPE=ext4" in _probe(disk, root) else 0,
         release=_read_release(files, place, apt) if place else Release(),
         drivers=_drivers_of(files, place) if place else Drivers(),
+        root_start=root["start"] * _SECTOR if root else 0,
+        root_size=root["size"] * _SECTOR if root else 0,
+        netplan=bool(place) and "netplan" in files.list(f"{place}/usr/sbin"),
+        format=FORMAT,
     )
 
 

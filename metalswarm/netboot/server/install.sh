@@ -40,17 +40,7 @@ add_seed() { # a small partition at the end of the disk, from which cloud-init l
     mkdosfs -n CIDATA "$seed" >/run/error 2>&1 || fail "cannot format $seed: $(cat /run/error)"
     mkdir -p /seed
     mount -t vfat "$seed" /seed || fail "cannot mount $seed"
-    ssh-keygen -q -t ed25519 -N '' -C "$name" -f /run/key
-    printf '%s\n' "$meta_data" >/seed/meta-data
-    printf '%s\n' "$network_config" | sed "s/{mac}/$mac/g" >/seed/network-config
-    # cloud-init would make new host keys. The machine gets the one whose public half is reported here.
-    {
-        printf '%s\n' "$user_data"
-        echo 'ssh_keys:'
-        echo '  ed25519_private: |'
-        sed 's/^/    /' /run/key
-        echo "  ed25519_public: $(cat /run/key.pub)"
-    } >/seed/user-data
+    write_seed /seed
     umount /seed
 }
 

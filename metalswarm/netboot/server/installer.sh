@@ -3,9 +3,11 @@
 
 fetch "$folder/kernel" "$kernel" /run/kernel
 fetch "$folder/initrd" "$initrd" /run/initrd
+load() { kexec "$@" --load /run/kernel --initrd=/run/initrd --command-line="$arguments" 2>/run/error; }
+# With Secure Boot, only the second way is allowed, and only for a kernel that the boot host's distribution has signed.
+load || load --kexec-file-syscall ||
+    fail "cannot start the installer: $(cat /run/error); the disks were not changed. Next: if Secure Boot is on, switch it off"
 erase_disks $wipe
-kexec --load /run/kernel --initrd=/run/initrd --command-line="$arguments" 2>/run/error ||
-    fail "cannot start the installer: $(cat /run/error)"
 report installing "with the answer file"
 ip link set "$card" down
 kexec --exec

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from metalswarm.host.hardware import Disk, known_serial, parse_disks
+from metalswarm.host.hardware import Disk, Nic, known_serial, parse_disks, parse_nics
 
 __all__ = ["Driver", "Machine", "parse_machine"]
 
@@ -41,6 +41,7 @@ class Machine:
     uefi: bool | None = None
     drivers: tuple[Driver, ...] = ()
     firmware: tuple[str, ...] = ()
+    nics: tuple[Nic, ...] = ()
 
 
 def parse_machine(text: str, booted: str = "") -> Machine:
@@ -64,4 +65,5 @@ def parse_machine(text: str, booted: str = "") -> Machine:
         uefi=mode[0] == "uefi" if mode else None,
         drivers=tuple(Driver(*value.split("|", 2)) for value in found.get("driver", ())),
         firmware=tuple(found.get("firmware", ())),
+        nics=tuple(nic for nic in parse_nics(found.get("nic", ())) if nic.mac not in found.get("usb_link", ())),
     )

@@ -1,21 +1,26 @@
-"""Packages that an image needs on real servers: a kernel with all drivers, and firmware."""
+"""Packages that an image needs on real servers: a kernel with all drivers, firmware, and mdadm."""
 
 from __future__ import annotations
 
 import hashlib
 import json
 import sys
+import tarfile
 import tempfile
+from collections.abc import Sequence
 from pathlib import Path
 
 from metalswarm.netboot.server.command import run
 from metalswarm.netboot.server.image import DiskImage, Drivers, Release, read_drivers
 from metalswarm.settings.codec import decode, encode
 
-__all__ = ["FIRMWARE", "PACKAGES", "choose_sources", "fetch_packages"]
+__all__ = ["FIRMWARE", "LAYOUT", "PACKAGES", "choose_sources", "fetch_layout_packages", "fetch_packages", "own_apt"]
 
 PACKAGES = "packages.tar"
 """File with the packages in the folder of an image."""
+LAYOUT = "layout.tar"
+"""File with the packages that `storage` needs, and the image lacks."""
+_FOR_LAYOUT = ("e2fsprogs", "fdisk", "grub-efi-amd64-signed", "grub-pc-bin", "grub2-common", "mdadm", "shim-signed")
 
 FIRMWARE = tuple(
     f"firmware-{name}"
@@ -58,44 +63,79 @@ def fetch_packages(folder: Path, image: DiskImage) -> Drivers:
     )
 
 
+def fetch_layout_packages(folder: Path, image: DiskImage) -> None:
+    """Fetch :data:`LAYOUT` with its digest into the folder of an image, once.
+
+    :raises SystemExit: apt failed.
+    """
+    if not (folder / f"{LAYOUT}.sha512").exists():
+        with tempfile.TemporaryDirectory(dir=folder) as work:
+            options = _image_apt(Path(work), folder, image.release)
+            _store(_download(Path(work), [*options, "--no-upgrade"], _FOR_LAYOUT), folder / LAYOUT)
+
+
+def own_apt(work: Path, release: Release, keys: Path, status: Path) -> list[str]:
+    """Fetch the package lists of a release into a folder, and return the options with which apt uses them.
+
+    :param status: list of the packages that count as installed.
+    """
+    for part in ("lists/partial", "archives/partial"):
+        (work / part).mkdir(parents=True, exist_ok=True)
+    form = f"deb [arch=amd64 signed-by={keys}] {{}} {{}} {_COMPONENTS[release.id]}\n"
+    shown = run("apt-get", "indextargets", "--format", _TARGETS, "Created-By: Packages")
+    (work / "sources.list").write_text("".join(form.format(*source) for source in choose_sources(shown, release)))
+    options = [
+        f"-oDir::Etc::SourceList={work}/sources.list",
+        "-oDir::Etc::SourceParts=/dev/null",
+        f"-oDir::State::Lists={work}/lists",
+        f"-oDir::State::Status={status}",
+        f"-oDir::Cache={work}",
+        "-oAPT::Sandbox::User=root",
+        "-oDebug::NoLocking=1",
+    ]
+    run("apt-get", "-qq", *options, "update")
+    return options
+
+
+def _image_apt(work: Path, folder: Path, release: Release) -> list[str]:
+    # The image's own list of packages, so that apt fetches only what is missing there.
+    return own_apt(work, release, folder / "apt/keys.gpg", folder / "apt/status")
+
+
+def _download(work: Path, options: Sequence[str], wanted: Sequence[str]) -> list[Path]:
+    run("apt-get", "-qq", *options, "--yes", "--download-only", "--no-install-recommends", "install", *wanted)
+    return sorted((work / "archives").glob("*.deb"))
+
+
+def _store(packages: Sequence[Path], target: Path) -> None:
+    """Write packages as one archive, and then its digest."""
+    new = target.with_name(f".{target.name}.new")
+    with tarfile.open(new, "w") as archive:
+        for package in packages:
+            archive.add(package, package.name)
+    with new.open("rb") as content:
+        digest = hashlib.file_digest(content, "sha512").hexdigest()
+    new.chmod(0o644)
+    new.replace(target)
+    target.with_name(f"{target.name}.sha512").write_text(digest)
+
+
 def _fetch(folder: Path, release: Release) -> Drivers:
     with tempfile.TemporaryDirectory(dir=folder) as name:
         work = Path(name)
-        for part in ("lists/partial", "archives/partial", "root/usr/lib"):
-            (work / part).mkdir(parents=True)
-        form = f"deb [arch=amd64 signed-by={folder}/apt/keys.gpg] {{}} {{}} {_COMPONENTS[release.id]}\n"
-        shown = run("apt-get", "indextargets", "--format", _TARGETS, "Created-By: Packages")
-        (work / "sources.list").write_text("".join(form.format(*source) for source in choose_sources(shown, release)))
-        # The image's own list of packages, so that apt fetches only what is missing there.
-        options = [
-            f"-oDir::Etc::SourceList={work}/sources.list",
-            "-oDir::Etc::SourceParts=/dev/null",
-            f"-oDir::State::Lists={work}/lists",
-            f"-oDir::State::Status={folder}/apt/status",
-            f"-oDir::Cache={work}",
-            "-oAPT::Sandbox::User=root",
-            "-oDebug::NoLocking=1",
-        ]
-        run("apt-get", "-qq", *options, "update")
+        options = _image_apt(work, folder, release)
         known = run("apt-cache", *options, "pkgnames", "firmware-").split()
-        wanted = [_KERNELS[release.id], *(name for name in FIRMWARE if name in known)]
-        run("apt-get", "-qq", *options, "--yes", "--download-only", "--no-install-recommends", "install", *wanted)
-        packages = sorted((work / "archives").glob("*.deb"))
+        packages = _download(work, options, [_KERNELS[release.id], *(name for name in FIRMWARE if name in known)])
         if not packages:
             return Drivers()
+        (work / "root/usr/lib").mkdir(parents=True)
         (work / "root/lib").symlink_to("usr/lib")
         for package in packages:
             unpack = 'dpkg-deb --fsys-tarfile "$1" | tar -x --keep-directory-symlink -C "$2"'
             run("sh", "-c", unpack, "sh", str(package), str(work / "root"))
         for kernel in (work / "root/lib/modules").glob("*"):
             run("depmod", "-b", str(work / "root"), kernel.name)
-        tar = work / PACKAGES
-        run("tar", "-c", "-f", str(tar), "-C", str(work / "archives"), *(package.name for package in packages))
-        with tar.open("rb") as content:
-            digest = hashlib.file_digest(content, "sha512").hexdigest()
-        tar.chmod(0o644)
-        tar.replace(folder / PACKAGES)
-        (folder / f"{PACKAGES}.sha512").write_text(digest)
+        _store(packages, folder / PACKAGES)
         return read_drivers(work / "root")
 
 

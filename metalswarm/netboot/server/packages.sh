@@ -10,32 +10,45 @@ add_packages() { # from /run/packages
     done
     target=/dev/${target##*/}
     wait_for_block "$target"
-    # Status 1 means that errors were corrected.
-    e2fsck -f -p "$target" >/run/error 2>&1 || [ $? = 1 ] || fail "cannot check $target: $(tail -n 3 /run/error)"
-    resize2fs "$target" >/run/error 2>&1 || fail "cannot enlarge $target: $(tail -n 3 /run/error)"
-    mkdir -p /run/new
-    mount -t ext4 "$target" /run/new || fail "cannot mount $target"
-    for folder in dev proc sys; do mount -o bind "/$folder" "/run/new/$folder"; done
-    mount -t tmpfs run /run/new/run
-    mkdir /run/new/run/packages
+    mount_new "$target"
     report adding "drivers and firmware"
-    # No service may start here.
+    install_packages /run/packages || fail "cannot add drivers to the new system: $(tail -n 3 /run/error)"
+    unmount_new
+}
+
+mount_new() { # DEVICE: enlarges the new system's file system, and mounts it for a chroot at /run/new
+    # Status 1 means that errors were corrected.
+    e2fsck -f -p "$1" >/run/error 2>&1 || [ $? = 1 ] || fail "cannot check $1: $(tail -n 3 /run/error)"
+    resize2fs "$1" >/run/error 2>&1 || fail "cannot enlarge $1: $(tail -n 3 /run/error)"
+    mkdir -p /run/new
+    mount -t ext4 "$1" /run/new || fail "cannot mount $1"
+    for place in dev proc sys; do mount -o bind "/$place" "/run/new/$place"; done
+    mount -t tmpfs run /run/new/run
+}
+
+install_packages() { # ARCHIVE...: no service may start here
+    mkdir -p /run/new/var/tmp/packages
+    has_kernel=$(ls /run/packages 2>/dev/null)
+    for archive; do
+        chroot /run/new tar -x -C /var/tmp/packages <"$archive" 2>/run/error && rm "$archive" || return
+    done
     chroot /run/new /bin/sh -euc '
         mount -a
-        mkdir -p /var/tmp/packages
-        tar -x -C /var/tmp/packages
         printf "#!/bin/sh\nexit 101\n" >/usr/sbin/policy-rc.d
         chmod 755 /usr/sbin/policy-rc.d
         export DEBIAN_FRONTEND=noninteractive LC_ALL=C
-        dpkg --unpack /var/tmp/packages/*.deb
+        set -- /var/tmp/packages/*.deb
+        [ ! -e "$1" ] || dpkg --force-unsafe-io --unpack "$@"
         dpkg --configure --pending
         # These kernels have few drivers, and the boot loader would prefer them.
-        small=$(dpkg-query --show --showformat "\${Package}\n" "linux-image*-cloud-amd64" "linux-image*-kvm" || true)
-        [ ! "$small" ] || dpkg --purge $small
+        if [ "$0" ]; then
+            small=$(dpkg-query --show --showformat "\${Package}\n" "linux-image*-cloud-amd64" "linux-image*-kvm" || true)
+            [ ! "$small" ] || dpkg --purge $small
+        fi
         rm -r /var/tmp/packages /usr/sbin/policy-rc.d
-    ' </run/packages >/run/error 2>&1 ||
-        fail "cannot add drivers to the new system: $(tail -n 3 /run/error)"
-    rm /run/packages
-    # The last mounted first.
-    for folder in $(cut -d ' ' -f 2 /proc/mounts | grep '^/run/new' | sort -r); do umount "$folder"; done
+    ' "$has_kernel" >/run/error 2>&1 </dev/null
+}
+
+unmount_new() { # the last mounted first
+    for place in $(cut -d ' ' -f 2 /proc/mounts | grep '^/run/new' | sort -r); do umount "$place"; done
 }

@@ -21,9 +21,10 @@ from pathlib import Path
 from metalswarm.host.hardware import SCRIPT
 from metalswarm.netboot.server.command import run
 from metalswarm.netboot.server.fit import lacks
-from metalswarm.netboot.server.image import DiskImage, read_image
+from metalswarm.netboot.server.image import FORMAT, DiskImage, read_image
 from metalswarm.netboot.server.machine import Machine
-from metalswarm.netboot.server.packages import FIRMWARE, PACKAGES, fetch_packages
+from metalswarm.netboot.server.packages import FIRMWARE, LAYOUT, PACKAGES, fetch_layout_packages, fetch_packages
+from metalswarm.netboot.server.signed import fetch_signed_loaders
 from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.installation import Installer, System
 
@@ -60,6 +61,10 @@ def prepare(root: Path, images: Path) -> None:
         _update_lists()
         _install_packages()
         _fetch_loaders(root / "loaders")
+        try:
+            fetch_signed_loaders(root / "loaders")
+        except SystemExit as error:
+            _say(f"cannot fetch signed boot loaders, so servers may need Secure Boot off: {error}")
         _build_ram_system(root / "ram")
         for data in json.loads(images.read_text()):
             _fetch_image(root / "images", decode(System, data))
@@ -135,7 +140,7 @@ def _fetch_image(folder: Path, image: System) -> None:
     """Download an image, check it, and store it in the form that machines fetch."""
     ready = folder / image.folder
     if (ready / "disk.zst.sha512").exists():
-        if not (ready / _FACTS).exists():
+        if not (ready / _FACTS).exists() or _read_facts(ready).format < FORMAT:
             with tempfile.TemporaryDirectory(dir=folder) as work:
                 run("zstd", "-q", "-d", ready / "disk.zst", "-o", f"{work}/disk")
                 _describe_image(Path(work, "disk"), ready)
@@ -162,6 +167,10 @@ def _fetch_image(folder: Path, image: System) -> None:
         stored.rename(ready)
 
 
+def _read_facts(folder: Path) -> DiskImage:
+    return decode(DiskImage, json.loads((folder / _FACTS).read_text()))
+
+
 def _describe_image(disk: Path, folder: Path) -> None:
     shutil.rmtree(folder / "apt", ignore_errors=True)
     new = folder / f".{_FACTS}.new"
@@ -180,7 +189,7 @@ _fetching = threading.Lock()
 
 
 def system_files(
-    folder: Path, system: System, machine: Machine, say: Callable[[str], None]
+    folder: Path, system: System, machine: Machine, say: Callable[[str], None], *, layout: bool = False
 ) -> tuple[dict[str, str], DiskImage | None]:
     """Return the SHA-512 of the files that a machine needs, by name, and what the image will have with them.
 
@@ -188,6 +197,7 @@ def system_files(
     for an image are fetched when the first machine needs them.
 
     :param say: called before packages are fetched.
+    :param layout: the machine has `storage`.
     :raises SystemExit: a download failed.
     """
     here, image, names = folder / system.folder, None, ["kernel", "initrd"]
@@ -196,7 +206,7 @@ def system_files(
             for name, path in zip(names, _KERNELS[system.installer], strict=True):
                 _refresh(here / name, f"{system.url}/{path}")
         elif (here / _FACTS).exists():
-            image, names = decode(DiskImage, json.loads((here / _FACTS).read_text())), ["disk.zst"]
+            image, names = _read_facts(here), ["disk.zst"]
             if missing := ", ".join(lacks(image.drivers, machine.drivers, machine.firmware)):
                 say(f"the boot host fetches what the image lacks: {missing}")
                 try:
@@ -205,6 +215,9 @@ def system_files(
                     why = f"the image lacks {missing}, and the boot host cannot fetch it; nothing was changed"
                     sys.exit(f"{why}: {error}\nNext: correct the apt sources of the boot host, or take another image")
                 names.append(PACKAGES)
+            if layout and image.release.id == "debian":
+                fetch_layout_packages(here, image)
+                names.append(LAYOUT)
     files = {name: here / f"{name}.sha512" for name in names}
     return {name: file.read_text() for name, file in files.items() if file.exists()}, image
 

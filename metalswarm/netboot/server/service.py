@@ -28,14 +28,23 @@ import time
 from collections.abc import Iterator
 from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 from socketserver import TCPServer
 from urllib.parse import parse_qs, urlsplit
 
-from metalswarm.netboot.server.answers import answer_file, boot_script, end_script, machine_script, parse_machine, prove
+from metalswarm.netboot.server.answers import (
+    answer_file,
+    boot_script,
+    end_script,
+    grub_script,
+    machine_script,
+    parse_machine,
+    prove,
+)
 from metalswarm.netboot.server.child import Dnsmasq, port_holders
 from metalswarm.netboot.server.dhcp import listen, record_requests
-from metalswarm.netboot.server.dnsmasq import configuration, find_address
+from metalswarm.netboot.server.dnsmasq import SHIM, configuration, find_address
 from metalswarm.netboot.server.prepare import system_files
 from metalswarm.netboot.task import ARMED_SECONDS, PORT, Event, InstallTask
 from metalswarm.settings.codec import decode
@@ -125,6 +134,8 @@ class _Handler(BaseHTTPRequestHandler):
         id_, _, part = rest.partition("/")
         if first == "boot.ipxe":
             self._boot(query)
+        elif first == "boot.grub":
+            self._boot({"mac": id_.replace(":", "-")}, grub=True)
         elif first == "answers":
             self._answers(id_, part)
         elif first == "installed":
@@ -146,14 +157,19 @@ class _Handler(BaseHTTPRequestHandler):
         else:
             self._reply("", 404)
 
-    def _boot(self, query: dict[str, str]) -> None:
+    def _boot(self, query: dict[str, str], *, grub: bool = False) -> None:
         tasks, mac = self.server.tasks, query.get("mac", "")
         found = [task for task in tasks.of(mac) if task.id not in self.server.refused.get(mac, ())]
         ended = any(tasks.has(task, Event.STARTED, Event.FAILED) for task in found)
         for task in found if not ended else ():
             if task.macs:
                 tasks.note(task, Event.BOOTED, "the boot loader runs")
-        self._reply(boot_script(self.server.url, armed=bool(found), ended=ended, maker=query.get("maker", "")))
+        if grub:
+            network = self.server.network
+            mask = str(network.netmask) if network and IPv4Address(self.client_address[0]) in network else ""
+            self._reply(grub_script(self.server.url, armed=bool(found), ended=ended, mask=mask))
+        else:
+            self._reply(boot_script(self.server.url, armed=bool(found), ended=ended, maker=query.get("maker", "")))
 
     def _start(self, query: dict[str, str], hardware: str) -> None:
         """Answer with the machine's script. Its first line proves the rest."""
@@ -177,7 +193,8 @@ class _Handler(BaseHTTPRequestHandler):
         machine, images = parse_machine(hardware, mac), self.server.folder.parent / "images"
         try:
             say = partial(tasks.note, task, "preparing")
-            digests, image = system_files(images, task.system, machine, say) if task.system else ({}, None)
+            files = partial(system_files, images, layout=task.storage is not None)
+            digests, image = files(task.system, machine, say) if task.system else ({}, None)
         except SystemExit as error:
             script = f"fail {shlex.quote(str(error))}\n"
         else:
@@ -260,9 +277,9 @@ class _Server(ThreadingHTTPServer):
         """Bind without looking up this host's name, which takes long in a network without DNS."""
         TCPServer.server_bind(self)
 
-    def __init__(self, folder: Path, address: str) -> None:
+    def __init__(self, folder: Path, address: str, network: IPv4Network | None = None) -> None:
         super().__init__((address, PORT), _Handler)
-        self.folder = folder
+        self.folder, self.network = folder, network
         self.tasks = _Tasks(folder)
         self.starting = threading.Lock()
         # Tasks whose secret a machine does not know, by MAC. They do not boot it again.
@@ -283,9 +300,10 @@ def serve(folder: Path, *, until_eof: bool) -> None:
     if address is None:
         sys.exit(f"interface {spec.interface} has no IPv4 address {f'in {spec.subnet}' if spec.subnet else ''}")
     settings = folder / "dnsmasq.conf"
-    settings.write_text(configuration(spec, address, folder, folder.parent / "loaders"))
+    loaders = folder.parent / "loaders"
+    settings.write_text(configuration(spec, address, folder, loaders, signed=(loaders / SHIM).exists()))
     try:
-        server = _Server(folder, str(address.ip))
+        server = _Server(folder, str(address.ip), address.network)
     except OSError as error:
         sys.exit(f"cannot listen at {address.ip} port {PORT}/tcp: {error.strerror}{port_holders()}")
     dnsmasq = Dnsmasq(settings, folder / "dnsmasq.log")

@@ -1,0 +1,248 @@
+"""Network change on a running host, which rolls back by itself unless it is confirmed in time."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from importlib.resources import files
+from ipaddress import ip_interface
+from typing import Any
+
+import yaml
+
+from metalswarm.actions import Action, Verb
+from metalswarm.context import Context
+from metalswarm.errors import SILENT, HostError, HostFault, PlanRefused
+from metalswarm.host.facts import observe_facts
+from metalswarm.host.firewall import was_ready
+from metalswarm.host.hardware import Nic, is_nic
+from metalswarm.host.network_plan import choose_cards, network_document
+from metalswarm.settings.access import Access
+from metalswarm.settings.layout import NetworkSpec
+from metalswarm.ssh.session import Ssh
+from metalswarm.wait import Pending, wait_until
+
+__all__ = ["NetworkChange", "change_network", "plan_network"]
+
+_FILE = "/etc/netplan/50-cloud-init.yaml"
+_TRIAL = "/run/metalswarm-network.sh"
+_STATE = f"[ ! -e {_TRIAL} ] || exec sh {_TRIAL} state; echo none"
+# Seconds for one connection attempt, and for a card to get its link.
+_LOOK_SECONDS, _LINK_SECONDS = 10.0, 30.0
+# Bytes of the IPv4 and ICMP headers.
+_HEADERS = 28
+_PEERS = 4
+
+
+@dataclass(frozen=True)
+class NetworkChange:
+    """The netplan documents of a host before and after a change."""
+
+    old: Mapping[str, Any]
+    new: Mapping[str, Any]
+
+    @property
+    def links(self) -> list[str]:
+        """VLANs and bonds of both, in the order of their removal."""
+        names = (name for kind in ("vlans", "bonds") for each in (self.old, self.new) for name in each.get(kind, ()))
+        return list(dict.fromkeys(names))
+
+
+def plan_network(ctx: Context, ssh: Ssh, wanted: NetworkSpec) -> NetworkChange | None:
+    """Compare a host's configuration with the wanted one. None if they are the same.
+
+    :raises PlanRefused: the host has another kind of configuration, or its cards do not match.
+    """
+    host = ssh.access.host
+    old = (yaml.safe_load(ssh.read(_FILE) or b"") or {}).get("network") or {}
+    cards = sorted((old.get("ethernets") or {}).items())
+    macs = [mac for _, card in cards if (mac := str(card.get("match", {}).get("macaddress", "")).lower())]
+    if macs and _still_fit(wanted, macs, observe_facts(ssh).nics):
+        new = network_document(wanted, macs)
+        if new == old:
+            return None
+    else:
+        new = {}
+    others = ssh.script(f"ls /etc/netplan/*.yaml 2>/dev/null | grep -vxF {_FILE} || true").stdout.split()
+    if others or not macs:
+        raise PlanRefused(
+            "its network was not configured by Metalswarm's installation, so it is not changed",
+            host=host,
+            seen=f"netplan also reads {', '.join(others)}" if others else f"{_FILE} names no card by its MAC",
+            next_step=f"remove `network` from the pool of {host} in the stack file; or increase its `generation`, "
+            "which reinstalls it and erases its disks",
+        )
+    return NetworkChange(old, new or network_document(wanted, _await_cards(ctx, ssh, wanted, macs[0])))
+
+
+def _still_fit(wanted: NetworkSpec, macs: list[str], cards: tuple[Nic, ...]) -> bool:
+    """Return True if the configured cards can stay. One without a link has no speed to compare."""
+    if wanted.nics is None:
+        return len(macs) == 1
+    nics = wanted.nics
+    fit = [
+        card for card in cards if card.mac in macs and is_nic(nics if card.speed else replace(nics, speed=None), card)
+    ]
+    return len(fit) == len(macs) and nics.count.fits(len(macs))
+
+
+def _await_cards(ctx: Context, ssh: Ssh, wanted: NetworkSpec, first: str) -> list[str]:
+    """Choose the cards. An unused one tells its speed only after it is switched on."""
+    if wanted.nics and wanted.nics.speed:
+        ssh.script('for card in /sys/class/net/*; do [ ! -e "$card/device" ] || ip link set "${card##*/}" up; done')
+
+    def probe() -> list[str] | Pending:
+        facts = observe_facts(ssh)
+        try:
+            return choose_cards(wanted, [card for card in facts.nics if card.mac in facts.own_macs], first)
+        except ValueError as why:
+            return Pending(str(why))
+
+    return wait_until(
+        "its network cards match",
+        probe,
+        deadline=ctx.run.deadline(_LINK_SECONDS),
+        fail=lambda _, seen: PlanRefused(
+            "its network is not changed, because its cards do not match",
+            seen=seen,
+            next_step="correct `network.nics` of its pool in the stack file, or its cables",
+        ),
+        interval=2,
+        host=ssh.access.host,
+    )
+
+
+def change_network(ctx: Context, access: Access, change: NetworkChange) -> None:
+    """Apply a configuration, and keep it if a new SSH connection and full-size packets to a peer work with it.
+
+    :raises HostError: it was not confirmed, and the host has its old configuration again.
+    """
+    host, limits = access.host, ctx.fleet.deadlines
+    _await_no_trial(ctx, access)
+    peer, networks = _find_peer(ctx, host)
+    ssh = ctx.ssh.connect(access, deadline=ctx.run.deadline(limits.ssh))
+    ssh.write(_TRIAL, files(__package__).joinpath("network_trial.sh").read_text(), mode=0o600)
+    ctx.run.progress(f"{host}: changing its network; it rolls back after {limits.network:.0f} s unless confirmed")
+    ctx.run.record(Action(Verb.CHANGE_NETWORK, host))
+    deadline = ctx.run.deadline(limits.network)
+    document = json.dumps({"network": change.new}, indent=2)
+    ssh.run(["sh", _TRIAL, "try", f"{limits.network:.0f}", " ".join(change.links)], stdin=document)
+    lost = ""
+
+    def confirm() -> bool | Pending:
+        nonlocal lost
+        fresh, state = _look(ctx, access)
+        if fresh is None or state != "applied":
+            return False if state == "none" else Pending(lost or state)
+        if lost := next((why for target in _targets(fresh, networks) if (why := _ping(fresh, peer, *target))), ""):
+            return Pending(lost)
+        return fresh.run(["sh", _TRIAL, "keep"], check=False).rc == 0
+
+    def refusal(_: str, seen: str) -> HostError:
+        return HostError(
+            "the new network configuration did not work, and the host has rolled it back",
+            fault=HostFault.NOT_READY,
+            host=host,
+            seen=lost or f"no new SSH connection within {limits.network:.0f} s: {seen}",
+            next_step="correct or revert `network` of its pool in the stack file; or configure the switch for it",
+        )
+
+    try:
+        if not wait_until(
+            "its new network is confirmed", confirm, deadline=deadline, fail=refusal, interval=2, host=host
+        ):
+            raise refusal("", "the trial has ended")
+    except HostError:
+        _await_no_trial(ctx, access)
+        raise
+
+
+def _look(ctx: Context, access: Access) -> tuple[Ssh | None, str]:
+    """Return a new connection and the state of the trial, or None and the reason."""
+    ctx.ssh.forget(access.host)
+    try:
+        ssh = ctx.ssh.connect(access, deadline=ctx.run.deadline(_LOOK_SECONDS).look(_LOOK_SECONDS))
+        return ssh, ssh.script(_STATE).stdout.strip()
+    except HostError as error:
+        if error.fault not in SILENT:
+            raise
+        return None, error.seen or error.what
+
+
+def _await_no_trial(ctx: Context, access: Access) -> None:
+    """Wait until the host answers with its lasting configuration. A killed run may have left a trial."""
+    wait_until(
+        "it answers with its old network configuration",
+        lambda: (state := _look(ctx, access)[1]) == "none" or Pending(state),
+        deadline=ctx.run.deadline(ctx.fleet.deadlines.network + ctx.fleet.deadlines.ssh),
+        fault=HostFault.UNREACHABLE,
+        next_step=f"run `metalswarm power {access.host} cycle`, which boots it with its old network configuration",
+        interval=2,
+        host=access.host,
+    )
+
+
+def _addresses(ssh: Ssh) -> dict[str, int]:
+    """Return the MTU at each IPv4 address of the host's cards, bonds and VLANs."""
+    links = json.loads(ssh.run(["ip", "-json", "-details", "address"]).stdout)
+    return {
+        f"{entry['local']}/{entry['prefixlen']}": link["mtu"]
+        for link in links
+        if link.get("linkinfo", {}).get("info_kind", "bond") in ("bond", "vlan")
+        for entry in link.get("addr_info", ())
+        if entry["family"] == "inet" and entry["scope"] == "global"
+    }
+
+
+def _find_peer(ctx: Context, host: str) -> tuple[str, dict[str, int]]:
+    """Return another host of the pool or cluster with its addresses. One that has the change already is preferred.
+
+    :raises PlanRefused: there are such hosts, and none answers.
+    """
+    own = ctx.fleet.hosts[host]
+    mates = [each for each in ctx.fleet.hosts.values() if each.pool == own.pool or each.cluster == (own.cluster or "")]
+    # Those of the same pool get the same change, so they know its new networks.
+    names = [each.name for each in sorted(mates, key=lambda each: each.pool != own.pool) if was_ready(ctx, each)]
+    names = [name for name in names if name != host]
+    found = {}
+    for name in names:
+        if len(found) == _PEERS:
+            break
+        with suppress(HostError):
+            found[name] = _addresses(ctx.ssh.connect(ctx.access(name), deadline=ctx.run.deadline(_LOOK_SECONDS)))
+            if _has_networks(found[name], own.network):
+                return name, found[name]
+    if names and not found:
+        raise PlanRefused(
+            f"its network is not changed, because no peer answers to test it: {', '.join(names)}",
+            host=host,
+            next_step="run `metalswarm status`, which shows why",
+        )
+    if not found:
+        ctx.run.progress(f"{host}: has no peer, so only SSH confirms its network")
+    return next(iter(found.items()), ("", {}))
+
+
+def _has_networks(addresses: Mapping[str, int], wanted: NetworkSpec | None) -> bool:
+    """Return True if a peer has all VLANs and the MTU of a configuration."""
+    has = {ip_interface(address).network: mtu for address, mtu in addresses.items()}
+    vlans = wanted.vlans if wanted else ()
+    return all(has.get(ip_interface(vlan.address).network, 0) >= vlan.mtu for vlan in vlans) and (
+        wanted is None or max(has.values(), default=0) >= wanted.mtu
+    )
+
+
+def _targets(ssh: Ssh, theirs: Mapping[str, int]) -> Iterator[tuple[str, int]]:
+    """Yield the peer's address and the largest common packet size for each network that both are in."""
+    for own, mtu in _addresses(ssh).items():
+        for other, other_mtu in theirs.items():
+            if ip_interface(other).ip in ip_interface(own).network:
+                yield str(ip_interface(other).ip), min(mtu, other_mtu)
+
+
+def _ping(ssh: Ssh, peer: str, address: str, size: int) -> str:
+    """Return why an unfragmented packet and its answer do not arrive; empty if they do."""
+    done = ssh.run(["ping", "-M", "do", "-s", str(size - _HEADERS), "-c", "1", "-w", "5", address], check=False)
+    return f"packets of {size} bytes do not reach {peer} at {address} {done.stderr}".strip() if done.rc else ""

@@ -1,0 +1,61 @@
+"""Choice of network cards, and the netplan document for them. No I/O; needs the standard library only."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from metalswarm.host.hardware import Nic, is_nic
+from metalswarm.settings.layout import BOND, Bond, NetworkSpec
+
+__all__ = ["choose_cards", "network_document"]
+
+_MODES = {
+    Bond.LACP: {"mode": "802.3ad", "lacp-rate": "fast", "transmit-hash-policy": "layer3+4"},
+    Bond.ACTIVE_BACKUP: {"mode": "active-backup"},
+}
+
+
+def choose_cards(spec: NetworkSpec, cards: Sequence[Nic], first: str) -> list[str]:
+    """Return the MACs of the cards to use.
+
+    :param first: MAC of the card that has the host's address. It must be one of them, and the bond gets its MAC.
+    :raises ValueError: the cards do not match exactly.
+    """
+    if spec.nics is None:
+        return [first]
+    found = [card.mac for card in cards if is_nic(spec.nics, card)]
+    present = ", ".join(f"{card} ({card.mac})" for card in cards)
+    if not spec.nics.count.fits(len(found)):
+        raise ValueError(
+            f"{len(found)} cards fit `network.nics`, and {spec.nics.count.spell()} must. Present: {present}"
+        )
+    if first not in found:
+        raise ValueError(f"`network.nics` leaves out {first}, which has the host's address. Present: {present}")
+    return [first, *sorted(set(found) - {first})]
+
+
+def network_document(spec: NetworkSpec, macs: Sequence[str]) -> dict[str, Any]:
+    """Return the value of netplan's key `network`. Cards are found by MAC, because kernels change their names.
+
+    :param macs: result of :func:`choose_cards`.
+    """
+    # A DHCP server knows the machine by its MAC; systemd would send another identifier.
+    own: dict[str, Any] = {"addresses": [spec.address]} if spec.address else {"dhcp4": True, "dhcp-identifier": "mac"}
+    own |= {"routes": [{"to": "0.0.0.0/0", "via": spec.gateway}]} if spec.gateway else {}
+    own |= {"nameservers": {"addresses": list(spec.dns)}} if spec.dns else {}
+    # A boot must not wait for a member of a bond.
+    each = {"optional": True} if spec.bond else own
+    cards = {f"lan{at}": {"match": {"macaddress": mac}, "mtu": spec.mtu, **each} for at, mac in enumerate(macs)}
+    document: dict[str, Any] = {"version": 2, "ethernets": cards}
+    if spec.bond:
+        parameters = {**_MODES[spec.bond], "mii-monitor-interval": 100}
+        bond = {"interfaces": list(cards), "macaddress": macs[0], "mtu": spec.mtu, "parameters": parameters}
+        document["bonds"] = {BOND: bond | own}
+    if spec.vlans:
+        link = BOND if spec.bond else "lan0"
+        document["vlans"] = {
+            vlan.name: {"id": vlan.id, "link": link, "mtu": vlan.mtu, "addresses": [vlan.address]}
+            for vlan in spec.vlans
+        }
+    return document

@@ -1,0 +1,47 @@
+"""Rolling changes of a host's system: network, package upgrade and BIOS settings, with one drain and one reboot."""
+
+from __future__ import annotations
+
+from metalswarm.actions import Action, Verb
+from metalswarm.context import Context
+from metalswarm.host.facts import observe_facts
+from metalswarm.host.network import change_network, plan_network
+from metalswarm.host.reboot import reboot
+from metalswarm.host.spec import ReadySpec
+from metalswarm.host.upgrade import is_upgraded, note_upgraded, upgrade_packages
+from metalswarm.locks import Disrupt
+from metalswarm.settings.access import Access
+from metalswarm.ssh.session import Ssh
+
+__all__ = ["change_system"]
+
+
+def change_system(ctx: Context, access: Access, spec: ReadySpec, *, disrupt: Disrupt) -> None:
+    """Make the changes that the host does not have yet. Everything that can refuse is checked before the drain.
+
+    :param disrupt: entered before the first change.
+    """
+    if not (spec.network or spec.upgrade or spec.bios):
+        return
+
+    def connect() -> Ssh:
+        return ctx.ssh.connect(access, deadline=ctx.run.deadline(ctx.fleet.deadlines.ssh))
+
+    network = plan_network(ctx, connect(), spec.network) if spec.network else None
+    upgrade = spec.upgrade and not is_upgraded(connect(), spec.upgrade)
+    due = {f"network: {spec.network}": network, f"upgrade for {spec.upgrade}": upgrade}
+    if not any(due.values()):
+        return
+    with disrupt(", ".join(why for why, is_due in due.items() if is_due)):
+        if network:
+            change_network(ctx, access, network)
+        why = ""
+        if upgrade:
+            upgrade_packages(ctx, connect(), spec.upgrade)
+            why = observe_facts(connect()).reboot
+        if why:
+            ctx.run.progress(f"{access.host}: rebooting, because {why}")
+            ctx.run.record(Action(Verb.REBOOT, access.host))
+            reboot(ctx.ssh, access, deadline=ctx.run.deadline(ctx.fleet.deadlines.boot))
+        if upgrade:
+            note_upgraded(connect(), spec.upgrade)
