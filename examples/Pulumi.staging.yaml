@@ -3,7 +3,7 @@
 #   pulumi stack init staging
 #   openssl rand -base64 32 | pulumi config set --secret metalswarm:seed # only once, keep a copy
 #   pulumi config set --secret metalswarm:bmc-staging # asks for user:password
-#   pulumi config set --secret metalswarm:ssh-default < ~/.ssh/id_ed25519 # a key without a passphrase
+#   pulumi config set --secret metalswarm:ssh-default < ~/.ssh/id_ed25519 # or its .pub file, to use ssh-agent
 config:
   metalswarm:fleet:
     include: defaults.yaml

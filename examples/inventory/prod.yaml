@@ -12,7 +12,7 @@ hosts:
   r1-03: {address: 10.77.1.13, bmc: 10.9.1.13, rack: r1, serial: 7XK2PQ3}
   r2-01: {address: 10.77.2.11, bmc: 10.9.2.11, rack: r2, serial: 7XK2PQ4, protected: true}
   r2-02: {address: 10.77.2.12, bmc: 10.9.2.12, rack: r2, serial: 7XK2PQ5, hold: "RMA 4711, back in March"}
-  r3-01: {address: 10.77.3.11, bmc: 10.9.3.11, rack: r3, serial: CZJ1230KLM, protected: true}
-  r3-02: {address: 10.77.3.12, bmc: 10.9.3.12, rack: r3, serial: CZJ1230KLN}
+  r3-01: {address: 10.77.3.11, bmc: 10.9.3.11, rack: r3, serial: CZJ1230KLM, macs: ["94:40:c9:00:03:11"], protected: true}
+  r3-02: {address: 10.77.3.12, bmc: 10.9.3.12, rack: r3, serial: CZJ1230KLN, macs: ["94:40:c9:00:03:12"]}
   r3-03: {address: 10.77.3.13, bmc: 10.9.3.13, rack: r3, serial: CZJ1230KLP} # in no pool: never touched
   vm-01: {address: 10.77.9.21, bmc: none}

@@ -58,7 +58,14 @@ _INSTALL = f"""{_QUIETLY}{_ALSO}
 get install --no-install-recommends --allow-change-held-packages $3 "$1=$2" $also
 """
 _SIMULATE = f"""{_ALSO}
-apt-get --simulate -q install --no-install-recommends --ignore-hold $3 "$1=$2" $also
+simulate() {{ apt-get --simulate -q "$@" install --no-install-recommends $option "$wanted" $also; }}
+wanted=$1=$2 option=$3
+simulate --allow-change-held-packages 2>/dev/null && exit
+# apt gives up rather than remove a held package. A copy of its list has no holds.
+status=$(mktemp)
+trap 'rm -f "$status"' EXIT
+sed 's/^Status: hold /Status: install /' /var/lib/dpkg/status >"$status"
+simulate -o Dir::State::status="$status" -o Dir::Cache::pkgcache=
 """
 
 _REMOVE = f"""{_QUIETLY}

@@ -91,9 +91,16 @@ def _identities(login: SshLogin, stem: Path, agent: str) -> str:
 
     options = f'  IdentityAgent "{login.agent if login.uses_agent else agent}"\n'
     for number, pair in enumerate(asyncio.run(offered())):
-        path = stem.with_suffix(f".{number}.pub")
-        path.write_text(f"{pair.get_algorithm()} {base64.b64encode(pair.public_data).decode()}\n")
-        options += f'  {"CertificateFile" if "-cert-" in pair.get_algorithm() else "IdentityFile"} "{path}"\n'
+        line = f"{pair.get_algorithm()} {base64.b64encode(pair.public_data).decode()}\n"
+        files = {"IdentityFile": line}
+        if "-cert-" in pair.get_algorithm():
+            # OpenSSH signs with the key of a certificate, which it must know by itself.
+            key = asyncssh.import_certificate(line).key.export_public_key().decode()
+            files = {"CertificateFile": line, "IdentityFile": key}
+        for option, content in files.items():
+            path = stem.with_name(f"{stem.name}-{number}-{option}.pub")
+            path.write_text(content)
+            options += f'  {option} "{path}"\n'
     return options
 
 

@@ -293,3 +293,18 @@ def test_added_packages_replace_a_kernel_for_virtual_machines(boot_host: BootHos
     status = (tmp_path / "apt/status").read_text()
     assert "Package: linux-image-amd64\nStatus: install ok installed" in status
     assert "-cloud-amd64\nStatus" not in status
+
+
+@pytest.mark.parametrize("content", ["a file system", "unknown data"])
+def test_a_disk_for_docker_that_holds_data_is_refused_unless_wipe_names_it(
+    ram: Path, tmp_path: Path, content: str
+) -> None:
+    disk = tmp_path / "disk"
+    disk.write_bytes(bytes(2**24))
+    functions = (SERVER / "layout.sh").read_text().partition("\nfor each in $disks")[0]
+    check = f"{functions}\ndata=$1 wipe=$2; (refuse_data) || true"
+    with loop_device(disk) as device:
+        assert run_inside(ram, check, device, "") == ""
+        run("mke2fs", "-q", device) if content == "a file system" else Path(device).write_bytes(b"precious")
+        assert f"failed: {device}, the disk for Docker, holds data" in run_inside(ram, check, device, "/dev/other")
+        assert run_inside(ram, check, device, f"/dev/other {device}") == ""

@@ -11,6 +11,8 @@ from metalswarm.docker.probe import start_container
 from metalswarm.errors import PlanRefused
 from tests.lab.fleets import Rack, advised, reinstall
 from tests.lab.labs import small_lab
+from tests.unit.compose.test_as_docker import REFUSED_BY_DOCKER
+from tests.unit.compose.test_checks import WEB
 
 pytestmark = pytest.mark.lab
 COVERS = ("metalswarm/docker/package.py", "metalswarm/docker/cleanup.py", "metalswarm/host/packages.py")
@@ -133,3 +135,15 @@ def test_old_images_are_removed_unless_no_registry_has_them(rack):
     assert sorted(left) == sorted(["shop:1", "shop:live", newer])
     assert rack.engine("n1", **settings).restarted == ()
     assert ssh.run(["systemctl", "is-active", "metalswarm-images.timer"], check=False).rc
+
+
+def test_a_real_deployment_refuses_what_validate_refuses(rack):
+    rack.engine("n1")
+    rack.docker("n1", "swarm", "init", "--advertise-addr", rack.access("n1").address)
+
+    def deploys(text):
+        command = ["docker", "stack", "deploy", "--detach", "--resolve-image=never", "--compose-file", "-", "a"]
+        return rack.ssh("n1").run(command, stdin=text, check=False).rc == 0
+
+    assert deploys(WEB % "restart: always")
+    assert [text for text, _ in REFUSED_BY_DOCKER if deploys(text)] == []

@@ -72,8 +72,10 @@ join /dev/md0 esp 1.0 $(partitions 2 $disks)
 esp=$device
 join /dev/md1 root 1.2 $(partitions 3 $disks)
 system=$device
+block=1048576
+while [ $((root_start % block)) != 0 ]; do block=$((block / 2)); done
 zstd -d -q -c /run/image |
-    dd of="$system" bs=1M iflag=fullblock,skip_bytes,count_bytes skip="$root_start" count="$root_size" 2>/run/error ||
+    dd of="$system" bs=$block skip=$((root_start / block)) iflag=fullblock,count_bytes count="$root_size" 2>/run/error ||
     fail "cannot write $system: $(cat /run/error)"
 rm /run/image
 must mkdosfs -F 32 -s 1 -n ESP "$esp"

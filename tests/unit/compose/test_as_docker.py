@@ -16,26 +16,30 @@ from tests.unit.compose.test_prepare import with_docker
 from tests.unit.small_fleet import document, small_fleet
 
 SMALL = "networks: {small: {ipam: {config: [{subnet: 172.31.9.0/29}]}}}\n"
+# tests/lab/test_occupied_host.py deploys these.
+REFUSED_BY_DOCKER = [
+    (deploy("resources: {limits: {cpus: 500m}}"), "cpus = 500m: is not a number of CPUs"),
+    (deploy("resources: {reservations: {cpus: '0.0000000001'}}"), "is not a number of CPUs"),
+    (deploy("resources: {reservations: {cpus: many}}"), "is not a number of CPUs"),
+    (deploy("mode: replica"), "mode = replica: is unknown to Docker"),
+    (deploy("restart_policy: {condition: always}"), "allowed: none, on-failure, any"),
+    (deploy("update_config: {failure_action: stop}"), "allowed: pause, continue, rollback"),
+    (deploy("endpoint_mode: dns"), "allowed: vip, dnsrr"),
+    (WEB % "restart: never", "restart = never: is unknown to Docker"),
+    (WEB % "healthcheck: {disable: true, test: 'true'}", "has both `test` and `disable`"),
+    (WEB % "credential_spec: {file: a, registry: b}", "has several sources"),
+    (WEB % "credential_spec: {config: a}", "is not defined in the file"),
+    (WEB % "volumes: [{type: nfs, source: a, target: /a}]", "has the unknown type nfs"),
+    (WEB % "volumes: [{type: tmpfs, source: a, target: /a}]", "has the type tmpfs and a source"),
+    (WEB % "volumes: [{type: volume, target: /a, bind: {propagation: shared}}]", "and options for bind"),
+]
 
 
 @with_docker
 @pytest.mark.parametrize(
     ("text", "told"),
     [
-        (deploy("resources: {limits: {cpus: 500m}}"), "cpus = 500m: is not a number of CPUs"),
-        (deploy("resources: {reservations: {cpus: '0.0000000001'}}"), "is not a number of CPUs"),
-        (deploy("resources: {reservations: {cpus: many}}"), "is not a number of CPUs"),
-        (deploy("mode: replica"), "mode = replica: is unknown to Docker"),
-        (deploy("restart_policy: {condition: always}"), "allowed: none, on-failure, any"),
-        (deploy("update_config: {failure_action: stop}"), "allowed: pause, continue, rollback"),
-        (deploy("endpoint_mode: dns"), "allowed: vip, dnsrr"),
-        (WEB % "restart: never", "restart = never: is unknown to Docker"),
-        (WEB % "healthcheck: {disable: true, test: 'true'}", "has both `test` and `disable`"),
-        (WEB % "credential_spec: {file: a, registry: b}", "has several sources"),
-        (WEB % "credential_spec: {config: a}", "is not defined in the file"),
-        (WEB % "volumes: [{type: nfs, source: a, target: /a}]", "has the unknown type nfs"),
-        (WEB % "volumes: [{type: tmpfs, source: a, target: /a}]", "has the type tmpfs and a source"),
-        (WEB % "volumes: [{type: volume, target: /a, bind: {propagation: shared}}]", "and options for bind"),
+        *REFUSED_BY_DOCKER,
         (SMALL + deploy("replicas: 8", "networks: [small], "), "has 4 addresses for services and tasks, which need 9"),
         (deploy("mode: global, placement: {constraints: [node.labels.tier == db]}"), "matches no host"),
     ],
@@ -94,3 +98,12 @@ def test_text_is_utf_8_in_any_locale():
     )
     plain = {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"}
     assert b"['\\xeb', '\\xe9']" in subprocess.check_output([sys.executable, "-c", program], env=os.environ | plain)
+
+
+@with_docker
+def test_overlay_networks_get_the_mtu_of_the_swarm():
+    networks = "{a: , b: {external: true}, c: {driver_opts: {com.docker.network.driver.mtu: 1400}}}"
+    text = f"networks: {networks}\nservices: {{web: {{image: x, networks: [a, b, c]}}, job: {{image: x}}}}"
+    found = normalise_here(Source("a", {"a.yml": text}, mtu=9000))["networks"]
+    mtus = {name: entry.get("driver_opts", {}).get("com.docker.network.driver.mtu") for name, entry in found.items()}
+    assert mtus == {"a": "9000", "b": None, "c": "1400", "default": "9000"}

@@ -21,8 +21,10 @@ from metalswarm.settings.stack_model import (
     ClusterModel,
     FleetModel,
     ManagerModel,
+    NetworkModel,
     PoolModel,
     ReadyModel,
+    StorageModel,
 )
 from metalswarm.settings.tuning import TuningModel
 from metalswarm.settings.validate import json_schema, validate_files
@@ -92,6 +94,8 @@ def _rows(document: Document, head: str) -> list[list[str]]:
         ("| key | holds |", FleetModel),
         ("| key of a pool |", PoolModel),
         ("| key of `boot` |", BootModel),
+        ("| key of `storage` |", StorageModel),
+        ("| key of `network` |", NetworkModel),
         ("| key of a system |", SystemModel),
         ("| key of `ready` |", ReadyModel),
         ("| key of `settings` |", HostSettingsModel),

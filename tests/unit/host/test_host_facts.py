@@ -6,7 +6,10 @@ import subprocess
 import pytest
 
 from metalswarm.errors import HostError, HostFault
+from metalswarm.host import hardware
 from metalswarm.host.facts import _SCRIPT, Disk, FileSystem, Nic, parse_facts
+from metalswarm.host.plan import check_identity, degraded
+from metalswarm.host.spec import ReadySpec
 from metalswarm.settings.requirements import DiskKind
 
 SERVER = """machine_id=0123456789abcdef0123456789abcdef
@@ -128,3 +131,38 @@ def test_the_script_says_of_this_machine_what_can_be_read() -> None:
     found = os.statvfs("/dev/shm")
     assert FileSystem("/dev/shm", found.f_bavail * found.f_frsize, found.f_ffree) in facts.file_systems
     assert facts.fitted is None or facts.fitted >= facts.memory
+
+
+def test_the_usb_link_to_the_bmc_identifies_no_server() -> None:
+    shared = "be:3a:f2:b6:05:9f"
+    facts = parse_facts(f"{MACHINE}\nmac=usb0 {shared}\nnic=usb0|card||{shared}\nusb_link={shared}\n", host="n1")
+    assert shared not in (*facts.macs.values(), *facts.own_macs)
+    other = ReadySpec("n1", "a/b", macs=(shared, "aa:bb:cc:99:99:99"))
+    with pytest.raises(HostError, match="another machine answers"):
+        check_identity(other, facts)
+    check_identity(ReadySpec("n1", "a/b", macs=(shared,)), facts)
+
+
+def test_the_script_knows_a_usb_link_by_its_driver(tmp_path) -> None:
+    for name, driver in (("eno1", "ice"), ("usb0", "cdc_ether")):
+        (tmp_path / name / "device").mkdir(parents=True)
+        (tmp_path / name / "address").write_text(f"mac-of-{name}\n")
+        (tmp_path / name / "device/driver").symlink_to(f"../../bus/drivers/{driver}")
+    said = subprocess.check_output(["sh", "-euc", hardware.SCRIPT.replace("/sys/class/net", str(tmp_path))], text=True)
+    assert [line for line in said.splitlines() if line.startswith("usb_link")] == ["usb_link=mac-of-usb0"]
+
+
+def test_lost_members_of_arrays_and_bonds_are_named() -> None:
+    lines = (
+        "array=md0|2|0|resync|yes|/boot/efi\narray=md1|2|1|idle|yes|/\narray=md2|2|1|recover|yes|/var/lib/docker\n"
+        "array=md9|4|1|idle|no|\nbond_member=bond0|eno1|up\nbond_member=bond0|eno2|down\nbond_member=bond1|eno3|apart\n"
+    )
+    found = {each.seen: each.next_step for each in degraded("n1", parse_facts(SERVER + lines, host="n1"))}
+    assert list(found) == [
+        "array md1 (/) has 1 of 2 disks",
+        "array md2 (/var/lib/docker) has 1 of 2 disks, and is being rebuilt",
+        "array md9 has 3 of 4 disks",
+        "bond0 has no link on eno2",
+        "bond1 does not use eno3, which is not in its LACP group",
+    ]
+    assert ["metalswarm-disks rebuild" in step for step in found.values()] == [True, False, False, False, False]
