@@ -17,6 +17,7 @@ __all__ = [
     "DockerStackArgs",
     "HookArgs",
     "HostArgs",
+    "HostNetworkArgs",
     "HostSettingsArgs",
     "IdentityArgs",
     "ManagerArgs",
@@ -28,6 +29,7 @@ __all__ = [
     "StorageArgs",
     "SwarmArgs",
     "SwarmClusterArgs",
+    "VlanArgs",
 ]
 
 
@@ -96,7 +98,7 @@ class DockerHostArgs(TypedDict, total=False):
     lost: Input[bool]
     macs: Input[Sequence[str]]
     max_unavailable: Input[int | None]
-    network: Input[Mapping[str, Any] | None]
+    network: Input[HostNetworkArgs | None]
     on_destroy: Input[Literal["keep", "off", "reinstall"]]
     on_leave: Input[Literal["keep", "off", "reinstall"]]
     on_stuck: Input[Literal["wait", "force", "stop"]]
@@ -152,6 +154,13 @@ class HostArgs(TypedDict, total=False):
     uuid: Input[str | None]
 
 
+class HostNetworkArgs(TypedDict, total=False):
+    bond: Input[Literal["lacp", "active-backup"] | None]
+    mtu: Input[int]
+    nics: Input[NicArgs | None]
+    vlans: Input[Mapping[str, VlanArgs]]
+
+
 class HostSettingsArgs(TypedDict, total=False):
     timezone: Input[str | None]
 
@@ -195,7 +204,7 @@ class PoolArgs(TypedDict, total=False):
     hosts: Required[Input[Sequence[str]]]
     labels: Input[Mapping[str, str | int]]
     max_unavailable: Input[int | None]
-    network: Input[Mapping[str, Any] | None]
+    network: Input[HostNetworkArgs | None]
     on_destroy: Input[Literal["keep", "off", "reinstall"]]
     on_leave: Input[Literal["keep", "off", "reinstall"]]
     on_stuck: Input[Literal["wait", "force", "stop"]]
@@ -271,3 +280,9 @@ class SwarmClusterArgs(TypedDict, total=False):
     rebalance: Input[bool]
     stacks: Input[Mapping[str, str | Sequence[str] | DockerStackArgs]]
     subnet_size: Input[int]
+
+
+class VlanArgs(TypedDict, total=False):
+    id: Required[Input[int]]
+    mtu: Input[int | None]
+    subnet: Required[Input[str]]

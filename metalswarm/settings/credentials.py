@@ -97,7 +97,8 @@ class Credentials:
 
         :param config: configuration as in a dynamic provider's `configure`: `metalswarm:bmc-default` -> value.
         :param env: variables `METALSWARM_BMC_<PROFILE>`, `_SSH_<PROFILE>`, `_MANAGER_<PROFILE>`, `_HOOK_<PROFILE>`,
-            `_SECRET_<PROFILE>`, `_REGISTRY_<PROFILE>` and `_SEED`. With `_FILE` appended, each names a file that holds
+            `_SECRET_<PROFILE>`, `_REGISTRY_<PROFILE>`, `_PASSPHRASE_<PROFILE>` and `_SEED`.
+            With `_FILE` appended, each names a file that holds
             the value.
         :param project: the keys of this Pulumi project are kept too, because a program can name one as the key of
             StackEngine; default: the project of the current directory.

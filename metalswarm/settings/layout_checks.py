@@ -18,7 +18,7 @@ from metalswarm.settings.requirements import Amount, NicSpec
 if TYPE_CHECKING:
     from metalswarm.settings.inventory import Inventory
     from metalswarm.settings.parse import Intent
-    from metalswarm.settings.stack_model import NetworkModel, PoolModel, StorageModel
+    from metalswarm.settings.stack_model import HostNetworkModel, PoolModel, StorageModel
 
 __all__ = ["check_layout", "resolve_network", "resolve_storage"]
 
@@ -41,7 +41,7 @@ def resolve_storage(storage: StorageModel) -> StorageSpec:
     return StorageSpec(system, docker)
 
 
-def _nics(network: NetworkModel) -> NicSpec | None:
+def _nics(network: HostNetworkModel) -> NicSpec | None:
     if not (network.nics or network.bond):
         return None
     given = network.nics and "count" in network.nics.model_fields_set
@@ -55,7 +55,7 @@ def _in_vlan(address: str, subnet: str) -> str:
     return str(network[int(ip_address(address)) & int(network.hostmask)])
 
 
-def resolve_network(network: NetworkModel, address: str, services: Iterable[BootModel | None]) -> NetworkSpec:
+def resolve_network(network: HostNetworkModel, address: str, services: Iterable[BootModel | None]) -> NetworkSpec:
     """Return the network of the host with this address.
 
     :param services: all boot services. That of the host's network has its prefix length, gateway and DNS servers.
@@ -111,7 +111,7 @@ def _check_storage(path: Path, pool: PoolModel, storage: StorageModel, intent: I
         problems.add((*place, "disk"), f"cannot be combined with `storage` of pool {path[-1]}", "one of the two")
 
 
-def _check_network(path: Path, pool: PoolModel, network: NetworkModel, intent: Intent, problems: Problems) -> None:
+def _check_network(path: Path, pool: PoolModel, network: HostNetworkModel, intent: Intent, problems: Problems) -> None:
     nics = _nics(network)
     count = nics.count.exactly or 0 if nics else 1
     if count < 2 if network.bond else count != 1:
@@ -142,7 +142,12 @@ def _check_network(path: Path, pool: PoolModel, network: NetworkModel, intent: I
 
 
 def _check_addresses(
-    path: Path, pool: PoolModel, network: NetworkModel, inventory: Inventory, owners: dict[str, str], problems: Problems
+    path: Path,
+    pool: PoolModel,
+    network: HostNetworkModel,
+    inventory: Inventory,
+    owners: dict[str, str],
+    problems: Problems,
 ) -> None:
     """:param owners: host of each address so far. Those of this pool are added."""
     for name, vlan in network.vlans.items():

@@ -70,8 +70,8 @@ __all__ = [
     "DiskModel",
     "FleetModel",
     "HostIntent",
+    "HostNetworkModel",
     "ManagerModel",
-    "NetworkModel",
     "NicModel",
     "PoolModel",
     "ReadyModel",
@@ -217,7 +217,7 @@ class VlanModel(Model):
     mtu: _Mtu | None = Field(default=None, description="default: that of the pool's network")
 
 
-class NetworkModel(Model):
+class HostNetworkModel(Model):
     """Network cards, bond and VLANs. The inventory's address is untagged."""
 
     nics: NicModel | None = Field(default=None, description="exactly `count` must match; default: the card that booted")
@@ -411,7 +411,7 @@ class PoolModel(Model):
     )
     user_data: str | None = Field(default=None, description="file with cloud-config for the first boot")
     storage: StorageModel | None = Field(default=None, description="mirrors and a disk for Docker; replaces `disk`")
-    network: NetworkModel | None = Field(default=None, description="default: the card that booted")
+    network: HostNetworkModel | None = Field(default=None, description="default: the card that booted")
     upgrade: LabelValue | None = Field(default=None, description="any text; a change upgrades each host's packages")
     bios: dict[Line, _BiosValue] = Field(default_factory=dict, description="BIOS settings by the vendor's names")
 

@@ -20,8 +20,8 @@ from metalswarm.settings.spec import Deadlines, DockerStackSpec, SwarmSpec
 from metalswarm.settings.stack_model import (
     ClusterModel,
     FleetModel,
+    HostNetworkModel,
     ManagerModel,
-    NetworkModel,
     PoolModel,
     ReadyModel,
     StorageModel,
@@ -95,7 +95,7 @@ def _rows(document: Document, head: str) -> list[list[str]]:
         ("| key of a pool |", PoolModel),
         ("| key of `boot` |", BootModel),
         ("| key of `storage` |", StorageModel),
-        ("| key of `network` |", NetworkModel),
+        ("| key of `network` |", HostNetworkModel),
         ("| key of a system |", SystemModel),
         ("| key of `ready` |", ReadyModel),
         ("| key of `settings` |", HostSettingsModel),

@@ -44,7 +44,7 @@ def test_the_dev_stack_is_the_lab(lab: Fleet) -> None:
     [
         ("dev", ROOT, "6 hosts in pools, 0 unmanaged, clusters blue"),
         ("staging", EXAMPLES, "3 hosts in pools, 0 unmanaged, clusters staging"),
-        ("prod", EXAMPLES, "8 hosts in pools, 1 unmanaged, clusters blue"),
+        ("prod", EXAMPLES, "8 hosts in pools (7 installed by `boot`), 1 unmanaged, clusters blue"),
     ],
 )
 def test_the_settings_of_every_environment_are_valid(stack: str, folder: Path, summary: str) -> None:
