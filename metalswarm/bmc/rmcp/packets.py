@@ -100,11 +100,12 @@ class SessionKeys:
 
 @dataclass(frozen=True)
 class Request:
-    """One IPMI request to LUN 0 of the BMC."""
+    """One IPMI request to the BMC."""
 
     netfn: int
     command: int
     data: bytes = b""
+    lun: int = 0
 
     @property
     def repeatable(self) -> bool:
@@ -159,7 +160,7 @@ def encode_request(request: Request, sequence: int) -> bytes:
 
     :param sequence: rqSeq, 0-63; repeated in the answer.
     """
-    head = bytes((_BMC_ADDRESS, request.netfn << 2))
+    head = bytes((_BMC_ADDRESS, request.netfn << 2 | request.lun))
     body = bytes((_CONSOLE_ADDRESS, sequence << 2, request.command)) + request.data
     return head + bytes((_checksum(head),)) + body + bytes((_checksum(body),))
 
