@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from metalswarm.advice import not_root
 from metalswarm.bmc.errors import failure
 from metalswarm.bmc.interface import BmcIdentity, BootDevice, BootTarget, Power
 from metalswarm.bmc.ipmi.channel import AuthCapabilities
@@ -62,6 +63,7 @@ def only(trouble: Trouble, **differs: object) -> BmcStatus:
 WRONG_PASSWORD = refused(
     BmcFault.AUTH, "wrong password (credential profile 'dell')", seen="RAKP message 2: status 0x0f"
 )
+NO_SUDO = not_root("n1", "admin", sudo=False, said="")
 CASES: dict[str, tuple[Machine, HostState]] = {
     "well": (N1, HostState(sight(), SSH)),
     "off": (N1, HostState(sight(power=Power.OFF), ssh_skipped="is off")),
@@ -157,7 +159,7 @@ CASES: dict[str, tuple[Machine, HostState]] = {
             replace(SSH, low_disks=(Trouble("free space on /: 12 MiB; required: at least 1 GiB", "free space"),)),
         ),
     ),
-    "not-root": (N1, HostState(sight(), SshStatus(0.2, root=False))),
+    "not-root": (N1, HostState(sight(), SshStatus(0.2, root=False, root_advice=NO_SUDO))),
     "redfish": (
         N1,
         HostState(
