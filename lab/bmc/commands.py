@@ -7,7 +7,9 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
 from lab.bmc.chassis import CYCLE, DIAGNOSTIC, OFF, ON, RESET, SOFT, Machine
+from lab.bmc.sensors import sensor_commands
 from lab.bmc.session import SUITES, Behaviour
+from lab.faults.hardware import FIRMWARE
 from lab.faults.rules import Action, ActiveFaults
 
 __all__ = ["CLOSE_SESSION", "Commands", "UserTable", "event_of"]
@@ -145,6 +147,7 @@ class Commands:
             (0, 0x06): self._set_restore,
             (0, 0x08): self._set_option,
             (0, 0x09): self._get_option,
+            **sensor_commands(self.faults),
             **self._more,
         }
         if self.behaviour.busy > 0 and netfn == 0:
@@ -177,7 +180,11 @@ class Commands:
         return bytes((0, 0x01)) + records[start : start + 16]
 
     def _device_id(self, data: bytes) -> bytes:
-        return bytes((0, 0x23, 1, 9, 0x18, 2, 0x9F)) + struct.pack("<I", self.behaviour.manufacturer)[:3] + b"\x02\x0f"
+        # Without a fault, the version is that of the lab's ipmi_sim.
+        major = 8 if self.faults.pick(FIRMWARE, Action.BREAK) else 9
+        return (
+            bytes((0, 0x23, 1, major, 0x08, 2, 0x9F)) + struct.pack("<I", self.behaviour.manufacturer)[:3] + b"\x02\x0f"
+        )
 
     def _privilege(self, data: bytes) -> bytes:
         return bytes((0, data[0])) if data[0] <= self.behaviour.highest else b"\x81"

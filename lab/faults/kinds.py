@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from lab.bmc.chassis import boot_clock
+from lab.faults.hardware import DISK, FIRMWARE, POWER_SUPPLY
 from lab.faults.rules import Action, Fault, Rule, read_counts, read_faults, write_faults
 from lab.spec import HostSpec, LabError
 from metalswarm.errors import InputError
@@ -146,6 +147,12 @@ KINDS: tuple[Kind, ...] = (
          _simple(_CONTROLS, Action.REFUSE, _NOT_IN_THIS_STATE)),
     Kind("bmc-reset", Player.BMC, "carries a power command out and restarts before it answers", "so many times (1)",
          "seconds of the restart (5)", _lasting(_CONTROLS, Action.RESTART, 5.0, count=1)),
+    Kind("power-supply-failed", Player.BMC, "the BMC reports a failed power supply", "", _LASTS,
+         _simple(POWER_SUPPLY, Action.BREAK)),
+    Kind("disk-failing", Player.BMC, "the BMC reports a disk that predicts its failure", "", _LASTS,
+         _simple(DISK, Action.BREAK)),
+    Kind("firmware-outdated", Player.BMC, "the BMC and the BIOS have older versions", "", _LASTS,
+         _simple(FIRMWARE, Action.BREAK)),
     Kind("boot-hangs", Player.FIRMWARE, "the machine has power and nothing boots", "so many starts", _LASTS,
          _simple("boot", Action.HANG)),
     Kind("network-boot-ignored", Player.FIRMWARE, "boots from disk whatever the boot device is", "so many starts",

@@ -42,6 +42,7 @@ class Action(StrEnum):
     RESTART = "restart"  # carried out and not answered; sessions are lost, nothing is answered for `latency` seconds
     OTHER_PASSWORD = "other password"  # noqa: S105
     LOCK = "lock"  # the account is refused for `latency` seconds
+    BREAK = "break"  # a part of the server is faulty
     # At the machine's start
     HANG = "hang"
     DISK = "disk"  # boots from disk whatever the boot device is

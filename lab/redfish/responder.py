@@ -16,7 +16,9 @@ from dataclasses import dataclass, field, replace
 from http import HTTPStatus
 from typing import Any
 
+from lab.faults.rules import ActiveFaults
 from lab.redfish.behaviour import Action, Behaviour, Etag, Mode, Rules
+from lab.redfish.hardware import hardware_documents
 from lab.redfish.http import Certificate, Reply, Request, Server, refusal
 from lab.redfish.resources import (
     POLICIES,
@@ -74,6 +76,7 @@ class Responder:
     :ivar tree: documents by path, without power state, boot override and restore policy.
     :ivar machines: systems by path; by default in memory, as the documents describe them.
     :ivar certificate: certificate for HTTPS; None for HTTP.
+    :ivar faults: faults of the first system's hardware; None to show no hardware besides `tree`.
     :ivar log: all requests, as (method, path, authentication: "", "basic" or "session").
     :ivar logins: number of sessions so far.
     :ivar changes: number of stored passwords.
@@ -88,6 +91,7 @@ class Responder:
     address: str = "127.0.0.1"
     port: int = 0
     rules: Rules = field(default_factory=Rules)
+    faults: ActiveFaults | None = None
     log: list[tuple[str, str, str]] = field(default_factory=list)
     logins: int = 0
     most_open: int = 0
@@ -192,7 +196,7 @@ class Responder:
             return self._log_out(match["id"] or "")
         if request.method == "POST" and (reset := _RESET.match(path)):
             return self._reset(reset["system"], request.body)
-        if path not in self.tree:
+        if path not in self.tree and not (request.method == "GET" and path in self._hardware()):
             return refusal(404, "Base.1.8.ResourceMissingAtURI")
         if self.behaviour.must_change and path != _ACCOUNT:
             return refusal(403, "Base.1.8.PasswordChangeRequired", arguments=[_ACCOUNT])
@@ -240,8 +244,11 @@ class Responder:
 
     # Resources
 
+    def _hardware(self) -> dict[str, dict[str, Any]]:
+        return hardware_documents(next(iter(self.machines)), self.faults) if self.faults else {}
+
     def _document(self, path: str) -> Reply:
-        document = copy.deepcopy(self.tree[path])
+        document = copy.deepcopy(self.tree.get(path, {})) | self._hardware().get(path, {})
         if path == _ACCOUNT or (self.behaviour.namesakes and path.startswith(f"{_ACCOUNTS}/")):
             document["UserName"] = self.user
         machine = self.machines.get(path) or self.machines.get(path.rpartition("/")[0])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Protocol, runtime_checkable
@@ -19,13 +20,19 @@ __all__ = [
     "BmcIdentity",
     "BootDevice",
     "BootTarget",
+    "Event",
     "HasBootFlags",
     "HasMailbox",
+    "Health",
+    "Part",
     "PasswordLogin",
     "PasswordResult",
     "Power",
     "RestoresPower",
+    "Versions",
+    "printable",
     "restoring",
+    "worst",
 ]
 
 
@@ -88,8 +95,63 @@ class BmcIdentity:
     firmware: str
 
 
+class Health(StrEnum):
+    """Health of a server or one of its parts, from best to worst."""
+
+    OK = "ok"
+    WARNING = "warning"
+    CRITICAL = "critical"
+
+
+def worst(healths: Iterable[Health | None]) -> Health | None:
+    """Return the worst health; None if none is known."""
+    return max(filter(None, healths), key=list(Health).index, default=None)
+
+
+@dataclass(frozen=True)
+class Part:
+    """Part of a server, or its sensor, in the BMC's words.
+
+    :ivar detail: state, location and serial number, as far as known.
+    """
+
+    name: str
+    health: Health
+    detail: str = ""
+
+
+@dataclass(frozen=True)
+class Event:
+    """Entry of the system event log.
+
+    :ivar time: empty if unknown.
+    """
+
+    time: str
+    text: str
+
+
+@dataclass(frozen=True)
+class Versions:
+    """Firmware versions of a server as free text, and its manufacturer and model. Each is empty if unknown."""
+
+    model: str
+    bios: str
+    bmc: str
+
+
+def printable(text: str) -> str:
+    """Return a text of a BMC as one line without control characters."""
+    return " ".join("".join(letter if letter.isprintable() else " " for letter in text).split())
+
+
 class Bmc(Protocol):
-    """One BMC with one caller. All calls share the deadline given when it was opened, and may be repeated."""
+    """One BMC with one caller. All calls share the deadline given when it was opened, and may be repeated.
+
+    :ivar reads_sensors: :meth:`health` needs requests for each sensor. Otherwise it needs none.
+    """
+
+    reads_sensors: bool
 
     def power(self) -> Power:
         """Read the chassis power."""
@@ -118,6 +180,18 @@ class Bmc(Protocol):
 
     def guid(self) -> str:
         """Read the machine's unique id, which does not depend on its address. Empty if the BMC has none."""
+
+    def health(self) -> Health | None:
+        """Read the health of the server's hardware. None if the BMC reports none."""
+
+    def failing_parts(self) -> Iterator[Part]:
+        """Yield the parts that are not healthy, as they are found."""
+
+    def events(self, most: int) -> tuple[Event, ...]:
+        """Read the latest entries of the system event log, oldest first."""
+
+    def versions(self) -> Versions:
+        """Read the server's model and firmware versions."""
 
     def close(self) -> None:
         """End the session on the BMC. Never raises."""

@@ -30,7 +30,8 @@ def doctor(
 ) -> None:
     """Examine BMCs and hosts, and show a next step for each problem. Changes nothing.
 
-    Checks login, cipher suites, privilege, firmware, power, boot override, SSH, disk, clock and package manager.
+    Checks login, cipher suites, privilege, firmware, power, boot override, SSH, disk, clock, package manager and
+    hardware health.
 
     Exit codes: 0 no findings, 1 findings, 2 invalid arguments or settings.
     """
@@ -87,6 +88,8 @@ def _print(found: Report, stack: str | None) -> None:
         for finding in host.findings:
             shown = "ignored" if finding.ignored else finding.code
             console.print(f"\n{name}: {finding.what} [{shown}]", style="dim" if finding.ignored else "", soft_wrap=True)
+            for event in () if finding.ignored else finding.events:
+                console.print(f"  event log: {event}", soft_wrap=True)
             if finding.next_step and not finding.ignored:
                 step = naming_stack(finding.next_step, stack) if stack else finding.next_step
                 console.print(f"  next: {step}", soft_wrap=True)

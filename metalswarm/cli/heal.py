@@ -49,6 +49,7 @@ def heal_command(
     settings = StackSettings.open(stack)
     _, found = observe_stack(stack)
     findings = heal(settings.draft, found, hosts or ())
+    has_fault = bool(found.unreadable) or not found.good
     for finding in findings:
         typer.echo(finding.what)
         for line in finding.edits:
@@ -66,8 +67,10 @@ def heal_command(
         else:
             typer.echo("next: read the difference. Then run `pulumi preview` and `pulumi up`")
     elif not findings:
-        typer.echo(f"no edit heals it\nnext: {found.next_step}" if found.next_step else "nothing to heal")
-    if not all(finding.edits for finding in findings) or (found.next_step and not findings):
+        typer.echo("no edit heals it" if has_fault else "nothing to heal")
+        if found.next_step:
+            typer.echo(f"next: {found.next_step}")
+    if not all(finding.edits for finding in findings) or (has_fault and not findings):
         raise typer.Exit(1)
 
 

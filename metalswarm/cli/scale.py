@@ -8,11 +8,12 @@ from typing import Annotated
 import typer
 from pydantic_core import PydanticCustomError
 
+from metalswarm.cli.interrupt import begin_run
 from metalswarm.cluster.preview import names_in_short, sentence
-from metalswarm.errors import InputError
+from metalswarm.errors import InputError, SettingsError
 from metalswarm.project.settings_edit import StackSettings, print_difference
 from metalswarm.proposals.draft import Draft
-from metalswarm.proposals.servers import Kind, describe_joining
+from metalswarm.proposals.servers import Kind
 from metalswarm.settings.fields import size_of
 from metalswarm.settings.validate import natural
 
@@ -32,7 +33,8 @@ def scale(
     """Change the number of hosts of a pool in the settings files. `pulumi up` then carries it out.
 
     New hosts come from pools with the purpose free. They meet the requirements of the pool, are in different racks if
-    possible, and keep their systems if possible. Hosts that leave go back there.
+    possible, and keep their systems if possible. Servers with failing hardware are avoided. Hosts that leave go
+    back there.
     """
     kind = Kind(cpus, _bytes(memory) if memory else 0)
     settings = StackSettings.open(stack)
@@ -43,6 +45,8 @@ def scale(
     if not number:
         typer.echo(f"{pool} has {now} hosts already; nothing is changed")
         return
+    if number > 0:
+        _read_hardware(draft, [host for host, why in draft.free_servers(pool, kind).items() if not why], stack)
     lines = _grow(draft, pool, number, kind) if number > 0 else _shrink(draft, pool, -number)
     print_difference(settings.write())
     for line in (*lines, "next: run `pulumi preview`, then `pulumi up`"):
@@ -66,6 +70,26 @@ def _difference(size: str, now: int) -> int:
     return int(size) if size[0] in "+-" else int(size) - now
 
 
+def _read_hardware(draft: Draft, names: list[str], stack: str | None) -> None:
+    """Ask the BMCs of free servers for their health, and report those that cannot be asked."""
+    from metalswarm.project.stack import Stack, open_context, open_stack
+    from metalswarm.status.hardware import PATIENT_SECONDS, read_health
+    from metalswarm.status.report import UNKNOWN, Check, unknown_health
+
+    hosts = {name: draft.fleet.hosts[name] for name in names if draft.fleet.hosts[name].bmc}
+    if not hosts:
+        return
+    try:
+        fleet, credentials = open_stack(stack)
+        with open_context(fleet, credentials, begin_run(), Stack(stack)) as ctx:
+            found = read_health(ctx, hosts, PATIENT_SECONDS)
+    except SettingsError as error:  # the edit itself needs no secrets
+        found = dict.fromkeys(hosts, Check(UNKNOWN, None, error.problems[0]))
+    draft.hardware = {name: check.state for name, check in found.items()}
+    for line in unknown_health(found):
+        typer.echo(line, err=True)
+
+
 def _grow(draft: Draft, pool: str, number: int, kind: Kind) -> list[str]:
     """Add hosts, and say what happens to them."""
     unfit = {host: why for host, why in draft.free_servers(pool, kind).items() if why}
@@ -78,7 +102,7 @@ def _grow(draft: Draft, pool: str, number: int, kind: Kind) -> list[str]:
             [f"SIZE: {pool} lacks {number} hosts, and {len(chosen)} free ones fit{others}"],
             next_step=f"add servers to a pool with `purpose: free`{idle}, or ask for less",
         )
-    return describe_joining(chosen, pool, draft.pool(pool).generation)
+    return draft.describe(chosen, pool)
 
 
 def _shrink(draft: Draft, pool: str, number: int) -> list[str]:

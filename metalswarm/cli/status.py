@@ -14,9 +14,10 @@ from rich.table import Table
 from rich.text import Text
 
 from metalswarm.cli.interrupt import begin_run
+from metalswarm.errors import InputError
 from metalswarm.local_files import is_locked
 from metalswarm.settings.validate import known_names, natural
-from metalswarm.status.report import LAYERS, Check, FleetStatus
+from metalswarm.status.report import LAYERS, NOT_ASKED, Check, FleetStatus, unknown_health
 from metalswarm.status.stacks import StackStatus
 from metalswarm.status.volumes import VolumeState, VolumeStatus
 
@@ -32,7 +33,8 @@ app = typer.Typer()
 
 
 @app.command(
-    help="Show power, ready state, Docker Engine, Consul, swarm and container manager of every host, and Docker stacks."
+    help="Show power, ready state, Docker Engine, Consul, swarm, container manager and hardware health of every host, "
+    "and Docker stacks."
 )
 def status(
     hosts: Annotated[list[str] | None, typer.Argument(help="Hosts in a pool; default: all of them.")] = None,
@@ -41,16 +43,26 @@ def status(
     watch: Annotated[
         bool, typer.Option("--watch", help="First show what each host waits for, until the running update ends.")
     ] = False,
+    prometheus: Annotated[
+        bool, typer.Option("--prometheus", help="Print metrics in the Prometheus text format; faults exit with 0.")
+    ] = False,
 ) -> None:
     """Ask hosts, BMCs, Consul, the swarm and the container manager. Exit code 1 means that a host or a service differs
     from the settings.
     """
+    if prometheus and (as_json or watch):
+        raise InputError([f"--prometheus: conflicts with {'--json' if as_json else '--watch'}; allowed: one of them"])
     if watch:
         from metalswarm.cli.watch import watch_update
 
         if not watch_update(stack):
             typer.echo("no update runs on this machine, or with its data folder", err=True)
-    _, found = observe_stack(stack, hosts or [])
+    last, found = observe_stack(stack, hosts or [], patient=prometheus)
+    if prometheus:
+        from metalswarm.status.prometheus import format_metrics
+
+        sys.stdout.write(format_metrics(found, last.fleet.owner.rpartition("/")[2]))
+        return
     if as_json:
         sys.stdout.write(json.dumps(found.to_dict(), indent=2) + "\n")
     else:
@@ -59,21 +71,32 @@ def status(
         raise typer.Exit(1)
 
 
-def observe_stack(stack: str | None, hosts: Sequence[str] = ()) -> tuple[LastUpdate, FleetStatus]:
+def observe_stack(
+    stack: str | None, hosts: Sequence[str] = (), *, patient: bool = True
+) -> tuple[LastUpdate, FleetStatus]:
     """Ask the hosts of a stack and its clusters, and return the last update that they were compared with.
 
     :param stack: its name; None takes the selected one.
     :param hosts: names; default: every host in a pool.
+    :param patient: wait longer for the sensors of slow BMCs.
     """
     from metalswarm.project.locks import is_held_by_killed_run
     from metalswarm.project.stack import Stack, open_context, open_last_update, project_folder
+    from metalswarm.status.hardware import PATIENT_SECONDS, QUICK_SECONDS
     from metalswarm.status.observe import observe_fleet
 
     run = begin_run()
     last = open_last_update(stack)
     names = known_names("HOST", hosts, last.fleet.hosts, "host in a pool")
     with open_context(last.fleet, last.credentials, run, Stack(stack)) as ctx:
-        seen = observe_fleet(ctx, names, services=last.services, updating=last.updating, installing=last.installing)
+        seen = observe_fleet(
+            ctx,
+            names,
+            services=last.services,
+            updating=last.updating,
+            installing=last.installing,
+            sensor_seconds=PATIENT_SECONDS if patient else QUICK_SECONDS,
+        )
     found = replace(
         seen,
         # It may have begun since.
@@ -90,11 +113,13 @@ def observe_stack(stack: str | None, hosts: Sequence[str] = ()) -> tuple[LastUpd
 
 
 def _print(found: FleetStatus) -> None:
-    table = _table("host", "address", "purpose", *(_LABELS.get(layer, layer) for layer in LAYERS))
+    has_health = any(host.hardware.state != NOT_ASKED.state for host in found.hosts.values())
+    columns = (*LAYERS, "hardware") if has_health else LAYERS
+    table = _table("host", "address", "purpose", *(_LABELS.get(column, column) for column in columns))
     hosts = sorted(found.hosts.items(), key=lambda item: natural(item[0]))
     for name, host in hosts:
         purpose = f"{host.purpose} {host.cluster}" if host.cluster else host.purpose
-        table.add_row(name, host.address, purpose, *(_cell(getattr(host, layer)) for layer in LAYERS))
+        table.add_row(name, host.address, purpose, *(_cell(getattr(host, column)) for column in columns))
     console = Console(width=None if sys.stdout.isatty() else 160, highlight=False, markup=False)
     console.print(table)
     if found.stacks:
@@ -108,6 +133,8 @@ def _print(found: FleetStatus) -> None:
     for name, host in hosts:
         if host.hold:
             console.print(f"{name}: on hold: {host.hold}", soft_wrap=True)
+    for line in unknown_health({name: host.hardware for name, host in hosts}):
+        console.print(line, soft_wrap=True)
     if not found.updating:  # otherwise the next step lists what is not finished
         for line in _faults(found):
             console.print(line, soft_wrap=True)

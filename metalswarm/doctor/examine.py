@@ -11,7 +11,7 @@ from typing import TypeVar
 from metalswarm.advice import not_root
 from metalswarm.bmc.errors import failure
 from metalswarm.bmc.inspect import SUITE_0, SUITES, BmcInspection, LoggedIn, inspect_bmc
-from metalswarm.bmc.interface import Bmc, HasMailbox, Power
+from metalswarm.bmc.interface import Bmc, HasMailbox, Health, Power
 from metalswarm.bmc.limits import SessionLimits
 from metalswarm.bmc.pool import BmcPool
 from metalswarm.bmc.rmcp.udp import Unreachable
@@ -20,8 +20,19 @@ from metalswarm.context import Context
 from metalswarm.docker.packet_filter import find_lost_rules, find_no_forwarding
 from metalswarm.docker.spec import TLS_PORT
 from metalswarm.doctor.findings import judge
+from metalswarm.doctor.hardware import version_findings
 from metalswarm.doctor.overlay import check_overlay
-from metalswarm.doctor.report import BmcStatus, HostState, Login, Machine, Report, SshStatus, Trouble
+from metalswarm.doctor.report import (
+    BmcStatus,
+    Finding,
+    HardwareStatus,
+    HostState,
+    Login,
+    Machine,
+    Report,
+    SshStatus,
+    Trouble,
+)
 from metalswarm.errors import BmcError, BmcFault, Cancelled, HostError, MetalError, SettingsError
 from metalswarm.host import plan
 from metalswarm.host.facts import measure_skew, observe_facts
@@ -50,6 +61,7 @@ _SILENT_SECONDS = 5.0
 _WAITS = 4
 # Some BMCs lock an account after two wrong passwords, so stop at these faults.
 _LOCKING = (BmcFault.AUTH, BmcFault.PRIVILEGE)
+_EVENTS = 5
 
 
 def observe_bmc(
@@ -69,7 +81,7 @@ def observe_bmc(
     :param budget: session limits shared by all examinations.
     :param pool: connections that an update would use.
     :param timeout: seconds for a login or an answer. A BMC that has not answered at all gets less, so that it does not
-        delay others. The whole examination takes at most four times as long.
+        delay others. The examination of the BMC, and then that of the hardware, each take at most four times as long.
     :param mailbox: write the boot initiator mailbox, with the content that it has.
     :raises Cancelled: the run was cancelled.
     """
@@ -81,13 +93,35 @@ def observe_bmc(
             ) as held:
                 if used.protocol is not BmcProtocol.IPMI:
                     seen = _by_protocol(used, pool, run.deadline(timeout * _WAITS))
-                    return replace(seen, auto=auto, mailbox=False if mailbox and seen.opened else None)
-                seen = _inspect(held, run.deadline(timeout * _WAITS), timeout, mailbox=mailbox)
-                return replace(seen, auto=auto, stands_in=stands_in)
+                    seen = replace(seen, mailbox=False if mailbox and seen.opened else None)
+                else:
+                    seen = _inspect(held, run.deadline(timeout * _WAITS), timeout, mailbox=mailbox)
+                    seen = replace(seen, stands_in=stands_in)
+                # After a refused login, another one could lock the account.
+                refused = any(login.trouble and login.trouble.fault in _LOCKING for login in seen.logins)
+                if seen.power and not refused:
+                    seen = replace(seen, hardware=_observe_hardware(used, pool, run.deadline(timeout * _WAITS)))
+                return replace(seen, auto=auto)
     except Cancelled:
         raise
     except MetalError as error:  # a problem of one host must not stop the others
         return BmcStatus(str(address.protocol), trouble=Trouble.of(error))
+
+
+def _observe_hardware(address: BmcAddress, pool: BmcPool, deadline: Deadline) -> HardwareStatus:
+    """Read versions and health. After a failed request, return the results so far."""
+    seen = HardwareStatus()
+    try:
+        with pool.open(address, deadline=deadline) as bmc:
+            seen = replace(seen, versions=bmc.versions())
+            seen = replace(seen, health=bmc.health())
+            if seen.health in (None, Health.OK):
+                return seen
+            for part in bmc.failing_parts():
+                seen = replace(seen, parts=(*seen.parts, part))
+            return replace(seen, events=bmc.events(_EVENTS))
+    except BmcError as error:
+        return replace(seen, trouble=Trouble.of(error))
 
 
 def _inspect(held: BmcInspection, deadline: Deadline, timeout: float, *, mailbox: bool) -> BmcStatus:
@@ -272,8 +306,12 @@ def examine(ctx: Context, names: Sequence[str] = ()) -> Report:
     limits = ctx.fleet.limits
     budget = SessionLimits(sessions=limits.bmc_sessions, per_subnet=limits.bmc_per_subnet)
     with ThreadPoolExecutor(max_workers=_THREADS, thread_name_prefix="doctor") as threads:
-        seen = {facts.name: threads.submit(_observe, ctx, facts, budget) for facts in hosts}
-        return Report({facts.name: judge(_machine(ctx, facts), seen[facts.name].result()) for facts in hosts})
+        futures = {facts.name: threads.submit(_observe, ctx, facts, budget) for facts in hosts}
+    seen = {name: future.result() for name, future in futures.items()}
+    compared: dict[str, list[Finding]] = {name: [] for name in seen}
+    for name, finding in version_findings({name: state.bmc for name, state in seen.items()}):
+        compared[name].append(finding)
+    return Report({facts.name: judge(_machine(ctx, facts), seen[facts.name], compared[facts.name]) for facts in hosts})
 
 
 def named(ctx: Context, names: Sequence[str]) -> tuple[HostFacts, ...]:

@@ -2,21 +2,31 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from dataclasses import replace
 
 from metalswarm.doctor.bmc import bmc_checks, bmc_findings
+from metalswarm.doctor.hardware import hardware_check, hardware_findings
 from metalswarm.doctor.host import host_checks, host_findings
-from metalswarm.doctor.report import Examination, HostState, Machine
+from metalswarm.doctor.report import Examination, Finding, HostState, Machine
 from metalswarm.errors import BmcFault, HostFault, InputError
 
 __all__ = ["CODES", "check_codes", "judge"]
 
 
-def judge(machine: Machine, seen: HostState) -> Examination:
-    """Evaluate one host."""
-    checks = bmc_checks(machine, seen.bmc) | host_checks(machine, seen)
-    findings = (*bmc_findings(machine, seen.bmc), *host_findings(machine, seen))
+def judge(machine: Machine, seen: HostState, compared: Iterable[Finding] = ()) -> Examination:
+    """Evaluate one host.
+
+    :param compared: findings from its comparison with other hosts.
+    """
+    hardware = seen.bmc.hardware if seen.bmc else None
+    checks = bmc_checks(machine, seen.bmc) | host_checks(machine, seen) | {"hardware": hardware_check(hardware)}
+    findings = (
+        *bmc_findings(machine, seen.bmc),
+        *host_findings(machine, seen),
+        *hardware_findings(machine, hardware),
+        *compared,
+    )
     bad = {finding.check for finding in findings}
     checks = {check: replace(word, good=False) if check in bad else word for check, word in checks.items()}
     return Examination(machine.host, machine.address, machine.bmc, checks, findings)
@@ -30,11 +40,15 @@ CODES = frozenset(
         *(f"{check}-{fault}" for check in ("bmc", "login") for fault in _BMC),
         *(f"ssh-{fault}" for fault in _SSH),
         "anonymous",
+        "bios-version",
+        "bmc-version",
         "cipher-0",
         "clock-skew",
         "disk-low",
         "disk-read-only",
         "docker-rules",
+        "hardware-critical",
+        "hardware-warning",
         "ip-forwarding",
         "login-slow",
         "no-authentication",

@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from metalswarm.bmc.interface import BmcIdentity, BootDevice, Power
+from metalswarm.bmc.interface import BmcIdentity, BootDevice, Event, Health, Part, Power, Versions
 from metalswarm.bmc.ipmi.channel import AuthCapabilities
 from metalswarm.cluster.verdict import Check
 from metalswarm.errors import BmcError, HostError, MetalError, SettingsError
@@ -18,6 +18,7 @@ __all__ = [
     "Check",
     "Examination",
     "Finding",
+    "HardwareStatus",
     "HostState",
     "Login",
     "Machine",
@@ -65,6 +66,22 @@ class Login:
 
 
 @dataclass(frozen=True)
+class HardwareStatus:
+    """State of a server's hardware.
+
+    :ivar health: None if the BMC reports none.
+    :ivar parts, events: the failing parts and the latest log entries; read only if the server is not healthy.
+    :ivar trouble: problem that ended the examination.
+    """
+
+    versions: Versions | None = None
+    health: Health | None = None
+    parts: tuple[Part, ...] = ()
+    events: tuple[Event, ...] = ()
+    trouble: Trouble | None = None
+
+
+@dataclass(frozen=True)
 class BmcStatus:
     """State of one BMC.
 
@@ -77,6 +94,7 @@ class BmcStatus:
     :ivar mailbox: False if the machine could not read a secret from it; None if not checked.
     :ivar identity_trouble, power_trouble, boot_trouble: cause of a missing value.
     :ivar trouble: problem that prevented the examination.
+    :ivar hardware: None if the BMC was not asked about it.
     """
 
     protocol: str = "ipmi"
@@ -95,6 +113,7 @@ class BmcStatus:
     trouble: Trouble | None = None
     auto: bool = False
     stands_in: bool = False
+    hardware: HardwareStatus | None = None
 
     @property
     def opened(self) -> tuple[Login, ...]:
@@ -158,7 +177,10 @@ class Machine:
     clock_bound: float = field(default=5.0)
 
 
-CHECKS = ("bmc", "session", "suites", "privilege", "firmware", "power", "boot", "ssh", "disk", "clock", "lock")
+CHECKS = (
+    *("bmc", "session", "suites", "privilege", "firmware", "power", "boot"),
+    *("ssh", "disk", "clock", "lock", "hardware"),
+)
 
 
 @dataclass(frozen=True)
@@ -167,6 +189,7 @@ class Finding:
 
     :ivar code: short and stable name, for `--ignore`.
     :ivar ignored: listed in `--ignore`.
+    :ivar events: latest entries of the BMC's event log, a line each.
     """
 
     check: str
@@ -174,6 +197,7 @@ class Finding:
     what: str
     next_step: str
     ignored: bool = False
+    events: tuple[str, ...] = ()
 
     def to_dict(self) -> dict[str, Any]:
         return {
@@ -182,7 +206,7 @@ class Finding:
             "what": self.what,
             "next_step": self.next_step,
             "ignored": self.ignored,
-        }
+        } | ({"events": list(self.events)} if self.events else {})
 
 
 @dataclass(frozen=True)

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from metalswarm.bmc.interface import Health
 from metalswarm.errors import InputError
-from metalswarm.proposals.servers import ANY, Kind, Server, choose_joining, choose_leaving, lacks
+from metalswarm.proposals.servers import ANY, Kind, Server, choose_joining, choose_leaving, describe_joining, lacks
 from metalswarm.settings.checks import purpose_of
 from metalswarm.settings.parse import Intent
 from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec, Purpose
@@ -28,6 +29,7 @@ class Draft:
     :ivar intent: the same as the user has written them.
     :ivar servers: all hosts in pools, by name.
     :ivar faulty: hosts that no pool gets, because they do not answer or have another fault.
+    :ivar hardware: state of each host's hardware health, as far as it was read.
     :ivar data: number of volumes and writable bind mounts on each host.
     :ivar pools: hosts of each pool, as edited.
     :ivar more: other changed values, by path.
@@ -38,6 +40,7 @@ class Draft:
     servers: Mapping[str, Server]
     faulty: Collection[str] = ()
     data: Mapping[str, int] = field(default_factory=dict)
+    hardware: Mapping[str, str] = field(default_factory=dict)
     pools: dict[str, list[str]] = field(init=False)
     more: dict[tuple[str, ...], Any] = field(default_factory=dict)
 
@@ -91,6 +94,7 @@ class Draft:
             "it is lost": host.lost,
             "it is protected": host.protected,
             "it has a fault": host.name in self.faulty,
+            "its hardware health is critical": self.hardware.get(host.name) == Health.CRITICAL,
         }
         return next((reason for reason, applies in reasons.items() if applies), "")
 
@@ -104,11 +108,20 @@ class Draft:
         """
         fitting = [self.servers[host] for host, why in self.free_servers(name, kind).items() if not why]
         racks = Counter(host.rack for host in self.in_service(name)) if racks is None else racks
-        chosen = choose_joining(fitting, number, racks=racks, generation=self.pool(name).generation)
+        warned = {host for host, health in self.hardware.items() if health == Health.WARNING}
+        chosen = choose_joining(fitting, number, racks=racks, generation=self.pool(name).generation, last=warned)
         for server in chosen:
             next(hosts for hosts in self.pools.values() if server.host.name in hosts).remove(server.host.name)
             self.pools[name].append(server.host.name)
         return chosen
+
+    def describe(self, joining: Sequence[Server], pool: str) -> list[str]:
+        """Return lines, as in a preview, about servers that join a pool."""
+        warned = [one.host.name for one in joining if self.hardware.get(one.host.name) == Health.WARNING]
+        return describe_joining(joining, pool, self.pool(pool).generation) + [
+            f"{name}: has a hardware warning, but no healthy server is free. `metalswarm doctor {name}` names the part"
+            for name in warned
+        ]
 
     def shrink(self, name: str, number: int) -> list[HostSpec]:
         """Move hosts of a pool into one with free hosts. Managers, and what else its cluster names, stay.

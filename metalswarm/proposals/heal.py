@@ -9,7 +9,6 @@ from math import ceil
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.errors import InputError, PlanRefused
 from metalswarm.proposals.draft import Draft
-from metalswarm.proposals.servers import describe_joining
 from metalswarm.settings.spec import ClusterSpec, Purpose
 from metalswarm.settings.validate import natural
 from metalswarm.status.report import FleetStatus, HostStatus
@@ -50,6 +49,7 @@ def heal(draft: Draft, found: FleetStatus, named: Collection[str] = ()) -> list[
     }
     obstacle = next((reason for reason, applies in obstacles.items() if applies), "")
     draft.faulty = [name for name, host in found.hosts.items() if not host.good or name in named]
+    draft.hardware = {name: host.hardware.state for name, host in found.hosts.items()}
     if named:
         _check_named(draft, found, named, obstacle)
         return [_replaced(draft, found, found.hosts[name]) for name in sorted({*named}, key=natural)]
@@ -101,7 +101,7 @@ def _replaced(draft: Draft, found: FleetStatus, dead: HostStatus) -> Finding:
     cluster = draft.fleet.clusters[spec.cluster] if spec.cluster else None
     racks = draft.manager_racks(cluster, spec) if cluster and spec.is_manager else None
     joining = draft.grow(spec.pool, 1, racks=racks)
-    edits = describe_joining(joining, spec.pool, draft.pool(spec.pool).generation)
+    edits = draft.describe(joining, spec.pool)
     if cluster and (spec.is_manager or spec.is_consul_server or spec.is_container_manager):
         new = joining[0].host.name if joining else _promotable(draft, found, cluster, racks or {})
         if not new:
@@ -130,7 +130,11 @@ def _promotable(draft: Draft, found: FleetStatus, cluster: ClusterSpec, racks: M
     """
     workers = set(cluster.workers) - draft.named_hosts(cluster)
     fit = [name for name in workers if (host := found.hosts.get(name)) and name not in draft.faulty and not host.hold]
-    return min(sorted(fit, key=natural), key=lambda name: racks.get(draft.fleet.hosts[name].rack, 0), default="")
+
+    def rank(name: str) -> tuple[bool, float]:
+        return found.hosts[name].hardware.good is False, racks.get(draft.fleet.hosts[name].rack, 0)
+
+    return min(sorted(fit, key=natural), key=rank, default="")
 
 
 def _enlarged(draft: Draft, found: FleetStatus) -> Iterator[Finding]:
@@ -145,6 +149,6 @@ def _enlarged(draft: Draft, found: FleetStatus) -> Iterator[Finding]:
         what = f"{pool} has no room for all tasks of {names}"
         joining = draft.grow(pool, number)
         if joining:
-            yield Finding(what, tuple(describe_joining(joining, pool, draft.pool(pool).generation)))
+            yield Finding(what, tuple(draft.describe(joining, pool)))
         else:
             yield Finding(f"{what}. No free server fits")

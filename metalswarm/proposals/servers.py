@@ -88,20 +88,26 @@ def _shortfalls(server: Server, ready: ReadyFloors, kind: Kind) -> Iterator[str]
 
 
 def choose_joining(
-    free: Iterable[Server], number: int, *, racks: Mapping[str | None, float], generation: int
+    free: Iterable[Server],
+    number: int,
+    *,
+    racks: Mapping[str | None, float],
+    generation: int,
+    last: Collection[str] = (),
 ) -> list[Server]:
     """Choose servers for a pool: from the emptiest racks, then those that keep their system.
 
     :param free: servers that fit.
     :param racks: number of hosts in each rack that should be apart.
     :param generation: of the pool. A server with an older system is installed again.
+    :param last: hosts that are chosen only if no others are left.
     :returns: fewer than `number` if there are no more.
     """
     load = defaultdict[str | None, float](float, racks)
     left = sorted(free, key=lambda server: natural(server.host.name))
     chosen: list[Server] = []
     while left and len(chosen) < number:
-        best = min(left, key=lambda server: (load[server.host.rack], server.installed < generation))
+        best = min(left, key=lambda one: (one.host.name in last, load[one.host.rack], one.installed < generation))
         left.remove(best)
         chosen.append(best)
         load[best.host.rack] += 1

@@ -19,7 +19,10 @@ from metalswarm.status.timeline import longest_path, what_took_longest
 from metalswarm.status.volumes import VolumeStatus
 from metalswarm.update_log import Operation
 
-__all__ = ["Health", "Page", "Tile", "page_of"]
+__all__ = ["COLUMNS", "Health", "Page", "Tile", "page_of"]
+
+COLUMNS = (*LAYERS, "hardware")
+"""Checks in the table of all servers."""
 
 # Rows of the time line. The others were faster.
 _MOST_ROWS = 24
@@ -41,7 +44,7 @@ class Tile:
 
     :ivar role: as on the page.
     :ivar faults: a line each.
-    :ivar layers: states in the order of :data:`LAYERS`, with True, False or None for good.
+    :ivar layers: states in the order of :data:`COLUMNS`, with True, False or None for good.
     """
 
     name: str
@@ -211,8 +214,8 @@ def page_of(
 
 
 def _tile(fleet: Fleet, host: HostSpec, seen: HostStatus) -> Tile:
-    checks = [getattr(seen, layer) for layer in LAYERS]
-    health = Health.HOLD if host.hold else Health.FAULT if not seen.good else Health.GOOD
+    checks = [getattr(seen, column) for column in COLUMNS]
+    health = Health.HOLD if host.hold else Health.FAULT if seen.faults else Health.GOOD
     if health is Health.GOOD and seen.power.state == "off":
         health = Health.OFF
     return Tile(

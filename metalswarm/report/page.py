@@ -9,8 +9,7 @@ from importlib.resources import files
 import jinja2
 from markupsafe import Markup
 
-from metalswarm.report.facts import Page
-from metalswarm.status.report import LAYERS
+from metalswarm.report.facts import COLUMNS, Page
 
 __all__ = ["render_page"]
 
@@ -26,7 +25,7 @@ def render_page(page: Page) -> str:
     )
     environment.filters["code"] = _with_code
     template = environment.from_string(folder.joinpath("page.html").read_text(encoding="utf-8"))
-    return template.render(page=page, layers=LAYERS, style=style, script=script, digest=digest)
+    return template.render(page=page, layers=COLUMNS, style=style, script=script, digest=digest)
 
 
 def _with_code(text: str) -> Markup:

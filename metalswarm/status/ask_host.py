@@ -18,11 +18,11 @@ from metalswarm.host.ready import observe_ready
 from metalswarm.host.service import UnitState, observe_unit
 from metalswarm.host.spec import ReadySpec, ReadyStatus
 from metalswarm.machine.install import read_progress
-from metalswarm.machine.power import read_power
 from metalswarm.netboot.task import Event
-from metalswarm.settings.access import Access
+from metalswarm.settings.access import Access, BmcAddress
 from metalswarm.settings.spec import EngineRule, HostSpec, PowerState
 from metalswarm.ssh.session import Ssh
+from metalswarm.status.hardware import BmcVisit, visit_bmc
 from metalswarm.status.next_step import Presence
 from metalswarm.swarm.addresses import read_move
 from metalswarm.swarm.spec import NodeSpec
@@ -55,6 +55,7 @@ class HostAnswers:
     :ivar consul: unit of its Consul agent.
     :ivar moved: how the addresses of its swarm node differ from the settings.
     :ivar lost_rules: rules of Docker that the packet filter has lost.
+    :ivar visit: all answers of the BMC.
     """
 
     power: Answer[str] = field(default_factory=Answer)
@@ -63,6 +64,7 @@ class HostAnswers:
     consul: UnitState | None = None
     moved: str = ""
     lost_rules: Shortfall | None = None
+    visit: BmcVisit | None = None
 
 
 def try_ask(ask: Callable[[], T]) -> Answer[T]:
@@ -80,14 +82,14 @@ def ask_host(ctx: Context, host: HostSpec) -> HostAnswers:
     bmc = host.bmc
     with ThreadPoolExecutor(max_workers=1) as pool:
         # At the same time, because a dead BMC says nothing about its host.
-        power = pool.submit(lambda: try_ask(lambda: read_power(ctx, bmc)) if bmc else Answer[str]())
+        power = pool.submit(lambda: _ask_bmc(ctx, bmc) if bmc else HostAnswers())
         wait([power], timeout=_BMC_SECONDS)
-        if host.power is PowerState.OFF or (power.done() and power.result().value == "off"):
-            return HostAnswers(power.result())
+        if host.power is PowerState.OFF or (power.done() and power.result().power.value == "off"):
+            return power.result()
         try:
             access = ctx.access(host.name)
         except HostError as error:  # its host key is unknown
-            return HostAnswers(power.result(), ReadyStatus(None, "refused", error.what, error.next_step))
+            return replace(power.result(), ready=ReadyStatus(None, "refused", error.what, error.next_step))
         wanted = ReadySpec.of(ctx.fleet, host.name)
         ready = observe_ready(ctx, access, owner=ctx.fleet.owner, spec=wanted)
         if ready.condition in SILENT and host.install:
@@ -99,7 +101,12 @@ def ask_host(ctx: Context, host: HostSpec) -> HostAnswers:
         moved = try_ask(lambda: read_move(ctx, NodeSpec.of(ctx.fleet, host.name))).value if in_swarm else None
         runs_docker = engine and engine.value and engine.value.active
         lost = try_ask(lambda: _lost_rules(ctx, host)).value if runs_docker else None
-        return HostAnswers(power.result(), ready, engine, consul, moved or "", lost)
+        return replace(power.result(), ready=ready, engine=engine, consul=consul, moved=moved or "", lost_rules=lost)
+
+
+def _ask_bmc(ctx: Context, bmc: BmcAddress) -> HostAnswers:
+    asked = try_ask(lambda: visit_bmc(ctx, bmc))
+    return HostAnswers(Answer(asked.value.power if asked.value else None, asked.why, asked.error), visit=asked.value)
 
 
 def show_installation(seen: HostAnswers, *, updating: bool) -> HostAnswers:

@@ -48,12 +48,17 @@ def choose_next_step(found: FleetStatus) -> str:
     if found.unreadable:
         return found.unreadable  # no update can run before
     if found.good:
-        return ""
+        return _failing_hardware(found)
     if found.updating:
         return _wait_for_update(found)
     step = _applied(next(filter(None, _steps(found))))
     # Pulumi refuses an update as long as it is locked.
     return step.replace("run `pulumi up", "run `pulumi cancel` and `pulumi up", 1) if found.locked else step
+
+
+def _failing_hardware(found: FleetStatus) -> str:
+    failing = [name for name in _sorted(found.hosts) if found.hosts[name].hardware.good is False]
+    return f"run `metalswarm doctor {' '.join(failing)}`: it names the failing parts" if failing else ""
 
 
 def _applied(step: str) -> str:
@@ -168,9 +173,11 @@ def _silent(hosts: Sequence[HostStatus]) -> Iterator[str]:
         )
     running = [host.host for host in silent if host.power.state == "on"]
     if running:
+        first = running[0]
         yield (
-            f"look at the console of {names_in_short(running)}: the power is on, but SSH does not answer. A host that "
-            f"boots needs some minutes. Switch a host that hangs off, then {UP}"
+            f"look at the console of {names_in_short(running)}: the power is on, but SSH does not answer. "
+            f"`metalswarm console {first}` opens it. A boot takes a few minutes. If the host is hung, run "
+            f"`metalswarm power {first} cycle`, then {UP}"
         )
 
 

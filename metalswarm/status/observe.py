@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from typing import Any, TypeVar
 
@@ -19,6 +20,7 @@ from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec
 from metalswarm.stackengine.driver import RingNode
 from metalswarm.stackengine.ring import read_nodes
 from metalswarm.status.ask_host import SILENT, Answer, HostAnswers, ask_host, presence_of, show_installation, try_ask
+from metalswarm.status.hardware import QUICK_SECONDS, complete_health
 from metalswarm.status.last_update import DeployedService
 from metalswarm.status.next_step import UP, lost_majority
 from metalswarm.status.parallel import ask_all
@@ -78,6 +80,7 @@ def observe_fleet(
     services: Mapping[str, Mapping[str, DeployedService]] | None = None,
     updating: bool = False,
     installing: Collection[str] = (),
+    sensor_seconds: float = QUICK_SECONDS,
 ) -> FleetStatus:
     """Return the status of the named hosts and of the services in their clusters; default: every host in a pool.
 
@@ -87,6 +90,7 @@ def observe_fleet(
     :param services: those that the last update has deployed, by cluster id and name.
     :param updating: an update of the stack runs.
     :param installing: hosts whose installation has begun and whose new system has not answered yet.
+    :param sensor_seconds: limit for reading the sensors of all hosts.
     """
     fleet = ctx.fleet
     shown = [fleet.hosts[name] for name in names or fleet.hosts]
@@ -102,7 +106,11 @@ def observe_fleet(
     def ask_cluster(ctx: Context, cluster: ClusterSpec) -> _ClusterAnswers:
         return _ask_cluster(ctx, fleet, cluster, None if updating else (services or {}).get(cluster.id, {}))
 
-    answers = ask_all(through, "all clusters are examined", clusters, ask_cluster, _CLUSTERS_SECONDS)
+    # Sensors are read only now, so that they take no BMC session from the reading of a power state.
+    visits = {host.name: hosts.get(host.name, late).visit for host in shown if host.bmc and not host.hold}
+    with ThreadPoolExecutor(max_workers=1) as pool:
+        hardware = pool.submit(complete_health, ctx, visits, sensor_seconds)
+        answers = ask_all(through, "all clusters are examined", clusters, ask_cluster, _CLUSTERS_SECONDS)
     mute = Answer[Any](None, f"not examined within {_CLUSTERS_SECONDS:.0f} s")
     too_late = _ClusterAnswers(mute, mute, mute)
     found = {
@@ -113,6 +121,7 @@ def observe_fleet(
         )
         for host in shown
     }
+    found |= {name: replace(found[name], hardware=check) for name, check in hardware.result().items()}
     strangers = [] if names else [one for name, seen in answers.items() for one in _strangers(fleet, name, seen)]
     stacks = tuple(stack for name in clusters if name in answers for stack in answers[name].stacks)
     lost = {clusters[name].name: _lost_voters(clusters[name], hosts, seen) for name, seen in answers.items()}

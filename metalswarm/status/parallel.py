@@ -32,16 +32,17 @@ def ask_all(
     stop = threading.Event()
     quiet = ctx.with_run(replace(ctx.run, cancel=stop, progress=lambda line: None))
     with ThreadPoolExecutor(max_workers=max(1, len(subjects)), thread_name_prefix="status") as pool:
+        deadline = ctx.run.deadline(seconds)
         futures = {name: pool.submit(ask, quiet, subject) for name, subject in subjects.items()}
 
         def probe() -> bool | Pending:
-            wait(futures.values(), timeout=_QUIET_SECONDS)
+            wait(futures.values(), timeout=max(0.0, min(_QUIET_SECONDS, deadline.remaining)))
             left = [name for name, future in futures.items() if not future.done()]
             more = f" and {len(left) - 5} more" if len(left) > 5 else ""
             return Pending(f"no answer yet: {', '.join(left[:5])}{more}") if left else True
 
         try:
-            wait_until(what, probe, deadline=ctx.run.deadline(seconds), interval=0.01)
+            wait_until(what, probe, deadline=deadline, interval=0.01)
         except ClusterError:
             ctx.run.progress(f"continuing after {seconds:.0f} s without the missing answers")
         finally:

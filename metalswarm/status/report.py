@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from metalswarm.advice import naming_stack, on_host, refresh_docker
+from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.verdict import Check
 from metalswarm.consul.state import CatalogMember
 from metalswarm.docker.packet_filter import no_forwarding
@@ -24,6 +25,7 @@ from metalswarm.swarm.state import Node
 __all__ = [
     "LAYERS",
     "NOT_ASKED",
+    "UNKNOWN",
     "Check",
     "FleetStatus",
     "HostStatus",
@@ -34,11 +36,14 @@ __all__ = [
     "power_check",
     "ready_check",
     "swarm_check",
+    "unknown_health",
 ]
 
 
 LAYERS = ("power", "ready", "engine", "consul", "swarm", "manager")
 NOT_ASKED = Check("-", None)
+UNKNOWN = "unknown"
+"""State of hardware whose health could not be read."""
 
 # States of an engine that runs no swarm node.
 _NO_ENGINE = ("stopped", "none", "silent", "no answer")
@@ -53,6 +58,7 @@ class HostStatus:
     :ivar hold: reason why the host is excluded from every run; empty without one.
     :ivar versions: of its software, by name.
     :ivar certificate: day on which the certificate of its engine ends, as in 2027-03-01; empty if unknown.
+    :ivar hardware: health that its BMC reports. It is no setting, so it does not count for :attr:`good`.
     """
 
     host: str
@@ -68,6 +74,7 @@ class HostStatus:
     hold: str = ""
     versions: Mapping[str, str] = field(default_factory=dict)
     certificate: str = ""
+    hardware: Check = NOT_ASKED
 
     @property
     def good(self) -> bool:
@@ -87,7 +94,8 @@ class HostStatus:
             follows = ("swarm", "manager")
         if self.consul.state.endswith(_NODE_FAILS) and bad.keys() & {"engine", "swarm"}:
             follows += ("consul",)
-        return {layer: what for layer, what in bad.items() if layer not in follows}
+        faults = {layer: what for layer, what in bad.items() if layer not in follows}
+        return faults | ({"hardware": self.hardware.detail} if self.hardware.good is False else {})
 
     def to_dict(self) -> dict[str, Any]:
         layers = {layer: getattr(self, layer).to_dict() for layer in LAYERS}
@@ -97,6 +105,7 @@ class HostStatus:
             "cluster": self.cluster,
             "good": self.good,
             **layers,
+            "hardware": self.hardware.to_dict(),
         }
 
 
@@ -157,6 +166,15 @@ class FleetStatus:
             "updating": self.updating,
             "next_step": self.next_step,
         }
+
+
+def unknown_health(hardware: Mapping[str, Check]) -> list[str]:
+    """Return a line for each reason why the hardware health of hosts could not be read."""
+    reasons: dict[str, list[str]] = {}
+    for name, check in hardware.items():
+        if check.state == UNKNOWN and check.detail:
+            reasons.setdefault(check.detail, []).append(name)
+    return [f"{names_in_short(names)}: hardware health is unknown: {why}" for why, names in reasons.items()]
 
 
 _NO_LOGIN = (BmcFault.AUTH, BmcFault.PRIVILEGE, BmcFault.NO_SLOT, BmcFault.SUITE)

@@ -64,6 +64,7 @@ class SimulatedBmc:
     :ivar modules: folder of the lab's modules; None for an ipmi_sim as it comes.
     :ivar fru: image of its FRU information; None for none.
     :ivar guid: of its machine; else one that follows from the address.
+    :ivar emulation: further commands for the simulator, such as those that add sensors.
     """
 
     folder: Path
@@ -72,6 +73,7 @@ class SimulatedBmc:
     modules: Path | None = None
     fru: Path | None = None
     guid: str = ""
+    emulation: str = ""
     process: subprocess.Popen[bytes] | None = None
 
     @property
@@ -100,6 +102,7 @@ class SimulatedBmc:
             "sel_enable 0x20 1000 0x0a\n"
             + (f'mc_add_fru_data 0x20 0 {self.fru.stat().st_size} file 0 "{self.fru}"\n' if self.fru else "")
             + "mc_enable 0x20\n"
+            + self.emulation
         )
         name = socket.inet_aton(self.ip).hex()
         guid = self.guid or f"a1234567a1234567a1234567{name}"

@@ -129,7 +129,7 @@ def test_a_bmc_that_is_well(rack: Rack) -> None:
     states = {check: found.checks[check].state for check in CHECKS}
     assert found.good, found.findings
     assert (states["bmc"], states["suites"], states["privilege"]) == ("ipmi", "3, 17", "administrator")
-    assert (states["firmware"], states["power"], states["boot"], states["ssh"]) == ("9.18", "off", "default", "is off")
+    assert (states["firmware"], states["power"], states["boot"], states["ssh"]) == ("9.08", "off", "default", "is off")
     assert states["session"].endswith(" s")
     wait_for("every session is closed", lambda: responder.open_slots == 0)
     assert responder.executed == [], "power was touched"

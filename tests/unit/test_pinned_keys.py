@@ -17,6 +17,7 @@ from metalswarm.settings.access import Access
 from metalswarm.settings.credentials import Credentials
 from metalswarm.ssh.pool import SshPool
 from metalswarm.status import ask_host
+from metalswarm.status.hardware import BmcVisit
 from metalswarm.wait import Run
 from tests.unit.small_fleet import small_fleet
 
@@ -33,7 +34,7 @@ def required(monkeypatch: pytest.MonkeyPatch) -> list[str | None]:
         raise HostError("host key differs", fault=HostFault.HOST_KEY, host=access.host)
 
     monkeypatch.setattr(SshPool, "connect", connect)
-    monkeypatch.setattr(ask_host, "read_power", lambda ctx, bmc: "on")
+    monkeypatch.setattr(ask_host, "visit_bmc", lambda ctx, bmc: BmcVisit("on"))
     return keys
 
 

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
+from functools import cached_property
+from typing import TYPE_CHECKING
 
 from metalswarm.bmc.errors import AGAIN, RESTART, advice, failure, other_policy
-from metalswarm.bmc.interface import BmcIdentity, BootDevice, BootTarget, Power
+from metalswarm.bmc.interface import BmcIdentity, BootDevice, BootTarget, Event, Health, Part, Power, Versions, worst
 from metalswarm.bmc.ipmi import commands as bootflags
 from metalswarm.bmc.ipmi.commands import (
     GET_CHASSIS_STATUS,
@@ -29,6 +32,9 @@ from metalswarm.bmc.quirks import Device, Treatment, manufacturer_name, treatmen
 from metalswarm.bmc.rmcp.packets import Request
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.spec import PowerRestore
+
+if TYPE_CHECKING:
+    from metalswarm.bmc.ipmi.health import Sensors
 
 __all__ = ["IpmiBmc", "decode_restore", "decode_supported", "read_restore", "set_restore", "set_restore_request"]
 
@@ -123,6 +129,8 @@ class IpmiBmc:
 
     :param connection: opened by :meth:`open`.
     """
+
+    reads_sensors = True
 
     def __init__(self, connection: IpmiConnection) -> None:
         self._connection = connection
@@ -244,6 +252,29 @@ class IpmiBmc:
 
     def guid(self) -> str:
         return spell_guid(self._connection.guid)
+
+    def health(self) -> Health | None:
+        return worst(part.health for part in self._sensors.parts)
+
+    def failing_parts(self) -> Iterator[Part]:
+        return (part for part in self._sensors.parts if part.health is not Health.OK)
+
+    def events(self, most: int) -> tuple[Event, ...]:
+        return self._sensors.events(most)
+
+    def versions(self) -> Versions:
+        from metalswarm.bmc.ipmi.fru import read_fru
+
+        # Some vendors use one product id for all models.
+        identity, fru = self.identity(), read_fru(self._connection)
+        return Versions(f"{identity.manufacturer} {fru.product or identity.product}", "", identity.firmware)
+
+    @cached_property
+    def _sensors(self) -> Sensors:
+        # pyghmi loads slowly, and updates do not need it.
+        from metalswarm.bmc.ipmi.health import Sensors
+
+        return Sensors(self._connection)
 
     def _device_id(self) -> DeviceId:
         if self._device is None:

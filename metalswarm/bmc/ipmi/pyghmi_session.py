@@ -106,7 +106,7 @@ class PyghmiSession:
         if self._worker is None:
             raise NoReply("the session is closed")
         message = {"netfn": request.netfn, "command": request.command, "data": request.data.hex()}
-        answer = self._exchange({**message, "repeatable": request.repeatable}, limit)
+        answer = self._exchange({**message, "lun": request.lun, "repeatable": request.repeatable}, limit)
         if "code" in answer:
             return Reply(answer["code"], bytes.fromhex(answer["data"]))
         self.close()

@@ -48,8 +48,9 @@ def _status(error: str) -> int | None:
 
 def _ask(session: Any, request: dict[str, Any]) -> None:
     """Send a request. With its own retries, pyghmi would repeat a power command, even in a new session."""
+    data = bytes.fromhex(request["data"])
     while True:
-        session.raw_command(request["netfn"], request["command"], data=bytes.fromhex(request["data"]), retry=False)
+        session.raw_command(request["netfn"], request["command"], data=data, retry=False, rslun=request["lun"])
         again = time.monotonic() + _RESEND if request["repeatable"] else float("inf")
         _wait(lambda again=again: session.lastresponse or time.monotonic() > again)  # type: ignore[misc]
         if answer := session.lastresponse:

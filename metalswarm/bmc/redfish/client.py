@@ -2,12 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
 from metalswarm.bmc.errors import failure
-from metalswarm.bmc.interface import BmcIdentity, BootDevice, BootTarget, Power
+from metalswarm.bmc.interface import (
+    BmcIdentity,
+    BootDevice,
+    BootTarget,
+    Event,
+    Health,
+    Part,
+    Power,
+    Versions,
+    printable,
+)
 from metalswarm.bmc.power import (
     RETRY,
     Between,
@@ -22,6 +32,7 @@ from metalswarm.bmc.quirks import BOOK, Treatment, asks_firmware, treatment_of
 from metalswarm.bmc.redfish.auth import describe
 from metalswarm.bmc.redfish.boot import decode_override, set_override
 from metalswarm.bmc.redfish.connection import ROOT, RedfishConnection
+from metalswarm.bmc.redfish.health import decode_health, failing_parts, read_events
 from metalswarm.bmc.redfish.http import Answer, is_path, is_sendable
 from metalswarm.bmc.redfish.power_restore import POLICY, read_restore, set_restore
 from metalswarm.bmc.redfish.systems import device_of, find_system, link_to
@@ -109,6 +120,8 @@ class RedfishBmc:
 
     :param service: cached data from earlier sessions of this run.
     """
+
+    reads_sensors = False
 
     def __init__(self, connection: RedfishConnection, service: Service) -> None:
         self._connection = connection
@@ -248,6 +261,21 @@ class RedfishBmc:
             return f"uuid:{uuid}"
         serial = own_serial(str(self._system.get("SerialNumber") or ""))
         return f"serial:{serial}" if serial else ""
+
+    def health(self) -> Health | None:
+        """Return the health that the system had when it was last read in this session."""
+        return decode_health(self._system)
+
+    def failing_parts(self) -> Iterator[Part]:
+        return failing_parts(self._connection, self._system)
+
+    def events(self, most: int) -> tuple[Event, ...]:
+        return read_events(self._connection, self._system, most)
+
+    def versions(self) -> Versions:
+        identity = self.identity()
+        model = f"{identity.manufacturer} {identity.product}" if self._system.get("Model") else ""
+        return Versions(*map(printable, (model, str(self._system.get("BiosVersion") or ""), identity.firmware)))
 
     def _now(self) -> float:
         return self._connection.deadline.run.clock()

@@ -15,7 +15,7 @@ from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.identifiers import same_serial, same_uuid
 
-__all__ = ["device_of", "find_system", "link_to", "member_paths", "same_uuid", "systems_of"]
+__all__ = ["device_of", "find_system", "link_to", "member_paths", "members_of", "same_uuid", "systems_of"]
 
 
 _MOST_PAGES = 20
@@ -101,12 +101,19 @@ def member_paths(connection: Reads, collection: str) -> Iterator[str]:
 
     :raises BmcError: the BMC does not return the collection.
     """
+    return filter(None, (link_to({"member": member}, "member") for member in members_of(connection, collection)))
+
+
+def members_of(connection: Reads, collection: str) -> Iterator[dict[str, Any]]:
+    """Yield the members of a collection from all its pages: links, or whole resources as in a log.
+
+    :raises BmcError: the BMC does not return the collection.
+    """
     for _ in range(_MOST_PAGES):
         page = connection.get(collection).json()
         members = page.get("Members")
-        for member in members if isinstance(members, list) else ():
-            if path := link_to({"member": member}, "member"):
-                yield path
+        if isinstance(members, list):
+            yield from (member for member in members if isinstance(member, dict))
         following = page.get("Members@odata.nextLink")
         if not isinstance(following, str) or not _PLAIN.fullmatch(following):  # a query is usual here
             return

@@ -218,7 +218,7 @@ def test_supermicro_boots_efi_disks_by_its_own_selector(opened, manufacturer):
         assert bmc.boot_device() == BootDevice(BootTarget.DISK, once=False, efi=True)
         bmc.set_boot_device(BootTarget.DISK, once=False, efi=False)
         assert responder.flags.hex() == "c008000000"
-        assert bmc.identity() == BmcIdentity("Supermicro", "0x0f02", "9.18")
+        assert bmc.identity() == BmcIdentity("Supermicro", "0x0f02", "9.08")
 
 
 def test_cancel_ends_a_wait_for_power(opened):

@@ -58,7 +58,7 @@ def test_all_well(asked) -> None:
     done = CliRunner().invoke(doctor.app, ["n2", "n10", "--stack", "prod"])
     assert done.exit_code == 0, done.output
     head, first, second, *skipped = done.output.splitlines()
-    assert head.split() == ["host", "BMC", *CHECKS[1:6], "boot", "override", "SSH", "disk", "clock", "lock"]
+    assert head.split() == ["host", "BMC", *CHECKS[1:6], "boot", "override", "SSH", "disk", "clock", "lock", "hardware"]
     assert (first.split()[0], second.split()[0]) == ("n2", "n10")
     assert skipped[0] == "n2: SSH: untouched: on hold: [RMA]"
     assert (seen["names"], seen["stack"]) == (["n2", "n10"], "prod")

@@ -48,6 +48,7 @@ def asked(monkeypatch):
         )
 
         def observed(ctx: object, names: tuple[str, ...], **known: object) -> FleetStatus:
+            assert known.pop("sensor_seconds")
             assert known == {"services": last.services, "updating": last.updating, "installing": last.installing}
             seen.append(names)
             return found
@@ -206,7 +207,14 @@ def test_one_document_for_a_machine(asked) -> None:
     done = CliRunner().invoke(status.app, ["--json", "--stack", "prod"])
     assert (done.exit_code, seen) == (1, ["prod", ()])
     assert json.loads(done.output) == FleetStatus({"n1": N1, "n2": BAD}, stack="prod").to_dict()
-    assert list(json.loads(done.output)["hosts"]["n2"]) == ["address", "purpose", "cluster", "good", *LAYERS]
+    assert list(json.loads(done.output)["hosts"]["n2"]) == [
+        "address",
+        "purpose",
+        "cluster",
+        "good",
+        *LAYERS,
+        "hardware",
+    ]
 
 
 def test_help_asks_nobody_and_loads_no_client(monkeypatch) -> None:

@@ -205,3 +205,23 @@ def test_a_named_host_must_be_in_service_and_the_network_in_order(tmp_path: Path
     with pytest.raises(PlanRefused, match="while most running hosts do not answer"):
         heal(draft, status(draft, "n1", "n2", "n3", "n4"), ["n4"])
     assert not draft.changes
+
+
+def test_a_running_host_with_failing_hardware_is_replaced_only_on_request(tmp_path: Path) -> None:
+    draft = draft_of(tmp_path)
+    found = status(draft)
+    found = replace(found, hosts={**found.hosts, "n4": replace(found.hosts["n4"], hardware=Check("critical", False))})
+    assert (heal(draft, found), draft.changes) == ([], {})
+    heal(draft, found, ["n4"])
+    assert "n4" not in draft.pools["web"]
+
+
+def test_a_worker_with_failing_hardware_becomes_a_manager_last(tmp_path: Path) -> None:
+    def promoted(**hardware: Check) -> str:
+        draft = draft_of(tmp_path, **{name: {"protected": True} for name in ("n6", "n7", "n8")})
+        found = status(draft, "n1")
+        hosts = {name: replace(found.hosts[name], hardware=check) for name, check in hardware.items()}
+        heal(draft, replace(found, hosts={**found.hosts, **hosts}))
+        return draft.changes["clusters", "blue", "managers"][0]
+
+    assert (promoted(), promoted(n4=Check("warning", False))) == ("n4", "n5")

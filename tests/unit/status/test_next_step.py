@@ -183,3 +183,15 @@ def test_commands_name_the_stack_that_was_asked_for() -> None:
         "run `metalswarm ssh --stack prod n1 'systemctl start docker'`, then `pulumi up --stack prod`; see `hosts.n1`"
     )
     assert fleet(OFF, stack="prod").next_step.startswith("run `pulumi up --stack prod --refresh`: ")
+
+
+def test_a_hung_host_gets_the_commands_for_its_console_and_its_power() -> None:
+    step = fleet(host("n3", ready=SILENT)).next_step
+    assert "`metalswarm console n3` opens it" in step
+    assert step.endswith(f"If the host is hung, run `metalswarm power n3 cycle`, then {UP}")
+
+
+def test_failing_hardware_comes_after_faults_that_an_update_repairs() -> None:
+    failing = host("n5", hardware=Check("critical", False))
+    assert fleet(failing, OFF).next_step.startswith(UP)
+    assert fleet(failing, stack="prod").next_step.startswith("run `metalswarm doctor --stack prod n5`")

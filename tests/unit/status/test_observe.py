@@ -20,6 +20,7 @@ from metalswarm.settings.spec import Fleet
 from metalswarm.stackengine.driver import RingNode
 from metalswarm.status import ask_host, observe, parallel
 from metalswarm.status.ask_host import Answer, HostAnswers, show_installation, try_ask
+from metalswarm.status.hardware import BmcVisit
 from metalswarm.status.observe import _ClusterAnswers, _lost_voters, _observe_host, _strangers
 from metalswarm.status.report import LAYERS, Check
 from metalswarm.swarm.plan import Role
@@ -282,7 +283,7 @@ def test_a_host_says_in_one_more_command_whether_its_consul_agent_runs(tmp_path,
         return SimpleNamespace(stdout="LoadState=loaded\nActiveState=inactive\n")
 
     ssh = SimpleNamespace(connect=lambda *args, **more: SimpleNamespace(run=run))
-    monkeypatch.setattr(ask_host, "read_power", lambda ctx, bmc: "on")
+    monkeypatch.setattr(ask_host, "visit_bmc", lambda ctx, bmc: BmcVisit("on"))
     monkeypatch.setattr(ask_host, "observe_ready", lambda *args, **more: ReadyStatus(None, "ready"))
     monkeypatch.setattr(ask_host, "observe_engine", lambda *args: EngineStatus(installed=True, active=False))
     fleet = small_fleet(tmp_path)

@@ -1,0 +1,70 @@
+"""Status of a stack in the text format of Prometheus. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+from metalswarm.bmc.interface import Health
+from metalswarm.settings.validate import natural
+from metalswarm.status.report import LAYERS, UNKNOWN, FleetStatus
+
+__all__ = ["format_metrics"]
+
+_HEALTH = (*Health, UNKNOWN)
+
+
+def format_metrics(found: FleetStatus, stack: str) -> str:
+    """Return all metrics. Each is a gauge with the label `stack`.
+
+    :param stack: name of the Pulumi stack.
+    """
+    hosts = [
+        ({"host": name, "cluster": found.hosts[name].cluster or ""}, found.hosts[name])
+        for name in sorted(found.hosts, key=natural)
+    ]
+    services = [
+        ({"cluster": each.cluster, "service": service.name}, service)
+        for each in found.stacks
+        for service in each.services
+    ]
+
+    def gauge(name: str, meaning: str, samples: Iterable[tuple[Mapping[str, str], int]]) -> str:
+        name = f"metalswarm_{name}"
+        lines = [f"{name}{{{_labels({'stack': stack, **labels})}}} {int(value)}\n" for labels, value in samples]
+        return "".join([f"# HELP {name} {meaning}\n", f"# TYPE {name} gauge\n", *lines]) if lines else ""
+
+    return "".join(
+        (
+            gauge("good", "1 if all hosts and services match the configuration.", [({}, found.good)]),
+            gauge("updating", "1 while an update runs.", [({}, found.updating)]),
+            gauge("host_good", "1 if the host matches the configuration.", ((own, host.good) for own, host in hosts)),
+            gauge("host_on_hold", "1 if the host is on hold.", ((own, bool(host.hold)) for own, host in hosts)),
+            gauge(
+                "host_check_good",
+                "1 if this check of the host passes.",
+                (
+                    ({**own, "check": layer}, good)
+                    for own, host in hosts
+                    for layer in LAYERS
+                    if (good := getattr(host, layer).good) is not None
+                ),
+            ),
+            gauge(
+                "host_hardware_health",
+                "1 for the current health of the host's hardware, 0 for the other states.",
+                (
+                    ({**own, "state": state}, host.hardware.state == state)
+                    for own, host in hosts
+                    for state in _HEALTH
+                    if host.hardware.state in _HEALTH
+                ),
+            ),
+            gauge("service_tasks_running", "Number of running tasks.", ((own, one.running) for own, one in services)),
+            gauge("service_tasks_desired", "Number of desired tasks.", ((own, one.wanted) for own, one in services)),
+        )
+    )
+
+
+def _labels(labels: Mapping[str, str]) -> str:
+    escapes = str.maketrans({"\\": r"\\", '"': r"\"", "\n": r"\n"})
+    return ",".join(f'{name}="{value.translate(escapes)}"' for name, value in labels.items())
