@@ -267,6 +267,7 @@ def _redfish_bmc(host: HostSpec, login: BmcLogin) -> RedfishResponder:
         certificate=certificate_of(host),
         address=str(host.bmc),
         port=host.redfish_port,
+        faults=StoredFaults(host.faults, host.fault_counts[0]),
     )
 
 
