@@ -13,6 +13,7 @@ from lab.faults.kinds import KINDS, Player
 from lab.host import LabHost
 from tests.lab.advice import Person
 from tests.lab.stack import LabStack, marker
+from tests.lab.test_hardware import FAULTS
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
@@ -195,5 +196,5 @@ def test_a_fault_that_ends_by_itself_needs_no_advice(stack: LabStack, person: Pe
 
 def test_every_fault_of_a_bmc_has_a_test() -> None:
     alone = {"slow", "wrong-password", "lock-out", "boot-device-lost"}
-    tested = {case.kind for case in (*WITHOUT_ADVICE, *AFTER_A_REPAIR)} | alone
+    tested = {case.kind for case in (*WITHOUT_ADVICE, *AFTER_A_REPAIR)} | alone | {*FAULTS}
     assert tested == {kind.name for kind in KINDS if kind.player is Player.BMC}
