@@ -103,6 +103,9 @@ class Bmc(Protocol):
     def power_cycle(self) -> None:
         """Switch off, confirm it, switch on, and confirm it."""
 
+    def identify(self, *, on: bool) -> None:
+        """Light the identify LED of the chassis, or turn it off."""
+
     def boot_device(self) -> BootDevice:
         """Read the current boot override."""
 

@@ -23,6 +23,7 @@ from metalswarm.bmc.ipmi.commands import (
     spell_guid,
 )
 from metalswarm.bmc.ipmi.connection import IpmiConnection
+from metalswarm.bmc.ipmi.identify import set_identify
 from metalswarm.bmc.ipmi.mailbox import read_mailbox, write_mailbox
 from metalswarm.bmc.power import RETRY, Outcome, switch_cycle, switch_off, switch_on
 from metalswarm.bmc.quirks import Device, Treatment, manufacturer_name, treatment_of
@@ -147,6 +148,9 @@ class IpmiBmc:
 
     def power_cycle(self) -> None:
         switch_cycle(self, self._connection.deadline)
+
+    def identify(self, *, on: bool) -> None:
+        set_identify(self._connection, on=on)
 
     def read(self) -> Power:
         """Read the power state."""

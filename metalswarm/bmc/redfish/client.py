@@ -23,6 +23,7 @@ from metalswarm.bmc.redfish.auth import describe
 from metalswarm.bmc.redfish.boot import decode_override, set_override
 from metalswarm.bmc.redfish.connection import ROOT, RedfishConnection
 from metalswarm.bmc.redfish.http import Answer, is_path, is_sendable
+from metalswarm.bmc.redfish.identify import set_identify
 from metalswarm.bmc.redfish.power_restore import POLICY, read_restore, set_restore
 from metalswarm.bmc.redfish.systems import device_of, find_system, link_to
 from metalswarm.errors import BmcError, BmcFault
@@ -157,6 +158,9 @@ class RedfishBmc:
 
     def power_cycle(self) -> None:
         switch_cycle(self, self._connection.deadline)
+
+    def identify(self, *, on: bool) -> None:
+        set_identify(self._connection, self._path, on=on)
 
     def read(self) -> Power | Between:
         """Read the power state."""
