@@ -29,7 +29,8 @@ _PROGRAM = re.compile(r"(?:(?<=`)|(?<=[|;&(] )|(?<=\())metalswarm (?=\w)")
 # Options of `metalswarm ssh` come before the host.
 _OF_A_STACK = re.compile(
     r"\b(pulumi (?:cancel|config set|destroy|preview|refresh|up)|metalswarm (?:bmc password|image push|image remove|"
-    r"backup|consul|context|discover|doctor|heal|known_hosts|measure|plan|recover|report|restore|scale|ssh|status))\b"
+    r"backup|console|consul|context|discover|doctor|heal|known_hosts|measure|plan|power|recover|report|restore|scale|"
+    r"ssh|status))\b"
 )
 
 

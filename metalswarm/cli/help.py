@@ -35,6 +35,7 @@ GROUPS = {
     },
     "Maintain": {
         "image": "Send images to hosts without a registry",
+        "power": "Switch the power of a server in an emergency",
         "bmc": "Change BMC passwords",
         "backup": "Back up a cluster's Consul and Swarm state",
         "restore": "Restore a cluster from a backup",
@@ -76,6 +77,8 @@ EXAMPLES = (
     "lab up",
     "measure n4 n5",
     "plan --markdown",
+    "power n4 cycle",
+    "power n4 status",
     "recover blue --dead n2 --dead n3",
     "report --output prod.html",
     "restore blue swarm.backup",

@@ -16,6 +16,7 @@ from metalswarm.settings.access import IpmiDriver
 from metalswarm.settings.credentials import BmcLogin
 from tests.bmc.ipmi.conftest import OneLogin
 from tests.bmc.simulator import PASSWORD, USER, SimulatedBmc
+from tests.bmc.workstation import Workstation
 
 _last_octet = itertools.count(1)
 
@@ -67,3 +68,8 @@ def start_bmc(tmp_path: Path, request: pytest.FixtureRequest, ipmi_sim: None) ->
     yield start
     for bmc in running:
         bmc.stop()
+
+
+@pytest.fixture
+def workstation(tmp_path: Path) -> Workstation:
+    return Workstation(tmp_path / "project")

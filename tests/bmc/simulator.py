@@ -49,6 +49,7 @@ while [ $# -gt 0 ]; do
         shutdown) [ -e "$dir/ignore-shutdown" ] || echo 0 > "$dir/power";;
       esac
       shift 2;;
+    "set identify") echo "$*" >> "$dir/executed"; exit;;
     *) shift 2;;
   esac
 done

@@ -39,6 +39,7 @@ class Sshd:
     """An sshd at a port of its own.
 
     :ivar reserved: holds the port, also while the server is stopped.
+    :ivar wrapper: command that runs sshd, such as `unshare`.
     """
 
     folder: Path
@@ -47,6 +48,7 @@ class Sshd:
     options: list[str] = field(default_factory=list)
     address: str = "127.0.0.1"
     process: subprocess.Popen[bytes] | None = None
+    wrapper: list[str] = field(default_factory=list)
 
     @classmethod
     def make(
@@ -99,7 +101,7 @@ class Sshd:
             )
         )
         self.process = subprocess.Popen(
-            [SSHD, "-D", "-e", "-f", str(config)],
+            [*self.wrapper, SSHD, "-D", "-e", "-f", str(config)],
             stderr=(self.folder / "log").open("ab"),
             start_new_session=True,
         )

@@ -1,0 +1,1 @@
+"""The checks of `metalswarm power`, which switches one server by hand."""

@@ -1,0 +1,71 @@
+"""Reasons against switching a server by hand. No I/O."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from metalswarm.cluster.quorum import majority
+from metalswarm.host.marker import Marker, MarkerState
+
+__all__ = ["Group", "System", "owner_objection", "quorum_objection"]
+
+
+@dataclass(frozen=True)
+class System:
+    """State of the system on a server, as seen over SSH.
+
+    :ivar marker: None if the system has none, or if it could not be read.
+    :ivar unread: why the marker could not be read; empty if the system has answered.
+    :ivar silent: the server is off or hung. False if the cause may be elsewhere, such as a jump host.
+    :ivar doubtful: something answers that may belong to somebody else: another host key, or a damaged marker.
+    """
+
+    marker: Marker | None = None
+    unread: str = ""
+    silent: bool = False
+    doubtful: bool = False
+
+
+@dataclass(frozen=True)
+class Group:
+    """The Swarm managers or the Consul servers of a cluster.
+
+    :ivar title: such as "Swarm managers of blue".
+    :ivar voters: names or IDs of the members that vote; empty if no leader answers.
+    :ivar healthy: voters that the leader reaches.
+    :ivar unread: why no leader answers.
+    :ivar reachable: another host of the cluster answers over SSH, so this workstation is not cut off.
+    """
+
+    title: str
+    voters: frozenset[str] = frozenset()
+    healthy: frozenset[str] = frozenset()
+    unread: str = ""
+    reachable: bool = False
+
+
+def owner_objection(system: System, *, owner: str, in_state: bool) -> str:
+    """Return why the server may belong to another stack, or an empty string.
+
+    :param in_state: this stack manages the server. That decides if its system cannot be asked.
+    """
+    marker = system.marker
+    if marker and marker.owner != owner and marker.state is MarkerState.CLAIMED:
+        return f"it belongs to the stack {marker.owner}"
+    if system.doubtful:
+        return f"its owner is unknown: {system.unread}"
+    if system.unread and not in_state:
+        return f"its owner is unknown: this stack does not manage it, and {system.unread}"
+    return ""
+
+
+def quorum_objection(host: str, system: System, group: Group) -> str:
+    """Return why the group may lose its quorum without the host, or an empty string."""
+    if not group.voters:
+        if system.silent and group.reachable:
+            return ""  # the quorum is lost already, and a power cycle of the hung host may restore it
+        return f"it is unknown whether the {group.title} keep their quorum without it: {group.unread}"
+    left, needed = len(group.healthy - {host}), majority(len(group.voters))
+    if host in group.healthy and left < needed:
+        return f"the {group.title} would lose their quorum: {left} of {len(group.voters)} would remain, {needed} needed"
+    return ""

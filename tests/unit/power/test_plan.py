@@ -1,0 +1,66 @@
+"""Reasons against switching a server by hand."""
+
+from __future__ import annotations
+
+import pytest
+
+from metalswarm.host.marker import Marker, MarkerState
+from metalswarm.power.plan import Group, System, owner_objection, quorum_objection
+
+RUNS, HUNG, NO_JUMP = System(), System(unread="silent", silent=True), System(unread="its jump host is down")
+
+
+def group(voters: str, healthy: str) -> Group:
+    return Group("Consul servers of blue", frozenset(voters), frozenset(healthy))
+
+
+@pytest.mark.parametrize(
+    ("voters", "healthy", "refused"),
+    [
+        ("abc", "abc", False),
+        ("abc", "ab", True),
+        ("abc", "bc", False),
+        ("a", "a", True),
+        ("ab", "ab", True),
+        ("abcde", "abcd", False),
+        ("abcde", "abc", True),
+        ("bc", "bc", False),
+    ],
+)
+@pytest.mark.parametrize("system", [RUNS, HUNG])
+def test_a_host_that_the_majority_needs_is_refused(voters: str, healthy: str, refused: bool, system: System) -> None:
+    assert bool(quorum_objection("a", system, group(voters, healthy))) is refused
+
+
+def test_the_refusal_counts_the_voters() -> None:
+    said = quorum_objection("a", RUNS, group("abc", "ab"))
+    assert said == "the Consul servers of blue would lose their quorum: 1 of 3 would remain, 2 needed"
+
+
+@pytest.mark.parametrize(
+    ("system", "reachable", "refused"),
+    [(HUNG, True, False), (HUNG, False, True), (RUNS, True, True), (NO_JUMP, True, True)],
+)
+def test_without_a_leader_only_a_hung_host_is_switched(system: System, reachable: bool, refused: bool) -> None:
+    unknown = Group("Swarm managers of blue", unread="no leader", reachable=reachable)
+    assert bool(quorum_objection("a", system, unknown)) is refused
+
+
+def marked(owner: str, state: MarkerState = MarkerState.CLAIMED) -> System:
+    return System(Marker(owner, "a", 1, "g1", state, False, "id"))
+
+
+@pytest.mark.parametrize(
+    ("system", "in_state", "refused"),
+    [
+        (marked("shop/prod"), False, False),
+        (marked("shop/staging"), True, True),
+        (marked("shop/staging", MarkerState.RELEASED), False, False),
+        (RUNS, False, False),
+        (HUNG, True, False),
+        (HUNG, False, True),
+        (System(unread="another host key", doubtful=True), True, True),
+    ],
+)
+def test_a_server_that_may_have_another_owner_is_refused(system: System, in_state: bool, refused: bool) -> None:
+    assert bool(owner_objection(system, owner="shop/prod", in_state=in_state)) is refused
