@@ -62,10 +62,10 @@ class BootServiceProvider(HostResource):
         return {}
 
     def _note(self, operation: Operation, seen: dict[str, Any], spec: dict[str, Any], **what: Any) -> None:
-        does = decode(BootSpec, spec["service"]).describe()
+        line = f"boot service: {decode(BootSpec, spec['service']).describe()}"
         if operation is Operation.UPDATE and BEGUN not in what["keys"] and not _moves(seen, spec):
-            does = f"is updated in place ({', '.join(what['keys'])})"
-        process.preview.note_line(f"boot service: {does}")
+            line = f"the boot service is updated in place ({', '.join(what['keys'])})"
+        process.preview.note_line(line)
 
     def delete_remote(self, props: dict[str, Any]) -> None:
         self._remove(props, moves=False)

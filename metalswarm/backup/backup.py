@@ -344,7 +344,7 @@ def back_up_at_risk(ctx: Context, old: FleetPlan, new: FleetPlan, *, root: Path)
         spec = will or was
         if not spec.backup.automatic or not at_risk:
             continue
-        ctx.run.progress(f"{spec.name}: makes a backup first, because {', '.join(at_risk)}")
+        ctx.run.progress(f"{spec.name}: backing up the cluster first, because {', '.join(at_risk)}")
         # Those who have the data may be no members in the new settings.
         found = replace(ctx, fleet=with_cluster(ctx.fleet, old.fleet, cluster))
         folder = backup_folder(found.fleet, cluster, root)

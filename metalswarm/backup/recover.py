@@ -74,7 +74,7 @@ def shrink_consul(ctx: Context, cluster: str, servers: Sequence[str], *, gone: S
         for spec in specs.values()
     ]
     for name, ssh in links.items():
-        ctx.run.progress(f"{name}: restarts Consul with only these servers: {', '.join(servers)}")
+        ctx.run.progress(f"{name}: restarting Consul with only these servers: {', '.join(servers)}")
         stop(ssh, paths.UNIT, deadline=deadline, disable=False)
     for ssh in links.values():
         ssh.write(_PEERS, json.dumps(peers), mode=0o640, owner=f"{paths.USER}:{paths.USER}")
@@ -145,7 +145,7 @@ def force_new(ctx: Context, api: DockerApi, spec: NodeSpec, *, deadline: Deadlin
     :param autolock: the swarm has it, and keeps it.
     :raises ClusterError: the manager does not lead in time, or has another address.
     """
-    ctx.run.progress(f"{spec.host}: becomes the only manager of its swarm")
+    ctx.run.progress(f"{spec.host}: making it the only manager of its swarm")
     # Without an address the engine would ask the routing table for one (docker/for-linux#523).
     api.swarm_force_new(
         {
@@ -185,7 +185,7 @@ def rejoin(ctx: Context, cluster: str, host: str, *, founder: str) -> None:
     with DockerApi(ssh) as api:
         local = observe_local(ssh, api)
         if local.state is not LocalState.INACTIVE:
-            ctx.run.progress(f"{host}: leaves its old swarm to join that of {founder}")
+            ctx.run.progress(f"{host}: leaving its old swarm to join that of {founder}")
             leave(ssh, api, deadline=ctx.run.deadline(limits.engine))
     if local.node is not None:
         manager = ctx.ssh.connect(ctx.access(founder), deadline=ctx.run.deadline(limits.ssh))
@@ -298,7 +298,7 @@ def _fence(ctx: Context, name: str) -> None:
     assert facts.bmc is not None
     with ctx.bmcs.open(facts.bmc, deadline=ctx.run.deadline(ctx.fleet.deadlines.power)) as bmc:
         refuse_other_machine(ctx, facts.bmc, bmc)
-        ctx.run.progress(f"{name}: is powered off, because it runs but does not answer")
+        ctx.run.progress(f"{name}: powering it off, because it is on but does not answer")
         bmc.power_off(soft=0)
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
 from metalswarm.actions import Line, Verb, on_hosts
@@ -277,7 +277,11 @@ def summarise(old: Membership | None, new: Membership) -> tuple[Line, ...]:
     lines = [Line(text) for text in _racks(new, alike=words.alike)] if voting else []
     for number, line in enumerate(words.voting_steps(voting, born=old is None), start=1):
         lines.append(Line(f"{number}. {line}", line.will, line.may))
-    lines += [_announce(words.of(step), [step]) for step in planned if not step.votes]
+    for step in planned:
+        # An evicted host has a line of its own.
+        hosts = tuple(name for name in step.hosts if step.kind is not Kind.WAIT or not new.members[name].evicted)
+        if hosts and not step.votes:
+            lines.append(_announce(words.of(replace(step, hosts=hosts)), [step]))
     lines += _other(old, new)
     return tuple(lines)
 
@@ -386,7 +390,7 @@ def _other(old: Membership | None, new: Membership) -> list[Line]:
         "becomes container manager": [
             n for n in both if after[n].container_manager and not before[n].container_manager
         ],
-        "is no longer container manager": [
+        "no longer runs the container manager": [
             n for n in both if before[n].container_manager and not after[n].container_manager
         ],
         "is now on hold and counts as failed": [n for n in failed if after[n].held],
@@ -405,6 +409,8 @@ def _other(old: Membership | None, new: Membership) -> list[Line]:
 
 def sentence(names: Sequence[str], what: str) -> str:
     """Join names and a predicate, whose verb is in the singular."""
+    if what.startswith("no longer runs ") and len(names) > 1:
+        return f"{names_in_short(names)} {what.replace('runs', 'run', 1)}"
     verb, _, rest = what.partition(" ")
     if len(names) > 1:
         verb, rest = _PLURAL[verb], rest.replace("and joins", "and join")

@@ -87,8 +87,11 @@ class StacksUpdate:
             if not service.ends and not service.interrupted and (line := service.describe(deploys=deploys)):
                 yield Line(line, named([service.name], Verb.UPDATE_SERVICE))
         if added := sorted(self._new["services"].keys() - {*self._old["services"], *self._recreated.values()}):
-            text = f"{_several('service', added)} {'start' if len(added) > 1 else 'starts'}"
-            yield Line(text, named(added, Verb.CREATE_SERVICE))
+            jobs = [name for name in added if str(self._new["services"][name].get("deploy.mode")).endswith("-job")]
+            for kind, verb, names in (("service", "start", sorted({*added} - {*jobs})), ("job", "run", jobs)):
+                if names:
+                    text = f"{_several(kind, names)} {verb}{'' if len(names) > 1 else 's'}"
+                    yield Line(text, named(names, Verb.CREATE_SERVICE))
         for name in self.changed:
             hint = "" if "services" in self.now[name] else "; install the docker command here to see the changes"
             if name not in self.last and hint:

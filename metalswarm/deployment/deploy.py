@@ -229,7 +229,7 @@ def _services_of(managers: Managers, stacks: Collection[str]) -> list[str]:
 def _make_way(ctx: Context, cluster: str, managers: Managers, plan: StackPlan) -> None:
     """Remove what goes, before anything new needs its ports, names or subnets."""
     for name in plan.kept:
-        ctx.run.progress(f"{cluster}: warning: service {name} stays, because these settings have not created it")
+        ctx.run.progress(f"{cluster}: warning: service {name} is kept, because this Pulumi stack did not create it")
     for id_, name in plan.services.items():
         ctx.run.progress(f"{cluster}: removing service {name}")
         ctx.run.record(Action(Verb.REMOVE_SERVICE, cluster, name))

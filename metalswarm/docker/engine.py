@@ -142,7 +142,7 @@ def _managed(ctx: Context, ssh: Ssh, spec: EngineSpec, disrupt: Disrupt) -> Engi
     found, written, started = map(as_text, ssh.read_all(paths.DAEMON_JSON, paths.WRITTEN, paths.STARTED))
     _refuse_foreign(ssh.access.host, found, written, configuration)
     refuse_own_command(ssh, first=written is None)
-    ctx.run.progress(f"{spec.host}: package {spec.package} {spec.version}")
+    ctx.run.progress(f"{spec.host}: checking the package {spec.package} (version {spec.version})")
     with _Working(_unmask(ctx, ssh), disrupt) as working:
         first = not working.serves and started is None
         if first or changes_networks(found, configuration):
@@ -225,7 +225,7 @@ def _configured(
     written = [File(paths.WRITTEN, configuration, 0o600), File(paths.DAEMON_JSON, configuration, 0o644)]
     ensure_units(ssh, {paths.DROP_IN: unit}, written)
     if reasons:
-        run.progress(f"{spec.host}: starting the engine: {', '.join(reasons)}")
+        run.progress(f"{spec.host}: starting Docker Engine: {', '.join(reasons)}")
     deadline = run.deadline(deadlines.engine)
     if not working.serves:
         forget_failure(ssh, paths.UNIT, paths.SOCKET)

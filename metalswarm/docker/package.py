@@ -46,7 +46,7 @@ def ensure_package(
     changes = started and packages.installed(spec.package) is None
     former = next((name for name in _PARTS if changes and packages.installed(name) == started), "")
     # A new version of the same package may drop parts too.
-    parts = _PARTS.get(former or spec.package, ()) if started else ()
+    parts = (*_PARTS.get(former, ()), *_PARTS.get(spec.package, ())) if started else ()
     replaces = (former, *parts) if former else parts
     try:
         if (before or former) and (

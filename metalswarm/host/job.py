@@ -134,7 +134,7 @@ def run_job(ctx: Context, access: Access, job: Job) -> None:
     ssh = ctx.ssh.connect(access, deadline=ctx.run.deadline(ctx.fleet.deadlines.ssh))
     found = observe_job(ssh, job.unit)
     if found.fingerprint == job.fingerprint and found.state in (JobState.RUNNING, JobState.PASSED):
-        ctx.run.progress(f"{access.host}: {job.name}: continues from an earlier run")
+        ctx.run.progress(f"{access.host}: {job.name}: continuing from an earlier run")
     else:
         _start(ssh, job)
     _await_end(ctx, ssh, job)

@@ -240,7 +240,7 @@ def _as_it_is(state: BootState, ours: _Ours | None) -> Decision:
 def _towards_off(state: BootState, ours: _Ours | None) -> Decision:
     """Decide for `power: off`. A host that was never installed is installed only when it must run."""
     if not state.power_on:
-        return Keep("is off, as wanted")
+        return Keep("is off, as configured")
     # A marker is ours or released here; the caller has refused all others.
     if ours or not isinstance(state.marker, MissingMarker) or state.lost:
         return Keep("is on and should be off")

@@ -156,11 +156,11 @@ def describe_disks(
     present = {name: each.install for name, each in installed.items()}
     for install, hosts in _by_install(repeated, present):
         what = f" with {install}; all data there is lost" if install else ""
-        unless = "unless the new system answers by now; the last update got no answer"
+        unless = "unless the system from the last attempt answers now"
         yield _line(hosts, f"WILL BE INSTALLED again{what}, {unless}", may=[Verb.INSTALL, *_POWER])
     written = {name: installs.get(name) for name in (*again, *first)} | {name: present[name] for name in repeated}
     if spared := [name for name, install in written.items() if install and install.spares_disks]:
-        what = "UUIDs and labels that the new system has too are changed, and no data"
+        what = "UUIDs and labels that clash with the new system are changed; their data stays"
         yield _line(spared, f"on the other disks, {what}")
     for name in sorted(unfinished_hosts(changes, installed).difference(repeated)):
         last, wanted = installed[name].begun, new.hosts[name].generation
@@ -171,10 +171,10 @@ def describe_disks(
         )
     if returned:
         only = "if a lower generation of this stack is on the disk"
-        text = f"WILL BE REINSTALLED {only}; other data is never erased (no blank: true)"
+        text = f"WILL BE REINSTALLED {only}; other data is not erased without `blank: true`"
         yield _line(returned, text, may=[Verb.INSTALL, *_POWER])
     if unknown := erasing.difference(first, again, returned):
-        text = "started from disk to see whose system is there, and never erased (no blank: true)"
+        text = "boots from disk so that its system can be identified; nothing is erased without `blank: true`"
         yield _line(unknown, text, may=[Verb.POWER_ON])
     if replaced:
         yield _line(replaced, "replaced; the old server is switched off, if its BMC answers", may=_POWER)

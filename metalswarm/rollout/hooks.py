@@ -116,7 +116,7 @@ def end_hook(ctx: Context, access: Access, name: str, spec: HookSpec, *, leaves:
     ssh = reach_leaver(ctx, access, instead=f"hook {name} does not run on it") if leaves else _connect(ctx, access)
     record = f"{_RECORDS}/{name}"
     if ssh and spec.moment is not Moment.LEAVE and ssh.read(record) is None:
-        ctx.run.progress(f"{access.host}: hook {name} is undone already")
+        ctx.run.progress(f"{access.host}: hook {name} was already undone")
         return
     if spec.last and (ssh or spec.here):
         ctx.run.record(Action(Verb.END_HOOK, access.host, name))

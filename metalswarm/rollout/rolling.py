@@ -322,7 +322,9 @@ class _Disruption:
             self._empty(manager, node, whole, steady if self._is_repair else {*steady, *note.services})
         except WorkLeft as stuck:
             if self._is_forced():
-                self.ctx.run.progress(f"{self.host}: changed although not empty (on_stuck: force): {stuck.seen}")
+                self.ctx.run.progress(
+                    f"{self.host}: continuing with tasks still running (on_stuck: force): {stuck.seen}"
+                )
                 self._set_availability(manager, "drain")
                 return
             if not self._is_repair:  # the change has not started yet, so the host can be reactivated

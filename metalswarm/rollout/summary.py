@@ -33,7 +33,10 @@ __all__ = ["IMPLIED", "summarise_fleet"]
 
 # Of updates that change no host by themselves.
 _EFFECTS = {
-    "labels": "labels, by which services may move",
+    "labels": "labels; services may move",
+    "servers": "list of Consul servers",
+    "identity": "keys and certificates",
+    "cpus": "required CPUs",
     "keep_images": "daily removal of unused images",
     "no_forwarding": "IP forwarding is switched on again",
 }
@@ -132,7 +135,7 @@ class _Summary:
         yield from self._power()
         yield from describe_additions(self._plans[1], self._stacks)
         was, will = ({f"{boot.place} ({boot.interface})": None for boot in of.boot} for of in (self._old, self._new))
-        yield from (Line(f"boot service: is removed from {place}") for place in was if place not in will)
+        yield from (Line(f"the boot service is removed from {place}") for place in was if place not in will)
         yield from self._rest()
         yield from map(Line, describe_kept_systems(self._old, self._new, self._changes, self._installed))
 
@@ -228,14 +231,17 @@ class _Summary:
         for change in self._changes:
             # The order of a single reinstall needs no line.
             disrupts = (*change.disrupts, *(change.hooks if self._drains(change) else ()))
-            for reason in (*disrupts, *([Line("reinstalls")] if change in again and len(again) > 1 else [])):
+            for reason in (
+                *disrupts,
+                *([Line("the host is reinstalled")] if change in again and len(again) > 1 else []),
+            ):
                 reasons.setdefault((reason, change.host in members), []).append(change.host)
         # Hooks run before the reboot.
         for reason, drained in sorted(reasons, key=lambda key: Action(Verb.REBOOT) in key[0].will):
             hosts = reasons[reason, drained]
             self._name(hosts)
             waves = plan_waves(slot for host in {*hosts} if (slot := slot_of(self._new, host)))
-            text = f"{reason}{', drained' if drained else ', not drained (in no swarm)'}{_in_batches(waves)}"
+            text = f"{reason}; {_order(waves, drained=drained)}"
             # A swarm without a leader cannot drain a host.
             yield Line(reason, reason.will, [*reason.may, *([Action(Verb.DRAIN)] if drained else [])]).about(
                 hosts, text
@@ -403,10 +409,11 @@ def _says(was: Member | None, will: Member | None) -> bool:
     return replace(was, address="", rack="") != replace(will, address="", rack="")
 
 
-def _in_batches(waves: Sequence[Sequence[str]]) -> str:
+def _order(waves: Sequence[Sequence[str]], *, drained: bool) -> str:
     hosts = sum(map(len, waves))
     if len(waves) == 1:
-        return f": {names_in_short(waves[0])}"
+        return f"{'drained first' if drained else 'without a drain'}: {names_in_short(waves[0])}"
+    how = "drained in" if drained else "without a drain, in"
     if hosts <= 12:
-        return f", in batches: {'; '.join(', '.join(wave) for wave in waves)}"
-    return f", in {len(waves)} batches of {hosts} hosts, first {names_in_short(waves[0])}"
+        return f"{how} turn: {', then '.join(' + '.join(wave) for wave in waves)}"
+    return f"{hosts} hosts, {how} {len(waves)} batches, starting with {names_in_short(waves[0])}"

@@ -264,7 +264,7 @@ def _following_policy(ctx: Context, spec: NodeSpec, manager: DockerApi, node: st
     except WorkLeft as stuck:
         policy = stuck_policy(ctx.fleet.facts(spec.host), spec.cluster, spec.on_stuck)
         if policy is OnStuck.FORCE:
-            ctx.run.progress(f"{spec.host}: leaving although not empty (on_stuck: force): {stuck.seen}")
+            ctx.run.progress(f"{spec.host}: leaving with tasks still running (on_stuck: force): {stuck.seen}")
             return
         if policy is OnStuck.STOP:
             deadline = ctx.run.deadline(ctx.fleet.deadlines.swarm)

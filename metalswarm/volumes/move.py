@@ -85,7 +85,7 @@ def move(record: Record, seen: Seen, group: Group, volumes: Sequence[str], targe
                 for name, one in before.items()
             }
         )
-        ctx.run.progress(f"{target.host}: has the verified copy of {', '.join(volumes)}")
+        ctx.run.progress(f"{target.host}: verified the copy of {', '.join(volumes)}")
         for consumer in group.consumers:  # the deployment of a new placement may come much later
             if consumer.name in seen.bound_to(volumes):
                 record.constrain(consumer.name, own=consumer.constraints)

@@ -19,6 +19,8 @@ from metalswarm.volumes.spec import Binding, Group, Host
 
 __all__ = ["VolumesUpdate"]
 
+_DOWN = ", with downtime during the last part of the copy"
+
 
 @dataclass(frozen=True)
 class VolumesUpdate:
@@ -91,7 +93,7 @@ class VolumesUpdate:
     def _certain(self, group: Group) -> Iterator[Line]:
         bindings = {name: Binding(self.known.hosts[name]) for name in group.volumes if name in self.known.hosts}
         sources, abandon = sorted({one.host for one in bindings.values()}), self.new.limits.abandon
-        down = "; down for the last part of the copy" if group.consumers else ""
+        down = _DOWN if group.consumers else ""
         outage = _outage(group)
         if len(sources) > 1:
             text = f"{group.describe()} will move from {', '.join(sources)} to one host{down}"
@@ -100,7 +102,7 @@ class VolumesUpdate:
             volumes = [name for name, one in bindings.items() if one.host == source]
             what, facts = group.describe(volumes), self.new.facts(source)
             if not self._loses(source, group):
-                waits = f"be down while {source} is drained, waiting for {', '.join(volumes)}"
+                waits = f"be down while {source} is drained, because its data stays there ({', '.join(volumes)})"
                 if source in self.drained and group.consumers:
                     yield Line(f"{group.services} will {waits}", outage)
                 elif source in self.repaired and group.consumers:
@@ -139,7 +141,7 @@ class VolumesUpdate:
         hosts = [host.name for host in active if Host(host.name, facts=facts_of(host)).fits(was)]
         hosts += self.overdue if was else ()
         if losing := [host for host in hosts if self._loses(host, group)]:
-            text = f"{group.describe()} may move from {names_in_short(losing)}; down for the last part of the copy"
+            text = f"{group.describe()} may move from {names_in_short(losing)}{_DOWN}"
             yield Line(text, may=[*named(group.volumes, Verb.MOVE_VOLUME), *_outage(group)])
         for host in losing:
             if volumes := [name for name in group.volumes if is_abandoned(self.new.limits.abandon, host, [name])]:

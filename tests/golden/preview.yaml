@@ -11,7 +11,7 @@ a blank spare joins:
 a spare with unknown disks joins:
   edit: *join
   lines:
-  - "n5: started from disk to see whose system is there, and never erased (no blank: true)"
+  - "n5: boots from disk so that its system can be identified; nothing is erased without `blank: true`"
   - "blue: n5 joins as worker"
   - "n5 is switched on"
   - "4 other hosts are not touched"
@@ -19,7 +19,7 @@ a spare with unknown disks joins:
 a spare that this stack may have installed before joins a higher generation:
   edit: {pools: {web: {hosts: [n4, n5]}, spare: {hosts: []}}, hosts: {n5: {generation: 2}}}
   lines:
-  - "n5: WILL BE REINSTALLED if a lower generation of this stack is on the disk; other data is never erased (no blank: true)"
+  - "n5: WILL BE REINSTALLED if a lower generation of this stack is on the disk; other data is not erased without `blank: true`"
   - "blue: n5 joins as worker"
   - "n5 is switched on"
   - "4 other hosts are not touched"
@@ -71,7 +71,7 @@ workers and a manager are reinstalled:
   - "blue: 1. n2 is reinstalled and joins again (meanwhile 2 voters, 2 needed, none may fail)"
   - "blue: 2. n3 is reinstalled and joins again (meanwhile 2 voters, 2 needed, none may fail)"
   - "blue: n4 is reinstalled and joins again"
-  - "reinstalls, drained, in batches: n2; n3, n4"
+  - "the host is reinstalled; drained in turn: n2, then n3 + n4"
   - "2 other hosts are not touched"
   - "setting clusters.blue.override: none to tolerance"
   - "setting max_unavailable of n2, n3, n4: 1 to 2"
@@ -81,7 +81,7 @@ an installation has failed:
   edit: {}
   unfinished: [n4]
   lines:
-  - "n4: WILL BE INSTALLED again, unless the new system answers by now; the last update got no answer"
+  - "n4: WILL BE INSTALLED again, unless the system from the last attempt answers now"
   - "blue: n4 joins as worker"
   - "4 other hosts are not touched"
 
@@ -100,7 +100,7 @@ an installation by the boot service has failed, and its disk is corrected:
   edit: {pools: {web: {disk: {kind: hdd}, wipe: all, boot_mode: uefi}}}
   unfinished: [n4]
   lines:
-  - "n4: WILL BE INSTALLED again with debian-13 on the only hdd disk, after all disks are erased; all data there is lost, unless the new system answers by now; the last update got no answer"
+  - "n4: WILL BE INSTALLED again with debian-13 on the only hdd disk, after all disks are erased; all data there is lost, unless the system from the last attempt answers now"
   - "blue: n4 joins as worker"
   - "n4 is updated in place (boot_mode)"
   - "4 other hosts are not touched"
@@ -110,7 +110,7 @@ an installation beside disks with other data:
   edit: {pools: {web: {disk: {kind: hdd}, generation: 2}}}
   lines:
   - "n4: WILL BE REINSTALLED with debian-13 on the only hdd disk; all data there is lost"
-  - "n4: on the other disks, UUIDs and labels that the new system has too are changed, and no data"
+  - "n4: on the other disks, UUIDs and labels that clash with the new system are changed; their data stays"
   - "blue: n4 is reinstalled and joins again"
   - "4 other hosts are not touched"
 
@@ -140,7 +140,7 @@ another server takes a name:
   edit: {hosts: {n4: {generation: 2}}}
   replaced: [n4]
   lines:
-  - "n4: WILL BE REINSTALLED if a lower generation of this stack is on the disk; other data is never erased (no blank: true)"
+  - "n4: WILL BE REINSTALLED if a lower generation of this stack is on the disk; other data is not erased without `blank: true`"
   - "n4: replaced; the old server is switched off, if its BMC answers"
   - "blue: n4 is reinstalled and joins again"
   - "4 other hosts are not touched"
@@ -156,12 +156,12 @@ the boot service goes:
   before: {boot: {host: here, interface: eno2}, pools: {core: {system: debian-13}, web: {system: debian-13}, spare: {system: debian-13}}}
   edit: {boot: null, pools: {core: {system: null}, web: {system: null}, spare: {system: null}}}
   lines:
-  - "boot service: is removed from this workstation (eno2)"
+  - "the boot service is removed from this workstation (eno2)"
 
 a new engine:
   edit: {docker: {version: 26.*, daemon: {mtu: 1400}}}
   lines:
-  - "Docker Engine restarts (version: 20.10.24* to 26.*; daemon.json: mtu), drained, in batches: n1; n2, n4; n3"
+  - "Docker Engine restarts (version: 20.10.24* to 26.*; daemon.json: mtu); drained in turn: n1, then n2 + n4, then n3"
   - "1 other host is not touched"
 
 a version that the installed engines have:
@@ -173,15 +173,15 @@ a version that the installed engines have:
 a reboot and other labels:
   edit: {pools: {web: {reboot: k2, labels: {tier: web}}}}
   lines:
-  - "the host reboots (k2), drained: n4"
-  - "n4 is updated in place (labels, by which services may move)"
+  - "the host reboots (k2); drained first: n4"
+  - "n4 is updated in place (labels; services may move)"
   - "4 other hosts are not touched"
 
 a reboot and another Consul:
   edit: {consul: {version: 1.16.0}, pools: {web: {reboot: k2}}}
   lines:
-  - "the Consul agent restarts (1.15.4 to 1.16.0), drained, in batches: n1; n2, n4; n3"
-  - "the host reboots (k2), drained: n4"
+  - "the Consul agent restarts (1.15.4 to 1.16.0); drained in turn: n1, then n2 + n4, then n3"
+  - "the host reboots (k2); drained first: n4"
   - "1 other host is not touched"
 
 a worker becomes a spare:
@@ -201,13 +201,13 @@ a host leaves the stack:
 a label:
   edit: {pools: {web: {labels: {tier: web}}}}
   lines:
-  - "n4 is updated in place (labels, by which services may move)"
+  - "n4 is updated in place (labels; services may move)"
   - "4 other hosts are not touched"
 
 no container manager:
   edit: {clusters: {blue: {manager: null}}}
   lines:
-  - "blue: n1, n2, n3 are no longer container manager"
+  - "blue: n1, n2, n3 no longer run the container manager"
   - "n1, n2, n3, n4: the container manager is removed"
   - "1 other host is not touched"
 
@@ -220,7 +220,7 @@ new hooks:
           agent: {after: join, run: install, update: restart, delete: remove}
           balancer: {before: leave, run: deregister, here: true}
   lines:
-  - "hook test runs after ready, drained, in batches: n1; n2, n4; n3"
+  - "hook test runs after ready; drained in turn: n1, then n2 + n4, then n3"
   - "hook agent runs after join: n4"
   - "hook balancer is added: n4"
   - "1 other host is not touched"
@@ -297,16 +297,16 @@ a promotion and another label:
   - "blue: 1. n4 is promoted to manager (4 voters, 3 needed, 1 may fail)"
   - "blue: 2. n3 is demoted to worker (3 voters, 2 needed, 1 may fail)"
   - "blue: n4 becomes container manager"
-  - "blue: n3 is no longer container manager"
-  - "n1, n2 are updated in place (servers)"
-  - "n4 is updated in place (labels, by which services may move)"
+  - "blue: n3 no longer runs the container manager"
+  - "n1, n2 are updated in place (list of Consul servers)"
+  - "n4 is updated in place (labels; services may move)"
   - "1 other host is not touched"
 
 another requirement beside a reboot:
   edit: {pools: {web: {reboot: k2, ready: {cpus: 2}}}}
   lines:
-  - "the host reboots (k2), drained: n4"
-  - "n4 is updated in place (cpus)"
+  - "the host reboots (k2); drained first: n4"
+  - "n4 is updated in place (required CPUs)"
   - "4 other hosts are not touched"
 
 a boot service is added:
@@ -322,31 +322,31 @@ another system, without and with a new generation:
   - "blue: n4 is reinstalled and joins again"
   - "4 other hosts are not touched"
   - "n1, n2, n3: debian-12 stays; increase `generation` to install debian-13"
-  - "boot service: is updated in place (images)"
+  - "the boot service is updated in place (images)"
 
 a worker has a new address:
   before: {clusters: {blue: {swarm: {interface: null}}}}
   moved: [n4]
   edit: {}
   lines:
-  - "the Consul agent restarts (new address), drained: n4"
-  - "Docker Engine restarts (certificate for its new address), drained: n4"
-  - "the worker leaves its swarm and joins again (address: 10.0.0.4 to 10.0.1.4), drained: n4"
+  - "the Consul agent restarts (new address); drained first: n4"
+  - "Docker Engine restarts (certificate for its new address); drained first: n4"
+  - "the worker leaves its swarm and joins again (address: 10.0.0.4 to 10.0.1.4); drained first: n4"
   - "4 other hosts are not touched"
 
 a worker has a new address, maybe on the interface that it advertises:
   moved: [n4]
   edit: {}
   lines:
-  - "the Consul agent restarts (new address), drained: n4"
-  - "Docker Engine restarts (certificate for its new address), drained: n4"
-  - "the worker leaves its swarm and joins again (address: 10.0.0.4 to 10.0.1.4, unless eth0 keeps its own), drained: n4"
+  - "the Consul agent restarts (new address); drained first: n4"
+  - "Docker Engine restarts (certificate for its new address); drained first: n4"
+  - "the worker leaves its swarm and joins again (address: 10.0.0.4 to 10.0.1.4, unless eth0 keeps its own); drained first: n4"
   - "4 other hosts are not touched"
 
 a waived change of the interface:
   edit: {clusters: {blue: {override: [birth], swarm: {interface: eth1}}}}
   lines:
-  - "the manager leaves its swarm and joins again, unless the quorum needs it (address: eth0 to eth1), drained, in batches: n1; n2; n3"
-  - "the worker leaves its swarm and joins again (address: eth0 to eth1), drained: n4"
+  - "the manager leaves its swarm and joins again, unless the quorum needs it (address: eth0 to eth1); drained in turn: n1, then n2, then n3"
+  - "the worker leaves its swarm and joins again (address: eth0 to eth1); drained first: n4"
   - "1 other host is not touched"
   - "setting clusters.blue.override: none to birth"

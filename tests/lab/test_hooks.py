@@ -94,7 +94,7 @@ def test_a_changed_hook_runs_its_update_and_a_drained_one_takes_turns(stack: Lab
     stack.fleet["hooks"]["burn-in"]["run"] = f"echo tested again >>{LOG}"
     stack.fleet["pools"]["web"]["hooks"]["agent"]["run"] = "another version"
     shown = stack.preview().expect().output
-    assert "hook burn-in runs after ready, drained, in batches: n1; n2; n3" in shown
+    assert "hook burn-in runs after ready; drained in turn: n1, then n2, then n3" in shown
     assert "hook agent runs after join: n2, n3" in shown
     outcome = stack.up().expect()
     assert hooks(stack, outcome) == [
@@ -129,7 +129,7 @@ def test_a_profile_tunes_hosts_and_is_taken_back(stack: LabStack) -> None:
     stack.fleet["tuning"] = {"busy": {"sysctl": {key: 0}, "daemon": {"log-driver": "local"}}}
     stack.fleet["pools"]["web"]["tuning"] = "busy"
     shown = stack.preview().expect().output
-    assert "Docker Engine restarts (daemon.json: log-driver), drained, in batches: n2; n3" in shown
+    assert "Docker Engine restarts (daemon.json: log-driver); drained in turn: n2, then n3" in shown
     assert "hook tuning runs after ready: n2, n3" in shown
     stack.up().expect()
     assert stack.ssh("n2", f"sysctl -n {key}; cat /etc/sysctl.d/90-metalswarm.conf; {log}") == f"0\n{key} = 0\nlocal"

@@ -151,9 +151,9 @@ def test_engine_consul_certificate_and_reboot_in_one_edit(stack: LabStack, tmp_p
     stack.fleet["pools"]["web"]["reboot"] = "6.1.0-30"
     preview = stack.preview().expect()
     for line in (
-        "Docker Engine restarts (daemon.json: log-opts), drained, in batches: n1; n2; n3",
-        f"the Consul agent restarts ({CONSUL_VERSION} to {CONSUL_VERSION}+1), drained, in batches: n1; n2; n3",
-        "the host reboots (6.1.0-30), drained, in batches: n2; n3",
+        "Docker Engine restarts (daemon.json: log-opts); drained in turn: n1, then n2, then n3",
+        f"the Consul agent restarts ({CONSUL_VERSION} to {CONSUL_VERSION}+1); drained in turn: n1, then n2, then n3",
+        "the host reboots (6.1.0-30); drained in turn: n2, then n3",
     ):
         assert line in preview.output, preview.output
     assert "replace" not in preview.changes, preview.output
@@ -257,7 +257,7 @@ def test_another_version_of_the_engine_is_installed_in_waves(stack: LabStack, la
     version, was = offer_newer(lab, "docker.io", "+lab1"), stack.fleet["docker"]["version"]
     stack.fleet["docker"]["version"] = "*+lab1"
     preview = stack.preview().expect()
-    assert f"Docker Engine restarts (version: {was} to *+lab1), drained, in batches: n1; n2; n3" in preview.output
+    assert f"Docker Engine restarts (version: {was} to *+lab1); drained in turn: n1, then n2, then n3" in preview.output
     assert "replace" not in preview.changes, preview.output
     starts, boots = seen(stack, STARTS), seen(stack, BOOT)
     with replicated_service(stack, replicas=1), sampled(stack) as samples:
@@ -276,7 +276,7 @@ def test_another_version_of_the_engine_is_installed_in_waves(stack: LabStack, la
 def test_a_pool_is_reinstalled_one_host_after_the_other(stack: LabStack) -> None:
     stack.fleet["pools"]["web"]["generation"] = 2
     preview = stack.preview().expect()
-    assert "reinstalls, drained, in batches: n2; n3" in preview.output, preview.output
+    assert "the host is reinstalled; drained in turn: n2, then n3" in preview.output, preview.output
     machines = seen(stack, "cat /etc/machine-id")
     with sampled(stack, service=None) as samples:
         stack.up().expect()

@@ -98,7 +98,7 @@ def test_a_host_without_a_bmc_joins_is_rebooted_over_ssh_and_is_refused_the_rest
     assert stack.ssh("n1", BOOT_ID) == before, "it joined with the system that ran"
 
     pool["reboot"] = "6.1.0-30"
-    assert "the host reboots (6.1.0-30), drained: n1" in stack.preview().expect().output
+    assert "the host reboots (6.1.0-30); drained first: n1" in stack.preview().expect().output
     stack.up().expect()
     assert stack.ssh("n1", BOOT_ID) != before
     assert {"state": "ready", "availability": "active"}.items() <= stack.swarm_nodes()["n1"].items()

@@ -434,7 +434,7 @@ spare-off-blank:
     generation: 1
     wants_power: false
     blank: true
-  expect: {decision: Keep, reason: 'is off, as wanted'}
+  expect: {decision: Keep, reason: 'is off, as configured'}
 
 spare-off-generation-raised:
   state:
@@ -454,7 +454,7 @@ spare-off:
     owner: metalswarm/dev
     generation: 1
     wants_power: false
-  expect: {decision: Keep, reason: 'is off, as wanted'}
+  expect: {decision: Keep, reason: 'is off, as configured'}
 
 spare-running-other-owner:
   state:

@@ -11,7 +11,7 @@ steps:
       - "blue: 1. n4 is promoted to manager (4 voters, 3 needed, 1 may fail)"
       - "blue: 2. n3 is demoted to worker (3 voters, 2 needed, 1 may fail)"
       - "blue: n4 becomes container manager"
-      - "blue: n3 is no longer container manager"
+      - "blue: n3 no longer runs the container manager"
     touched: &all
       dev: [FleetPlan]
       n1: [ConsulMember]
@@ -32,7 +32,7 @@ steps:
       - "blue: 1. n3 is promoted to manager (4 voters, 3 needed, 1 may fail)"
       - "blue: 2. n4 is demoted to worker (3 voters, 2 needed, 1 may fail)"
       - "blue: n3 becomes container manager"
-      - "blue: n4 is no longer container manager"
+      - "blue: n4 no longer runs the container manager"
     touched: *all
     order:
       - [update SwarmNode n3, update SwarmNode n4, ends]

@@ -10,7 +10,7 @@ steps:
   - edit: {clusters: {blue: {manager: {nodes: [n1, n2, n4]}}}}
     says:
       - "blue: n4 becomes container manager"
-      - "blue: n3 is no longer container manager"
+      - "blue: n3 no longer runs the container manager"
     touched: {dev: [FleetPlan], n3: [ManagerNode], n4: [ManagerNode]}
     order:
       - [update ManagerNode n4, update ManagerNode n3, ends]

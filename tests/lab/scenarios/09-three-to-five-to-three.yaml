@@ -27,5 +27,5 @@ steps:
     says:
       - "blue: 1. n4 is demoted to worker (4 voters, 3 needed, 1 may fail)"
       - "blue: 2. n5 is demoted to worker (3 voters, 2 needed, 1 may fail)"
-      - "blue: n4, n5 are no longer container manager"
+      - "blue: n4, n5 no longer run the container manager"
     touched: *all

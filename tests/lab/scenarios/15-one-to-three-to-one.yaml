@@ -22,5 +22,5 @@ steps:
     says:
       - "green: 1. n6 is demoted to worker (2 voters, 2 needed, none may fail)"
       - "green: 2. n8 is demoted to worker (1 voter, 1 needed, none may fail)"
-      - "green: n6, n8 are no longer container manager"
+      - "green: n6, n8 no longer run the container manager"
     touched: *all

@@ -226,8 +226,8 @@ def test_a_preview_names_the_engines_that_restart_because_a_killed_change_is_tak
 
     fleet = begin(before)
     assert preview_of(fleet, fleet).lines[:4] == (
-        f"Docker Engine restarts ({what}), drained: n1",
-        f"Docker Engine restarts ({what}) if the killed update has changed it, drained: n2",
+        f"Docker Engine restarts ({what}); drained first: n1",
+        f"Docker Engine restarts ({what}) if the killed update has changed it; drained first: n2",
         "n1, n2: the last update did not finish, so Docker Engine may restart",
         "2 other hosts are not touched",
     )

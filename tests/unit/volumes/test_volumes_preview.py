@@ -11,7 +11,7 @@ from metalswarm.volumes.known import Known, count_data, digest_members, read_kno
 from metalswarm.volumes.preview import VolumesUpdate
 from tests.unit.small_fleet import document, small_fleet
 
-WHAT, DOWN = "volume shop_data of service shop_db", "down for the last part of the copy"
+WHAT, DOWN = "volume shop_data of service shop_db", "with downtime during the last part of the copy"
 
 
 def plans(*constraints, **deploy):
@@ -38,23 +38,25 @@ def test_changes_of_other_hosts_need_no_line(lines):
 
 
 def test_a_restart_names_the_service_as_down(lines):
-    assert lines(drained=["n2"]) == ["service shop_db will be down while n2 is drained, waiting for shop_data"]
+    assert lines(drained=["n2"]) == [
+        "service shop_db will be down while n2 is drained, because its data stays there (shop_data)"
+    ]
 
 
 def test_a_reinstall_and_a_new_placement_name_the_move(lines):
     assert (
-        lines(erased=["n2"]) == lines(now=plans("node.role == manager")) == [f"{WHAT} will move from n2 to n1; {DOWN}"]
+        lines(erased=["n2"]) == lines(now=plans("node.role == manager")) == [f"{WHAT} will move from n2 to n1, {DOWN}"]
     )
 
 
 def test_after_a_killed_update_the_move_may_be_done_already(lines):
     (line,) = lines(erased=["n2"], killed=True)
-    assert line == f"{WHAT} will move from n2 to n1, unless the last update has moved it; {DOWN}"
+    assert line == f"{WHAT} will move from n2 to n1, unless the last update has moved it, {DOWN}"
     assert (len(line.will), len(line.may)) == (0, 2)
 
 
 def test_after_an_update_on_another_machine_it_says_may(lines):
-    expected = [f"{WHAT} may move from n1; {DOWN}"]
+    expected = [f"{WHAT} may move from n1, {DOWN}"]
     assert lines(members="other", erased=["n1"]) == lines(plans("node.role == manager"), erased=["n1"]) == expected
 
 
@@ -86,7 +88,7 @@ def test_the_note_is_written_only_into_an_existing_data_folder(tmp_path):
 
 
 def test_data_is_named_on_a_host_that_a_failed_update_has_not_removed(lines):
-    assert lines(members="other", overdue=["n3"]) == [f"{WHAT} may move from n3; {DOWN}"]
+    assert lines(members="other", overdue=["n3"]) == [f"{WHAT} may move from n3, {DOWN}"]
     assert lines(plans(replicas=2), overdue=["n3"])[-1] == (
         f"{WHAT} (several replicas) may have data on n3, which does not move"
     )
