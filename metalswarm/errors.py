@@ -129,6 +129,8 @@ class BmcFault(StrEnum):
     PROTOCOL = "protocol"
     COMMAND = "command refused"
     NOT_APPLIED = "not applied"
+    # The way to the BMC failed, which says nothing about the BMC or its server.
+    JUMP = "jump host"
 
 
 class BmcError(MetalError):
