@@ -42,6 +42,7 @@ class BmcArgs(TypedDict, total=False):
     credentials: Input[str | None]
     driver: Input[Literal["builtin", "pyghmi"] | None]
     fingerprint: Input[str | None]
+    jump: Input[str | None]
     plain_http: Input[bool | None]
     port: Input[int | None]
     protocol: Input[Literal["ipmi", "redfish", "auto"] | None]

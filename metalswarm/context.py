@@ -143,6 +143,7 @@ class _Pools:
                     root=self._folder,
                     memory=self._records / "protocols",
                     others=[host.bmc for host in self._fleet.hosts.values() if host.bmc and not host.hold],
+                    ssh=lambda: self.ssh,
                 )
             return self._bmcs
 

@@ -15,8 +15,8 @@ from metalswarm.bmc.errors import AGAIN, failure, usual
 from metalswarm.bmc.redfish.connection import ROOT
 from metalswarm.bmc.redfish.http import CertificateRefused, Garbled, Hangup, Http, Silence, Wire
 from metalswarm.bmc.redfish.tls import AnyCertificate
-from metalswarm.bmc.rmcp.udp import UdpWire, Unreachable, resolve
-from metalswarm.errors import BmcFault, Cancelled
+from metalswarm.bmc.rmcp.udp import Route, UdpWire, Unreachable, resolve
+from metalswarm.errors import BmcError, BmcFault, Cancelled
 from metalswarm.settings.access import BmcAddress, BmcProtocol
 from metalswarm.wait import Deadline
 
@@ -31,13 +31,13 @@ _SLICE = 0.1
 _BUSY = (429, 500, 502, 503, 504)
 
 
-def answers_ipmi(address: str, port: int, deadline: Deadline, host: str = "") -> bool:
+def answers_ipmi(address: str, port: int, deadline: Deadline, host: str = "", route: Route | None = None) -> bool:
     """Return True if the address answers the RMCP presence ping.
 
     :raises Cancelled: the run was cancelled.
     """
     try:
-        wire = UdpWire(resolve(address, port), deadline.run, host)
+        wire = UdpWire(resolve(address, port, route), deadline.run, host)
     except Unreachable:
         return False
     try:
@@ -61,7 +61,9 @@ def answers_redfish(address: str, port: int, deadline: Deadline, host: str = "",
     return _read_root(address, port, deadline, deadline, host, plain=plain) is True
 
 
-def _read_root(address: str, port: int, connect: Deadline, answer: Deadline, host: str, *, plain: bool) -> bool | None:
+def _read_root(
+    address: str, port: int, connect: Deadline, answer: Deadline, host: str, *, plain: bool, route: Route | None = None
+) -> bool | None:
     """Return True for a Redfish service root, False if there is none. None if the BMC may only be slow or busy.
 
     :param connect: deadline for the TCP connection, which a slow web server accepts at once.
@@ -69,7 +71,7 @@ def _read_root(address: str, port: int, connect: Deadline, answer: Deadline, hos
     """
     http: Http | None = None
     try:
-        endpoint = resolve(address, port)
+        endpoint = resolve(address, port, route)
         Wire(endpoint, host, connect, None).connect_tcp(address, port).close()
         http = Http(endpoint, address, host, None if plain else AnyCertificate(), answer)
         root = http.exchange("GET", ROOT, headers={}, body=None, limit=answer)
@@ -93,18 +95,26 @@ def find_protocols(address: BmcAddress, deadline: Deadline, *, enough: BmcProtoc
 
 
 def _probe(
-    address: BmcAddress, deadline: Deadline, redfish: Deadline, *, enough: BmcProtocol
+    address: BmcAddress, deadline: Deadline, redfish: Deadline, *, enough: BmcProtocol, route: Route | None = None
 ) -> dict[BmcProtocol, bool | None]:
     """Probe both protocols in parallel. Return True, False, or None for one that may only be slow.
 
     :param redfish: deadline for the answer of a web server that has accepted the connection.
+    :raises BmcError: JUMP.
     """
+    failures: list[BmcError] = []
     answers: queue.Queue[tuple[BmcProtocol, bool | None]] = queue.Queue()
     probes: dict[BmcProtocol, Callable[[], bool | None]] = {
         BmcProtocol.REDFISH: lambda: _read_root(
-            address.address, address.redfish_port, deadline, redfish, address.host, plain=address.plain_http
+            address.address,
+            address.redfish_port,
+            deadline,
+            redfish,
+            address.host,
+            plain=address.plain_http,
+            route=route,
         ),
-        BmcProtocol.IPMI: lambda: answers_ipmi(address.address, address.port, deadline, address.host),
+        BmcProtocol.IPMI: lambda: answers_ipmi(address.address, address.port, deadline, address.host, route),
     }
 
     def probe(protocol: BmcProtocol) -> None:
@@ -113,6 +123,8 @@ def _probe(
             found = probes[protocol]()
         except Cancelled:
             pass
+        except BmcError as error:
+            failures.append(error)
         finally:
             answers.put((protocol, found))
 
@@ -121,6 +133,8 @@ def _probe(
     results: dict[BmcProtocol, bool | None] = {}
     for _ in probes:
         protocol, results[protocol] = _next_result(answers, deadline, address.host)
+        if failures:
+            raise failures[0]
         if results[protocol] and protocol is enough:
             break
     return results
@@ -158,7 +172,7 @@ class ProtocolChoice:
         self._using_ipmi: set[_Key] = set()
         self._reported_unwritable = False
 
-    def settle(self, address: BmcAddress, deadline: Deadline) -> BmcAddress:
+    def settle(self, address: BmcAddress, deadline: Deadline, route: Route | None = None) -> BmcAddress:
         """Return the address with the detected protocol and its port. Probes each BMC once in a run.
 
         The cached protocol is used as soon as it answers. If a BMC that supports Redfish does not answer over it, this
@@ -174,7 +188,7 @@ class ProtocolChoice:
         with self._lock:
             known = self._chosen.get(key)
         if known is None:
-            known = self._detect(key, address, deadline)
+            known = self._detect(key, address, deadline, route)
             with self._lock:
                 self._chosen[key] = known
         return _with_protocol(address, known)
@@ -190,12 +204,14 @@ class ProtocolChoice:
         with self._lock:
             return _key(address) in self._using_ipmi
 
-    def _detect(self, key: _Key, address: BmcAddress, deadline: Deadline) -> BmcProtocol:
+    def _detect(self, key: _Key, address: BmcAddress, deadline: Deadline, route: Route | None) -> BmcProtocol:
         remembered = self._read(key)
         # Both settings apply to Redfish only.
         pinned = bool(address.fingerprint or address.system)
         preferred = BmcProtocol.REDFISH if pinned else remembered or BmcProtocol.REDFISH
-        results = _probe(address, deadline.within(_PROBE_SECONDS), deadline.within(_ROOT_SECONDS), enough=preferred)
+        results = _probe(
+            address, deadline.within(_PROBE_SECONDS), deadline.within(_ROOT_SECONDS), enough=preferred, route=route
+        )
         answering = [protocol for protocol, answers in results.items() if answers]
         if not answering:
             raise failure(

@@ -66,6 +66,8 @@ _NEXT_STEPS = {
     BmcFault.COMMAND: AGAIN + ", because a BMC that has just started refuses commands. If the BMC refuses it again, "
     + RESTART + _SKIP,
     BmcFault.NOT_APPLIED: RESTART + ", then " + AGAIN + ". The BMC's event log may name the cause" + _SKIP,
+    BmcFault.JUMP: "start the jump host if it is off, or correct `hosts.{host}.bmc.jump` and its entry under `jumps` "
+    "in the inventory. The BMC and its server may be working",
 }  # fmt: skip
 
 # For a profile that comes from the password journal and not from the settings.

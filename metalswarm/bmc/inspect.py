@@ -21,6 +21,7 @@ from metalswarm.bmc.ipmi.channel import (
 )
 from metalswarm.bmc.ipmi.client import IpmiBmc
 from metalswarm.bmc.ipmi.connection import IpmiConnection
+from metalswarm.bmc.jump import SshSource, route_to
 from metalswarm.bmc.limits import RateLimit, SessionLimits
 from metalswarm.bmc.pool import BmcCredentials
 from metalswarm.bmc.rmcp import login as rakp
@@ -221,15 +222,17 @@ def inspect_bmc(
     budget: SessionLimits,
     lock_deadline: Deadline,
     interval: float = 0.05,
+    ssh: SshSource | None = None,
 ) -> Iterator[BmcInspection]:
     """Lock a BMC for this caller within the session limits.
 
     :param lock_deadline: deadline for getting the lock; later steps have their own deadlines.
     :param interval: seconds between two commands.
+    :param ssh: returns the SSH connections, for a BMC behind a jump host.
     :raises BmcError: UNREACHABLE: the name cannot be resolved. TIMEOUT: no free session.
     """
     try:
-        endpoint = resolve(address.address, address.port)
+        endpoint = resolve(address.address, address.port, route_to(address, ssh))
     except Unreachable as error:
         raise failure(address, BmcFault.UNREACHABLE, "its name cannot be resolved", seen=str(error)) from None
     with budget.hold(endpoint, address, lock_deadline):

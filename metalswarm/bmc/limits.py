@@ -42,6 +42,7 @@ class SessionLimits:
         self._queue: list[_Waiter] = []
         self._held: dict[Endpoint, str] = {}
         self._subnets: Counter[str] = Counter()
+        self._spare: Counter[str] = Counter()
 
     @contextmanager
     def hold(self, endpoint: Endpoint, address: BmcAddress, deadline: Deadline) -> Iterator[None]:
@@ -61,6 +62,36 @@ class SessionLimits:
             with self._lock:
                 self._release(waiter)
                 self._admit()
+
+    @contextmanager
+    def spare(self, endpoint: Endpoint, run: Run) -> Iterator[None]:
+        """Count a long session that nothing depends on. It does not lock its BMC.
+
+        Such sessions get at most half of each limit, so that they never stop other callers.
+
+        :raises Cancelled: the run was cancelled, which alone ends the wait.
+        """
+        while not self._take_spare(endpoint.subnet):
+            run.pause(_SLICE)
+        try:
+            yield
+        finally:
+            with self._lock:
+                self._spare[endpoint.subnet] -= 1
+                self._subnets[endpoint.subnet] -= 1
+                self._admit()
+
+    def _take_spare(self, subnet: str) -> bool:
+        with self._lock:
+            free = self._used() < self._sessions and self._subnets[subnet] < self._per_subnet
+            if free and self._spare.total() < self._sessions // 2 and self._spare[subnet] < self._per_subnet // 2:
+                self._spare[subnet] += 1
+                self._subnets[subnet] += 1
+                return True
+            return False
+
+    def _used(self) -> int:
+        return len(self._held) + self._spare.total()
 
     def _wait(self, waiter: _Waiter, address: BmcAddress, deadline: Deadline) -> None:
         run = deadline.run
@@ -89,8 +120,8 @@ class SessionLimits:
         with self._lock:
             if waiter.endpoint in self._held:
                 return f"the BMC is in use for {self._held[waiter.endpoint]}"
-            if len(self._held) >= self._sessions:
-                return f"{len(self._held)} of {self._sessions} BMC sessions are in use"
+            if self._used() >= self._sessions:
+                return f"{self._used()} of {self._sessions} BMC sessions are in use"
             return (
                 f"{self._subnets[waiter.endpoint.subnet]} of {self._per_subnet} BMC sessions of its subnet are in use"
             )
@@ -98,7 +129,7 @@ class SessionLimits:
     def _admit(self) -> None:
         waiting: list[_Waiter] = []
         for index, waiter in enumerate(self._queue):
-            if len(self._held) >= self._sessions:
+            if self._used() >= self._sessions:
                 # Called at every arrival and every end: with hundreds of waiters, stop as soon as nobody can be
                 # admitted.
                 waiting += self._queue[index:]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import threading
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, nullcontext
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from dataclasses import replace
 from pathlib import Path
 from typing import Protocol
@@ -15,8 +15,10 @@ from metalswarm.bmc.errors import failure, other_login, suggest_pyghmi, usual
 from metalswarm.bmc.interface import Bmc, PasswordLogin
 from metalswarm.bmc.ipmi.client import IpmiBmc
 from metalswarm.bmc.ipmi.connection import IpmiConnection, IpmiSession
+from metalswarm.bmc.ipmi.console import SerialConsole, open_console
 from metalswarm.bmc.ipmi.pyghmi_session import PyghmiSession
 from metalswarm.bmc.ipmi.users import IpmiPasswordLogin
+from metalswarm.bmc.jump import SshSource, route_to, through_jump
 from metalswarm.bmc.limits import FailedLogins, RateLimit, SessionLimits
 from metalswarm.bmc.password_journal import NotedProfile, Records, finish, is_exhausted, profile_now, tried_so_far
 from metalswarm.bmc.redfish.client import RedfishBmc, Service
@@ -38,6 +40,7 @@ __all__ = ["BmcCredentials", "BmcPool"]
 _STOPPED = (BmcFault.TIMEOUT, BmcFault.UNREACHABLE, BmcFault.PROTOCOL)
 # Seconds for logins at other BMCs, which only improve an error.
 _OTHER_SECONDS = 5.0
+_IPMI_PORT = 623
 
 
 class BmcCredentials(Protocol):
@@ -57,6 +60,7 @@ class BmcPool:
     :param root: folder for relative paths of certificates; default: the current folder.
     :param others: BMCs of the settings, to find out if a refused login is wrong for one BMC or for all.
     :param memory: cache folder for the protocols found by `protocol: auto`; None caches for this run only.
+    :param ssh: returns the SSH connections, for BMCs behind a jump host.
     """
 
     def __init__(
@@ -72,7 +76,9 @@ class BmcPool:
         root: Path | None = None,
         memory: Path | None = None,
         others: Sequence[BmcAddress] = (),
+        ssh: SshSource | None = None,
     ) -> None:
+        self.ssh = ssh
         self._credentials = credentials
         self._session_limits = SessionLimits(sessions=sessions, per_subnet=per_subnet)
         self._timeout = timeout
@@ -107,8 +113,12 @@ class BmcPool:
 
     @contextmanager
     def _open(self, address: BmcAddress, deadline: Deadline) -> Iterator[Bmc]:
-        with self._with_working_profile(address, deadline) as used, self._exclusive(used, deadline):
-            spoken = self._protocols.settle(used, deadline)
+        with (
+            through_jump(address, self.ssh, deadline) as route,
+            self._with_working_profile(address, deadline) as used,
+            self._exclusive(used, deadline),
+        ):
+            spoken = self._protocols.settle(used, deadline, route)
             with self._logged_in(used, spoken, deadline) as bmc:
                 yield bmc
 
@@ -134,8 +144,29 @@ class BmcPool:
 
         :raises BmcError: AUTH: the working password is unknown. UNREACHABLE: `auto` finds no protocol.
         """
-        with self._with_working_profile(address, deadline) as used:
-            yield self._protocols.settle(used, deadline)
+        with through_jump(address, self.ssh, deadline) as route, self._with_working_profile(address, deadline) as used:
+            yield self._protocols.settle(used, deadline, route)
+
+    @contextmanager
+    def console(self, address: BmcAddress, *, deadline: Deadline, force: bool = False) -> Iterator[SerialConsole]:
+        """Open the serial console, which needs IPMI. Other callers can use the BMC while it is open.
+
+        :param deadline: for opening it.
+        :param force: take over a console that somebody else has open.
+        :raises BmcError: see :func:`open_console`.
+        """
+        port = _IPMI_PORT if address.protocol is BmcProtocol.REDFISH else address.port
+        address = replace(address, protocol=BmcProtocol.IPMI, port=port)
+        with through_jump(address, self.ssh, deadline), ExitStack() as stack:
+            with self._with_working_profile(address, deadline) as used:
+                login, endpoint = self._credentials.bmc(used.credentials), self._endpoint(used)
+                with self._failed_logins.guard(endpoint, used, login):
+                    console = stack.enter_context(open_console(used, login, endpoint, deadline, force=force))
+            yield console
+
+    def spare_session(self, address: BmcAddress, run: Run) -> AbstractContextManager[None]:
+        """Wait until the limits leave room for a console. See :meth:`SessionLimits.spare`."""
+        return self._session_limits.spare(self._endpoint(address), run)
 
     def stands_in(self, address: BmcAddress) -> bool:
         """Return True if this run uses IPMI because the BMC's Redfish does not answer."""
@@ -197,7 +228,7 @@ class BmcPool:
 
     def _endpoint(self, address: BmcAddress) -> Endpoint:
         try:
-            return resolve(address.address, address.port)
+            return resolve(address.address, address.port, route_to(address, self.ssh))
         except Unreachable as error:
             raise failure(address, BmcFault.UNREACHABLE, "its name cannot be resolved", seen=str(error)) from None
 
@@ -213,8 +244,12 @@ class BmcPool:
         """
         if self._records is None:
             raise RuntimeError("this pool keeps no records of passwords")
-        with self._records.alone(address, deadline), self._exclusive(address, deadline):
-            spoken = self._protocols.settle(address, deadline)
+        with (
+            through_jump(address, self.ssh, deadline) as route,
+            self._records.alone(address, deadline),
+            self._exclusive(address, deadline),
+        ):
+            spoken = self._protocols.settle(address, deadline, route)
             yield self._password_login(spoken, self._endpoint(spoken), deadline), self._records
 
     def _password_login(self, address: BmcAddress, endpoint: Endpoint, deadline: Deadline) -> PasswordLogin:

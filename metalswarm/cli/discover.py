@@ -6,6 +6,7 @@ import json
 import os
 import socket
 import sys
+from dataclasses import replace
 from ipaddress import IPv4Network, ip_network
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -18,8 +19,10 @@ if TYPE_CHECKING:
     from metalswarm.discover.match import Known
     from metalswarm.discover.scan import Discovery, ScanOptions
     from metalswarm.discover.write import Written
+    from metalswarm.settings.access import Jump
     from metalswarm.settings.credentials import Credentials
     from metalswarm.settings.installation import BootSpec
+    from metalswarm.settings.inventory import Inventory
 
 __all__ = ["app"]
 
@@ -70,6 +73,9 @@ def discover(
     subnet: Annotated[
         str, typer.Option(help="With --boot: network of the hosts, if no DHCP server is there; default: one is.")
     ] = "",
+    jump: Annotated[
+        str, typer.Option(metavar="NAME", help="Scan from this jump host, which `jumps` of an inventory file defines.")
+    ] = "",
     rate: Annotated[int, typer.Option(min=1, max=100000, help="New pings and connections per second.")] = 500,
     timeout: Annotated[float, typer.Option(min=0.1, max=60, help="Seconds to wait for the last answer.")] = 1.0,
     as_json: Annotated[bool, typer.Option("--json", help="Print the result as one JSON document.")] = False,
@@ -88,7 +94,9 @@ def discover(
     from metalswarm.discover.write import left
     from metalswarm.settings.render import one_line
 
-    spec = ScanOptions(credentials, port, redfish_port, float(rate), timeout, ca=ca, trust_shown=trust_shown)
+    spec = ScanOptions(
+        credentials, port, redfish_port, float(rate), timeout, ca=ca, trust_shown=trust_shown, jump_name=jump
+    )
     files = list(dict.fromkeys([*(inventory or []), *([write] if write and write.exists() else [])]))
     service = _boot_service(boot, subnet, credentials)
     found, written = _discover(
@@ -138,6 +146,8 @@ def _discover(
     from metalswarm.discover.scan import discover, parse_ranges
     from metalswarm.discover.write import write_down
     from metalswarm.errors import InputError
+    from metalswarm.settings.validate import known_names
+    from metalswarm.ssh.pool import SshPool
 
     addresses = parse_ranges(ranges)
     if spec.ca is not None and not spec.ca.is_file():
@@ -149,13 +159,18 @@ def _discover(
     _check_files(write, files if update else [])
     scheme = Scheme(hosts, own_addresses(hosts)) if hosts else None
     known = _known(files)
+    if spec.jump_name:
+        jumps = _inventory(files).jumps
+        known_names("--jump", [spec.jump_name], jumps, "jump host in the files of --inventory and --write")
+        spec = replace(spec, jump=jumps[spec.jump_name])
     run = begin_run()
-    credentials = _credentials(spec.profile, stack)
-    found = discover(addresses, spec, known=known, credentials=credentials, run=run)
+    credentials = _credentials(spec.profile, stack, spec.jump)
+    with SshPool(credentials) as ssh:
+        found = discover(addresses, spec, known=known, credentials=credentials, run=run, ssh=lambda: ssh)
     if service:
         from metalswarm.discover.inspect import inspect_machines
 
-        found = inspect_machines(found, service, spec.profile, credentials, run)
+        found = inspect_machines(found, service, spec.profile, credentials, run, spec.jump)
     return found, write_down(
         found,
         to=write,
@@ -192,28 +207,40 @@ def _check_files(write: Path | None, updated: list[Path]) -> None:
 
 def _known(files: list[Path]) -> tuple[Known, ...]:
     from metalswarm.discover.scan import known_hosts
+
+    read = _inventory(files)
+    return known_hosts(read.facts, read.files)
+
+
+def _inventory(files: list[Path]) -> Inventory:
     from metalswarm.settings.inventory import read_inventory
     from metalswarm.settings.problems import Problems
 
     problems = Problems()
     read = read_inventory([str(file) for file in files], Path(), problems)
     problems.raise_if_any()
-    return known_hosts(read.facts, read.files)
+    return read
 
 
-def _credentials(profile: str, stack: str | None) -> Credentials:
+def _credentials(profile: str, stack: str | None, jump: Jump | None = None) -> Credentials:
     """Read the profile from the environment if possible, because a first inventory may exist before any stack."""
     from metalswarm.errors import SettingsError
     from metalswarm.project.stack import open_secrets
     from metalswarm.settings.credentials import Credentials
 
-    variable = f"METALSWARM_BMC_{profile.upper().replace('-', '_')}"
-    if not profile or variable in os.environ or f"{variable}_FILE" in os.environ:
+    def unset(kind: str, name: str) -> str:
+        variable = f"METALSWARM_{kind}_{name.upper().replace('-', '_')}"
+        return "" if not name or variable in os.environ or f"{variable}_FILE" in os.environ else variable
+
+    login, key = unset("BMC", profile), unset("SSH", jump.key if jump else "")
+    if not (login or key):
         return Credentials.from_config({}, os.environ)
     try:
         return open_secrets(stack)
     except SettingsError as error:
-        error.next_step = f"`read -rs {variable} && export {variable}` (type user:password); or {error.next_step}"
+        ways = [f"`read -rs {login} && export {login}` (type user:password)"] if login else []
+        ways += [f"`export {key}_FILE=~/.ssh/id_ed25519` (the key for the jump host)"] if key else []
+        error.next_step = f"{' and '.join(ways)}; or {error.next_step}"
         raise
 
 

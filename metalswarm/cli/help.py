@@ -30,6 +30,7 @@ GROUPS = {
     "Connect": {
         "context": "Create a Docker context for a cluster",
         "ssh": "Open a shell or run a command on a host",
+        "console": "Open the serial console of a server",
         "consul": "Print the variables for Consul's CLI",
         "known_hosts": "Print the SSH host keys of the stack",
     },
@@ -52,6 +53,7 @@ EXAMPLES = (
     "backup blue",
     "bmc password n1 n2 --to new",
     "ci preview prod",
+    "console n4",
     "consul blue",
     "context blue",
     "demo down",

@@ -105,6 +105,8 @@ def bmc_map(found: Found, credentials: str, ca: str = "") -> str:
             bmc.append(f"ca: {scalar(ca)}")
         if found.system:
             bmc.append(f"system: {scalar(found.system)}")
+    if found.jump:
+        bmc.append(f"jump: {scalar(found.jump)}")
     if credentials:
         bmc.append(f"credentials: {scalar(credentials)}")
     return f"{{{', '.join(bmc)}}}"

@@ -17,6 +17,7 @@ from metalswarm.bmc.inspect import LoggedIn, inspect_bmc
 from metalswarm.bmc.ipmi.channel import GET_MAC, decode_mac
 from metalswarm.bmc.ipmi.commands import GET_SYSTEM_GUID, likely_uuid, readings, spell_guid
 from metalswarm.bmc.ipmi.fru import read_fru
+from metalswarm.bmc.jump import SshSource, route_to
 from metalswarm.bmc.limits import RateLimit, SessionLimits
 from metalswarm.bmc.quirks import treatment_of
 from metalswarm.bmc.redfish.connection import ROOT, RedfishConnection
@@ -25,7 +26,7 @@ from metalswarm.bmc.redfish.systems import device_of, link_to, member_paths, sys
 from metalswarm.bmc.rmcp.udp import Unreachable, resolve
 from metalswarm.discover.match import Found, Machine
 from metalswarm.errors import BmcError, BmcFault, Cancelled, SettingsError
-from metalswarm.settings.access import BmcAddress, BmcProtocol
+from metalswarm.settings.access import BmcAddress, BmcProtocol, Jump
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.identifiers import own_serial, own_uuid, same_serial, same_uuid
 from metalswarm.settings.spec import Limits
@@ -60,7 +61,14 @@ class Systems:
 
 
 def ask_redfish(
-    address: BmcAddress, trust: Trust, *, credentials: Credentials, budget: SessionLimits, run: Run, timeout: float
+    address: BmcAddress,
+    trust: Trust,
+    *,
+    credentials: Credentials,
+    budget: SessionLimits,
+    run: Run,
+    timeout: float,
+    ssh: SshSource | None = None,
 ) -> Systems:
     """Log in over Redfish and read every system of the BMC. Missing values stay empty.
 
@@ -71,7 +79,7 @@ def ask_redfish(
     :raises Cancelled: the run was cancelled.
     """
     try:
-        endpoint = resolve(address.address, address.port)
+        endpoint = resolve(address.address, address.port, route_to(address, ssh))
     except Unreachable as error:
         raise failure(address, BmcFault.UNREACHABLE, "its name cannot be resolved", seen=str(error)) from None
     login = credentials.bmc(address.credentials)
@@ -193,7 +201,13 @@ _SESSION_SECONDS = 3600.0
 
 
 def ask_ipmi(
-    address: BmcAddress, *, credentials: Credentials, budget: SessionLimits, run: Run, timeout: float
+    address: BmcAddress,
+    *,
+    credentials: Credentials,
+    budget: SessionLimits,
+    run: Run,
+    timeout: float,
+    ssh: SshSource | None = None,
 ) -> Machine:
     """Log in over IPMI and read the machine's identity. Missing values stay empty.
 
@@ -204,7 +218,7 @@ def ask_ipmi(
     """
     with (
         inspect_bmc(
-            address, credentials=credentials, budget=budget, lock_deadline=run.deadline(_SESSION_SECONDS)
+            address, credentials=credentials, budget=budget, lock_deadline=run.deadline(_SESSION_SECONDS), ssh=ssh
         ) as held,
         held.login(run.deadline(_IPMI_SECONDS), timeout=timeout) as opened,
     ):
@@ -247,6 +261,8 @@ def log_in(
     credentials: Credentials,
     run: Run,
     timeout: float,
+    jump: Jump | None = None,
+    ssh: SshSource | None = None,
 ) -> list[Found]:
     """Log in to all found BMCs and add their machines. A Redfish-only BMC gives one result for each system.
 
@@ -262,7 +278,7 @@ def log_in(
     """
     limits = Limits()
     budget = SessionLimits(sessions=limits.bmc_sessions, per_subnet=limits.bmc_per_subnet)
-    caller = _Caller(profile, pins, ca, trust_shown, credentials, budget, run, timeout)
+    caller = _Caller(profile, pins, ca, trust_shown, credentials, budget, run, timeout, jump, ssh)
     with ThreadPoolExecutor(max_workers=_THREADS, thread_name_prefix="discover") as threads:
         return [each for several in threads.map(caller.ask, found) for each in several]
 
@@ -277,6 +293,8 @@ class _Caller:
     budget: SessionLimits
     run: Run
     timeout: float
+    jump: Jump | None
+    ssh: SshSource | None
 
     def ask(self, found: Found) -> list[Found]:
         """Identify one BMC. Its errors do not affect the others."""
@@ -290,10 +308,15 @@ class _Caller:
     def _ask(self, found: Found) -> list[Found]:
         if not found.ipmi:
             return self._systems(found)
-        address = BmcAddress(found.address, found.address, found.port, BmcProtocol.IPMI, self.profile)
+        address = BmcAddress(found.address, found.address, found.port, BmcProtocol.IPMI, self.profile, jump=self.jump)
         try:
             machine = ask_ipmi(
-                address, credentials=self.credentials, budget=self.budget, run=self.run, timeout=self.timeout
+                address,
+                credentials=self.credentials,
+                budget=self.budget,
+                run=self.run,
+                timeout=self.timeout,
+                ssh=self.ssh,
             )
         except BmcError as error:
             return [replace(found, trouble=_cause(found, error))]
@@ -334,7 +357,9 @@ class _Caller:
         return replace(found, machine=replace(machine, macs=fitting[0].macs))
 
     def _over_redfish(self, found: Found) -> Systems:
-        address = BmcAddress(found.address, found.address, found.redfish_port, BmcProtocol.REDFISH, self.profile)
+        address = BmcAddress(
+            found.address, found.address, found.redfish_port, BmcProtocol.REDFISH, self.profile, jump=self.jump
+        )
         return ask_redfish(
             address,
             self._trust(found),
@@ -342,6 +367,7 @@ class _Caller:
             budget=self.budget,
             run=self.run,
             timeout=self.timeout,
+            ssh=self.ssh,
         )
 
     def _trust(self, found: Found) -> Trust:

@@ -20,7 +20,7 @@ from metalswarm.machine.reports import await_report
 from metalswarm.netboot.boot_host import Report, arm_task, ensure_service, forget_task, remove_service
 from metalswarm.netboot.server.answers import parse_machine
 from metalswarm.netboot.task import Event, InstallTask
-from metalswarm.settings.access import BmcAddress, BmcProtocol
+from metalswarm.settings.access import BmcAddress, BmcProtocol, Jump
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.installation import BootSpec
 from metalswarm.settings.requirements import spell_size
@@ -33,7 +33,9 @@ _OWNER = "metalswarm/discover"
 _THREADS = 20
 
 
-def inspect_machines(found: Discovery, boot: BootSpec, profile: str, credentials: Credentials, run: Run) -> Discovery:
+def inspect_machines(
+    found: Discovery, boot: BootSpec, profile: str, credentials: Credentials, run: Run, jump: Jump | None = None
+) -> Discovery:
     """Read the hardware of new servers that are off, and whose BMC does not know their MACs.
 
     Running servers are left alone. A server that does not report keeps what is known, with the reason.
@@ -48,7 +50,7 @@ def inspect_machines(found: Discovery, boot: BootSpec, profile: str, credentials
     fleet = Fleet(_OWNER, {}, {}, Limits(), Deadlines(), ReadyFloors(), DockerSpec(), None, boot=(boot,))
     with Context.open(fleet, credentials, run) as ctx, ThreadPoolExecutor(_THREADS) as threads:
         ensure_service(ctx, boot, [])
-        inspect = partial(_inspect, ctx, boot, profile)
+        inspect = partial(_inspect, ctx, boot, profile, jump)
         seen = threads.map(
             lambda each: inspect(each.found) if each.found.place in places else each.found, found.matches
         )
@@ -63,10 +65,10 @@ def _is_unknown(match: Match) -> bool:
     return match.verdict is Verdict.NEW and match.found.ipmi and off and machine is not None and not machine.macs
 
 
-def _inspect(ctx: Context, boot: BootSpec, profile: str, found: Found) -> Found:
+def _inspect(ctx: Context, boot: BootSpec, profile: str, jump: Jump | None, found: Found) -> Found:
     assert found.machine is not None
     name = found.address
-    address = BmcAddress(found.address, found.address, found.port, BmcProtocol.IPMI, profile)
+    address = BmcAddress(found.address, found.address, found.port, BmcProtocol.IPMI, profile, jump=jump)
     try:
         text = _boot_once(ctx, boot, address, name)
     except Cancelled:

@@ -90,6 +90,7 @@ class Found:
     :ivar sole: Id of the system if the BMC has only one.
     :ivar vouched: an authority has signed its certificate.
     :ivar unread: cause of missing MACs of the host.
+    :ivar jump: name of the jump host through which it was found; empty for none.
     """
 
     address: str
@@ -104,6 +105,7 @@ class Found:
     unread: str = ""
     sole: str = ""
     unshown: str = ""
+    jump: str = ""
 
     @property
     def slot(self) -> str:

@@ -8,19 +8,22 @@ import select
 import socket
 from collections.abc import Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 from pathlib import Path
 from typing import Any
 
+from metalswarm.bmc.jump import JumpRoute, SshSource
 from metalswarm.bmc.redfish.connection import ROOT
 from metalswarm.bmc.redfish.http import Http
 from metalswarm.bmc.redfish.tls import AnyCertificate, fingerprint_of, unverified
 from metalswarm.bmc.rmcp.packets import Pong, decode_pong, encode_ping
-from metalswarm.bmc.rmcp.udp import resolve
+from metalswarm.bmc.rmcp.udp import Route, UdpWire, Unreachable, resolve
 from metalswarm.discover.identify import log_in
 from metalswarm.discover.match import Found, Known, Match, RedfishRoot, match
-from metalswarm.errors import Cancelled, InputError
+from metalswarm.errors import BmcError, Cancelled, InputError
+from metalswarm.settings.access import Jump
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.spec import HostFacts
 from metalswarm.wait import Deadline, Run
@@ -44,7 +47,7 @@ _LARGEST_ROOT = 65536
 
 
 def service_roots(
-    addresses: Sequence[str], port: int, *, run: Run, rate: float, timeout: float = 5.0
+    addresses: Sequence[str], port: int, *, run: Run, rate: float, timeout: float = 5.0, route: Route | None = None
 ) -> dict[str, RedfishRoot]:
     """Request the Redfish service root of every address over HTTPS. Return those that answer.
 
@@ -59,23 +62,25 @@ def service_roots(
 
     def one(number: int, address: str) -> RedfishRoot | None:
         run.pause(began + number / rate - run.clock())
-        return _root(address, port, AnyCertificate(context), run.deadline(2 * timeout))
+        return _root(address, port, AnyCertificate(context), run.deadline(2 * timeout), route)
 
     with ThreadPoolExecutor(max_workers=_THREADS, thread_name_prefix="redfish") as threads:
         roots = list(threads.map(one, range(len(addresses)), addresses))
     return {address: root for address, root in zip(addresses, roots, strict=True) if root is not None}
 
 
-def _root(address: str, port: int, shown: AnyCertificate, deadline: Deadline) -> RedfishRoot | None:
+def _root(
+    address: str, port: int, shown: AnyCertificate, deadline: Deadline, route: Route | None = None
+) -> RedfishRoot | None:
     """Request one service root within the deadline. Compressed answers are not supported.
 
     :raises Cancelled: the run was cancelled.
     """
     http: Http | None = None
     try:
-        http = Http(resolve(address, port), address, address, shown, deadline)
+        http = Http(resolve(address, port, route), address, address, shown, deadline)
         answer = http.exchange("GET", ROOT, headers={}, body=None, limit=deadline)
-    except Cancelled:
+    except (Cancelled, BmcError):  # only a jump host raises the latter
         raise
     except Exception:  # not a Redfish service
         return None
@@ -179,6 +184,27 @@ def sweep(
     return found
 
 
+def _sweep_through(route: Route, addresses: Sequence[str], spec: ScanOptions, run: Run) -> Sweep:
+    """Ping every address from a jump host. Takes up to addresses / 128 * 2 * `spec.timeout` seconds."""
+    began = run.clock()
+
+    def one(number: int, address: str) -> tuple[int, Pong | None]:
+        run.pause(began + number / spec.rate - run.clock())
+        sent = 0
+        with suppress(Unreachable), closing(UdpWire(resolve(address, spec.port, route), run, address)) as wire:
+            for tag in range(2):
+                wire.send(encode_ping(tag))
+                sent += 1
+                if pong := next(filter(None, map(decode_pong, wire.receive(run.clock() + spec.timeout))), None):
+                    return sent, pong
+        return sent, None
+
+    with ThreadPoolExecutor(max_workers=_THREADS, thread_name_prefix="ping") as threads:
+        results = dict(zip(addresses, threads.map(one, range(len(addresses)), addresses), strict=True))
+    pongs = {address: pong for address, (_, pong) in results.items() if pong}
+    return Sweep(pongs, sum(sent for sent, _ in results.values()))
+
+
 def _ping(out: socket.socket, address: str, port: int, tag: int, found: Sweep) -> None:
     try:
         out.sendto(encode_ping(tag), (address, port))
@@ -212,6 +238,7 @@ class ScanOptions:
     :ivar login_timeout: seconds to wait for a login or an answer in a session.
     :ivar ca: PEM file of the authority for Redfish certificates; None for the system's authorities.
     :ivar trust_shown: log in over Redfish even if no authority has signed the certificate.
+    :ivar jump, jump_name: jump host from which to scan, and its name in the inventory.
     """
 
     profile: str = ""
@@ -222,6 +249,8 @@ class ScanOptions:
     login_timeout: float = 15.0
     ca: Path | None = None
     trust_shown: bool = False
+    jump: Jump | None = None
+    jump_name: str = ""
 
 
 @dataclass(frozen=True)
@@ -256,20 +285,30 @@ def discover(
     known: Sequence[Known] = (),
     credentials: Credentials,
     run: Run,
+    ssh: SshSource | None = None,
 ) -> Discovery:
     """Scan all addresses. Changes nothing.
 
+    :param ssh: returns the SSH connections, for `spec.jump`.
+    :raises BmcError: JUMP: the jump host has failed, so the result would be incomplete.
     :raises SettingsError: the credential profile has no secret.
     :raises Cancelled: the run was cancelled.
     """
     if spec.profile:
         credentials.bmc(spec.profile)  # before anything is sent
     run.progress(f"pinging {len(addresses)} addresses")
-    pinged = sweep(addresses, spec.port, run=run, rate=spec.rate, timeout=spec.timeout)
+    route = JumpRoute(spec.jump, ssh) if spec.jump else None
+    if route:
+        route.check(run, udp=True)
+        pinged = _sweep_through(route, addresses, spec, run)
+    else:
+        pinged = sweep(addresses, spec.port, run=run, rate=spec.rate, timeout=spec.timeout)
     roots = {}
     if spec.redfish_port:
         run.progress(f"{len(pinged.pongs)} answered a ping; searching for Redfish")
-        roots = service_roots(addresses, spec.redfish_port, run=run, rate=spec.rate)
+        roots = service_roots(addresses, spec.redfish_port, run=run, rate=spec.rate, route=route)
+    if route:
+        route.check(run, udp=True, anew=True)
     found = [
         Found(
             address,
@@ -277,6 +316,7 @@ def discover(
             ipmi=address in pinged.pongs,
             redfish=roots.get(address),
             redfish_port=spec.redfish_port,
+            jump=spec.jump_name,
         )
         for address in addresses
         if address in pinged.pongs or address in roots
@@ -292,6 +332,8 @@ def discover(
             credentials=credentials,
             run=run,
             timeout=spec.login_timeout,
+            jump=spec.jump,
+            ssh=ssh,
         )
     return Discovery(match(found, known), len(addresses), pinged.sent, tuple(known))
 

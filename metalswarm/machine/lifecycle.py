@@ -14,6 +14,7 @@ from metalswarm.host.ready import make_ready, release_host
 from metalswarm.host.spec import ReadyResult, ReadySpec
 from metalswarm.machine.boot import boot_again, still_installs
 from metalswarm.machine.boot_device import request_boot
+from metalswarm.machine.console_log import showing_console
 from metalswarm.machine.install import Installed, await_install, end_install, is_armed, is_dropped
 from metalswarm.machine.observe import is_off, observe_marker, tell_netboot
 from metalswarm.machine.plan import MissingMarker
@@ -61,26 +62,26 @@ def begin_incarnation(
             old = replace(report, machine_id=before.machine_id, host_key=before.host_key)
             prove_new_incarnation(old, report, host=spec.host)
 
-    try:
-        if chassis and chassis.install and installing:
-            installed = await_install(ctx, chassis)
-            access = replace(access, host_key=installed.host_key)
-        report = make_ready(ctx, access, spec, prove=prove)
-    except HostError as error:
-        if chassis and chassis.install and installing and not installed:
-            records.note_missed(spec.host, spec.incarnation)
-        elif chassis and error.fault in (*SILENT, HostFault.OLD_SYSTEM):
-            records.note_missed(spec.host, spec.incarnation)
-            _add_power_state(ctx, chassis, error, installing=installing)
-            if not spec.generation and error.next_step:
-                error.next_step += (
-                    f". If it has no system yet, set `hosts.{spec.host}.generation: 1` in the stack file, which "
-                    "installs one "
-                    "and erases its disks"
-                )
-            if installing and not installed and chassis.bmc:
-                tell_netboot(chassis, error)
-        raise
+    with showing_console(ctx, chassis.bmc if chassis else None):
+        try:
+            if chassis and chassis.install and installing:
+                installed = await_install(ctx, chassis)
+                access = replace(access, host_key=installed.host_key)
+            report = make_ready(ctx, access, spec, prove=prove)
+        except HostError as error:
+            if chassis and chassis.install and installing and not installed:
+                records.note_missed(spec.host, spec.incarnation)
+            elif chassis and error.fault in (*SILENT, HostFault.OLD_SYSTEM):
+                records.note_missed(spec.host, spec.incarnation)
+                _add_power_state(ctx, chassis, error, installing=installing)
+                if not spec.generation and error.next_step:
+                    error.next_step += (
+                        f". If it has no system yet, set `hosts.{spec.host}.generation: 1` in the stack file, which "
+                        "installs one and erases its disks"
+                    )
+                if installing and not installed and chassis.bmc:
+                    tell_netboot(chassis, error)
+            raise
     if chassis and chassis.bmc and installing:
         _settle_boot(ctx, chassis, chassis.bmc)
     if chassis and installed:

@@ -10,6 +10,7 @@ from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault
 from metalswarm.host.marker import Marker
 from metalswarm.machine.boot_device import request_boot, request_network_boot
+from metalswarm.machine.console_log import showing_console
 from metalswarm.machine.identity import other_machine, refuse_other_machine
 from metalswarm.machine.install import await_install, boot_installer, end_install
 from metalswarm.machine.observe import LOOK, netboot_tried, observe_marker
@@ -178,6 +179,11 @@ def release_power(ctx: Context, spec: MachineSpec, what: OnLeave) -> None:
 
 
 def _await_fresh_system(ctx: Context, spec: MachineSpec) -> None:
+    with showing_console(ctx, spec.bmc):
+        _await_answer(ctx, spec)
+
+
+def _await_answer(ctx: Context, spec: MachineSpec) -> None:
     access = spec.access
     if spec.install:
         access = replace(access, host_key=await_install(ctx, spec).host_key)

@@ -78,6 +78,7 @@ class BmcAddress:
     :ivar plain_http: Redfish without TLS.
     :ivar system: Redfish id of the host's system, if one BMC has several and `serial` or `uuid` do not identify it.
     :ivar driver: client for IPMI sessions.
+    :ivar jump: SSH host from which the BMC is reached; None if this workstation reaches it.
     """
 
     host: str
@@ -93,6 +94,7 @@ class BmcAddress:
     serial: str = ""
     uuid: str = ""
     driver: IpmiDriver = IpmiDriver.BUILTIN
+    jump: Jump | None = None
 
     @property
     def place(self) -> tuple[str, int, str]:

@@ -51,6 +51,7 @@ def secret_names(fleet: Fleet, *, contacted: bool = False) -> tuple[str, ...]:
     clusters = fleet.clusters.values()
     names = {f"bmc-{host.bmc.credentials}" for host in hosts if host.bmc}
     names |= {f"ssh-{login.key}" for host in hosts for login in (host.access, host.access.jump) if login}
+    names |= {f"ssh-{host.bmc.jump.key}" for host in hosts if host.bmc and host.bmc.jump}
     names |= {f"manager-{each.manager.key}" for each in clusters if each.manager.driver.on_hosts}
     names |= {f"hook-{hook.stdin}" for host in hosts for hook in host.hooks.values() if hook.stdin}
     names |= {f"secret-{secret}" for each in clusters for secret in each.secrets}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import ssl
 from collections.abc import Callable, Hashable, Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -295,7 +295,15 @@ def _resolve(
         host_key=host.host_key,
         jump=jumps.get(jump_name) if jump_name else None,
     )
-    bmc = read_bmc(name, host, part.racks.get(host.rack or "", part.defaults.bmc), root, problems, part.file)
+    usual = part.racks.get(host.rack or "", part.defaults.bmc)
+    bmc = read_bmc(name, host, usual, root, problems, part.file)
+    if bmc and (bmc_jump := host.bmc.jump or usual.jump):
+        bmc = replace(bmc, jump=jumps.get(bmc_jump))
+        stray |= bmc_jump not in jumps
+        if bmc_jump not in jumps and all_known:
+            shared = ("defaults",) if bmc_jump == part.defaults.bmc.jump else ("racks", host.rack or "")
+            place = ("hosts", name) if host.bmc.jump else shared
+            problems.unknown((*place, "bmc", "jump"), bmc_jump, jumps, "jump host", file=part.file)
     if host.hold and host.lost:
         problems.add(("hosts", name), "is both on hold and lost", "one of the two", file=part.file)
     if host.evict and not host.hold:

@@ -68,6 +68,7 @@ class BmcDefaults(Model):
     ca: Line | None = None
     plain_http: Flag | None = None
     driver: IpmiDriver | None = None
+    jump: Name | None = None
 
 
 class BmcModel(BmcDefaults):

@@ -10,6 +10,7 @@ from metalswarm.errors import HostError, HostFault, MetalError
 from metalswarm.settings.access import Access, Jump, with_port
 from metalswarm.settings.credentials import Credentials, correction
 from metalswarm.ssh.connection import JUMP, Attempt, Connection, Endpoint, Verdict, parse, same_key
+from metalswarm.ssh.gateway import Gateway
 from metalswarm.ssh.loop import LoopThread
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Deadline, Pending, wait_until
@@ -39,6 +40,7 @@ class SshPool:
         self._guard = threading.Lock()
         self._connections: dict[str, Connection] = {}
         self._jumps: dict[Jump, Connection] = {}
+        self._gateways: dict[Jump, Gateway] = {}
         # Replaced connections that may still be in use; closing the pool closes them too.
         self._retired: weakref.WeakSet[Connection] = weakref.WeakSet()
 
@@ -90,6 +92,16 @@ class SshPool:
 
         return wait_until("SSH answers", probe, deadline=deadline, fail=fail, interval=_RETRY_SECONDS, host=access.host)
 
+    def gateway(self, jump: Jump) -> Gateway:
+        """Return a jump host as the way to other ports than SSH. It connects at first use.
+
+        :raises SettingsError: the key profile has no secret.
+        """
+        with self._guard:
+            if jump not in self._gateways:
+                self._gateways[jump] = Gateway(self._jump(jump), self._loop)
+            return self._gateways[jump]
+
     def forget(self, host: str) -> None:
         """Forget the connection to `host` and its key from first contact, because a new incarnation follows.
 
@@ -107,6 +119,7 @@ class SshPool:
             self._connections.clear()
             self._retired.clear()
             self._jumps.clear()
+            self._gateways.clear()
         for connection in connections:
             self._loop.finish(connection.close(), seconds=_CLOSE_SECONDS)
         self._loop.close()

@@ -23,6 +23,7 @@ __all__ = [
     "Overflow",
     "Tunnel",
     "Vanished",
+    "both_ways",
     "command_line",
     "end",
     "execute",
@@ -238,7 +239,7 @@ def to_command(connection: Connection, path: Path, command: str) -> Tunnel:
             await start.finish(process)
             tail = asyncio.create_task(_tail(process.stderr))
             try:
-                await _both_ways(reader, writer, process.stdout, process.stdin)
+                await both_ways(reader, writer, process.stdout, process.stdin)
                 async with asyncio.timeout(_EXIT_SECONDS):
                     await process.wait_closed()
                     errors = await tail
@@ -263,7 +264,7 @@ def to_socket(connection: Connection, path: Path, socket: str, command: str) -> 
     async def bridge(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
             async with connection.socket(socket) as (far_reader, far_writer):
-                await _both_ways(reader, writer, far_reader, far_writer)
+                await both_ways(reader, writer, far_reader, far_writer)
         except asyncssh.ChannelOpenError:
             await by_command.bridge(reader, writer)
 
@@ -276,14 +277,14 @@ def to_port(connection: Connection, path: Path, address: str, port: int) -> Tunn
     async def bridge(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
             async with connection.stream(address, port) as (far_reader, far_writer):
-                await _both_ways(reader, writer, far_reader, far_writer)
+                await both_ways(reader, writer, far_reader, far_writer)
         except asyncssh.ChannelOpenError as error:
             raise ConnectionError(f"the host cannot connect to {with_port(address, port)}: {error.reason}") from None
 
     return Tunnel(connection.endpoint.name, path, bridge)
 
 
-async def _both_ways(
+async def both_ways(
     near_reader: asyncio.StreamReader,
     near_writer: asyncio.StreamWriter,
     far_reader: asyncssh.SSHReader[bytes],

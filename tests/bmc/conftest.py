@@ -14,9 +14,11 @@ from lab.install import missing
 from metalswarm.bmc.pool import BmcPool
 from metalswarm.settings.access import IpmiDriver
 from metalswarm.settings.credentials import BmcLogin
+from tests.bmc.bmc_network import BmcNetwork
 from tests.bmc.ipmi.conftest import OneLogin
 from tests.bmc.simulator import PASSWORD, USER, SimulatedBmc
 from tests.bmc.workstation import Workstation
+from tests.unit.ssh.loopback_sshd import need_sshd
 
 _last_octet = itertools.count(1)
 
@@ -73,3 +75,15 @@ def start_bmc(tmp_path: Path, request: pytest.FixtureRequest, ipmi_sim: None) ->
 @pytest.fixture
 def workstation(tmp_path: Path) -> Workstation:
     return Workstation(tmp_path / "project")
+
+
+@pytest.fixture
+def network(tmp_path: Path, workstation: Workstation, ipmi_sim: None) -> Iterator[BmcNetwork]:
+    """A network for BMCs behind the jump host `gate`, which the workstation's inventory uses for all of them."""
+    need_sshd()
+    network = BmcNetwork(tmp_path / "gate")
+    workstation.inventory["jumps"] = {"gate": network.entry}
+    workstation.inventory["defaults"]["bmc"]["jump"] = "gate"
+    workstation.secrets["ssh-jump"] = network.key
+    yield network
+    network.close()

@@ -65,6 +65,7 @@ class SimulatedBmc:
     :ivar modules: folder of the lab's modules; None for an ipmi_sim as it comes.
     :ivar fru: image of its FRU information; None for none.
     :ivar guid: of its machine; else one that follows from the address.
+    :ivar serial: TCP port on 127.0.0.1 that is the machine's serial port; 0 for a BMC without a console.
     """
 
     folder: Path
@@ -73,6 +74,7 @@ class SimulatedBmc:
     modules: Path | None = None
     fru: Path | None = None
     guid: str = ""
+    serial: int = 0
     process: subprocess.Popen[bytes] | None = None
 
     @property
@@ -113,6 +115,7 @@ class SimulatedBmc:
             f"    addr {self.ip} {PORT}\n    priv_limit admin\n    guid {guid}\n  endlan\n"
             f'  chassis_control "{script} {self.folder}"\n'
             f'  user 2 true "{USER}" "{PASSWORD}" admin 10\n'
+            + (f'  sol "tcp:127.0.0.1:{self.serial}" 115200\n' if self.serial else "")
         )
         with (self.folder / "log").open("ab") as log:
             self.process = subprocess.Popen(

@@ -11,8 +11,11 @@ from typing import Any
 
 import yaml
 
+from metalswarm.context import Context
 from metalswarm.settings.codec import pack
+from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.load import load_fleet
+from metalswarm.wait import Run
 from tests.bmc.simulator import PASSWORD, USER, SimulatedBmc
 from tests.unit.ssh.loopback_sshd import make_key
 
@@ -76,8 +79,15 @@ class Workstation:
         (self.folder / "state.json").write_text(json.dumps({"deployment": {"resources": resources}}))
         return [sys.executable, "-m", "metalswarm.cli.main", *arguments]
 
-    def run(self, *arguments: str, typed: str = "", code: int = 0) -> str:
-        """Run a command that ends with this exit code, and return both of its outputs."""
+    def context(self, run: Run | None = None) -> Context:
+        """Write the project's files, and open its context in this process."""
+        self.command()
+        fleet = load_fleet(self.fleet, root=self.folder, owner=OWNER)
+        secrets = {f"metalswarm:{name}": value for name, value in self.secrets.items()}
+        return Context.open(fleet, Credentials.from_config(secrets, {}), run or Run(), folder=self.folder)
+
+    def run(self, *arguments: str, typed: str = "", code: int | None = 0) -> str:
+        """Run a command that ends with this exit code, or with any for None, and return its output."""
         done = subprocess.run(
             self.command(*arguments),
             cwd=self.folder,
@@ -89,5 +99,5 @@ class Workstation:
             timeout=120,
             check=False,
         )
-        assert done.returncode == code, done.stdout
+        assert code in (None, done.returncode), done.stdout
         return done.stdout

@@ -285,7 +285,7 @@ class Authorization:
                 gone, seen = answer.ok or answer.status in (404, 410), self._describe(answer)
                 if answer.status not in (_UNAUTHORIZED, _FORBIDDEN):
                     break
-        except (Unreachable, CertificateRefused, Silence, Hangup, Garbled) as error:
+        except (Unreachable, CertificateRefused, Silence, Hangup, Garbled, BmcError) as error:
             gone, seen = False, str(error)
         if not gone:
             self._run.progress(

@@ -22,7 +22,7 @@ from metalswarm.bmc.redfish.tls import (
     fingerprint_of,
     refuses_ciphers,
 )
-from metalswarm.bmc.rmcp.udp import Endpoint, Unreachable
+from metalswarm.bmc.rmcp.udp import Endpoint, Route, Unreachable
 from metalswarm.errors import Cancelled
 from metalswarm.wait import Deadline
 
@@ -161,6 +161,8 @@ class Wire(httpcore.NetworkBackend):
         :raises Unreachable: refused or no route; nothing was sent.
         :raises Silence: no answer before the limit.
         """
+        if self._endpoint.route:
+            return self._connect_through(self._endpoint.route)
         sock = socket.socket(self._endpoint.family, socket.SOCK_STREAM)
         try:
             sock.setblocking(False)
@@ -177,6 +179,16 @@ class Wire(httpcore.NetworkBackend):
         except BaseException:
             sock.close()
             raise
+        return _Stream(self, sock)
+
+    def _connect_through(self, route: Route) -> httpcore.NetworkStream:
+        try:
+            sock = route.stream(self._endpoint, self.limit)
+        except TimeoutError:
+            raise Silence(f"no answer within {self.limit.seconds:.0f} s") from None
+        except OSError as error:
+            raise Unreachable(_describe(error)) from None
+        sock.setblocking(False)
         return _Stream(self, sock)
 
     def sleep(self, seconds: float) -> None:
