@@ -76,8 +76,9 @@ def observe_bmc(
     try:
         with pool.used(address, deadline=run.deadline(timeout * _WAITS)) as used:
             auto, stands_in = address.protocol is BmcProtocol.AUTO, pool.stands_in(address)
+            ssh = pool.ssh if used.jump else None
             with inspect_bmc(
-                used, credentials=credentials, budget=budget, lock_deadline=run.deadline(_SESSION_SECONDS)
+                used, credentials=credentials, budget=budget, lock_deadline=run.deadline(_SESSION_SECONDS), ssh=ssh
             ) as held:
                 if used.protocol is not BmcProtocol.IPMI:
                     seen = _by_protocol(used, pool, run.deadline(timeout * _WAITS))

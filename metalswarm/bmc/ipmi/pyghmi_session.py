@@ -10,7 +10,7 @@ import json
 import select
 import subprocess
 import sys
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Any
 
@@ -48,6 +48,7 @@ class PyghmiSession:
         self._endpoint = endpoint
         self._deadline = deadline
         self._worker: subprocess.Popen[bytes] | None = None
+        self._relay = ExitStack()
         self.guid = b""
         self.former: list[FormerSession] = []
 
@@ -86,6 +87,10 @@ class PyghmiSession:
         raise no_slot or failure(self._address, BmcFault.TIMEOUT, f"no login within {limit}", tried=tried, seen=seen)
 
     def _attempt(self, limit: Deadline) -> dict[str, Any]:
+        where = {"address": self._endpoint.address, "port": self._endpoint.port}
+        if route := self._endpoint.route:
+            relayed = self._relay.enter_context(route.datagrams(self._endpoint, limit.run))
+            where = {"address": "127.0.0.1", "port": relayed.port}
         # In its own session, Ctrl-C does not end it before the logout.
         self._worker = subprocess.Popen(
             _COMMAND,
@@ -94,7 +99,6 @@ class PyghmiSession:
             stderr=subprocess.DEVNULL,
             start_new_session=True,
         )
-        where = {"address": self._endpoint.address, "port": self._endpoint.port}
         return self._exchange({**where, "user": self._login.user, "password": self._login.password}, limit)
 
     def request(self, request: Request, limit: Deadline) -> Reply:
@@ -154,3 +158,4 @@ class PyghmiSession:
         except subprocess.TimeoutExpired:
             worker.kill()
             worker.communicate()
+        self._relay.close()
