@@ -12,7 +12,7 @@ from metalswarm.proposals.draft import Draft
 from metalswarm.proposals.servers import describe_joining
 from metalswarm.settings.spec import ClusterSpec, Purpose
 from metalswarm.settings.validate import natural
-from metalswarm.status.report import FleetStatus, HostStatus
+from metalswarm.status.report import NO_JUMP, FleetStatus, HostStatus
 from metalswarm.status.volumes import VolumeState
 
 __all__ = ["Finding", "heal"]
@@ -56,12 +56,18 @@ def heal(draft: Draft, found: FleetStatus, named: Collection[str] = ()) -> list[
     if obstacle:
         return []
     dead.sort(key=lambda host: natural(host.host))
+    unknown = [
+        Finding(f"{host.host} does not answer, and may only be off: the jump host of its BMC has failed, so it stays")
+        for host in dead
+        if host.power.state == NO_JUMP
+    ]
+    dead = [host for host in dead if host.power.state != NO_JUMP]
     dark = [
         Finding(f"{name} is off. If `pulumi up --refresh` cannot switch it on, run `metalswarm heal {name}`")
         for name, host in found.hosts.items()
         if host.power.state == "off" and host.power.good is False and host.cluster
     ]
-    return [*(_replaced(draft, found, host) for host in dead), *dark, *_enlarged(draft, found)]
+    return [*(_replaced(draft, found, host) for host in dead), *unknown, *dark, *_enlarged(draft, found)]
 
 
 def _check_named(draft: Draft, found: FleetStatus, named: Collection[str], obstacle: str) -> None:

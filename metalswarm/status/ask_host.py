@@ -12,7 +12,7 @@ from metalswarm.context import Context
 from metalswarm.docker.config import observe_engine
 from metalswarm.docker.packet_filter import find_lost_rules
 from metalswarm.docker.spec import EngineStatus
-from metalswarm.errors import Cancelled, HostError, MetalError
+from metalswarm.errors import BmcError, BmcFault, Cancelled, HostError, MetalError
 from metalswarm.host.plan import Shortfall
 from metalswarm.host.ready import observe_ready
 from metalswarm.host.service import UnitState, observe_unit
@@ -118,7 +118,8 @@ def presence_of(seen: HostAnswers | None) -> Presence:
         return Presence.POSSIBLE
     if seen.ready.condition != "unreachable":
         return Presence.ANSWERS
-    return Presence.POSSIBLE if seen.power.value else Presence.GONE
+    no_jump = isinstance(seen.power.error, BmcError) and seen.power.error.fault is BmcFault.JUMP
+    return Presence.POSSIBLE if seen.power.value or no_jump else Presence.GONE
 
 
 def _lost_rules(ctx: Context, host: HostSpec) -> Shortfall | None:

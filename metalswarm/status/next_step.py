@@ -113,6 +113,8 @@ def _steps(found: FleetStatus) -> Iterator[str]:
         yield f"run `pulumi up`, which brings {names} to the present settings: {why}"
     yield _switched(hosts)
     yield from _silent(hosts)
+    # Without its BMC, nothing tells why a host is unreachable.
+    yield from (host.power.next_step for host in hosts if host.power.state == "no jump host" and not host.ready.good)
     yield from (host.ready.next_step or UP for host in hosts if host.ready.good is False)
     yield from (host.swarm.next_step for host in hosts if host.swarm.state == "locked")
     for layer in _LAYERS_ABOVE:

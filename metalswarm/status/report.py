@@ -24,6 +24,7 @@ from metalswarm.swarm.state import Node
 __all__ = [
     "LAYERS",
     "NOT_ASKED",
+    "NO_JUMP",
     "Check",
     "FleetStatus",
     "HostStatus",
@@ -36,6 +37,9 @@ __all__ = [
     "swarm_check",
 ]
 
+
+NO_JUMP = "no jump host"
+"""Power state of a host whose BMC was not asked, because its jump host has failed."""
 
 LAYERS = ("power", "ready", "engine", "consul", "swarm", "manager")
 NOT_ASKED = Check("-", None)
@@ -170,6 +174,8 @@ def bmc_state(error: MetalError) -> str:
         return "error"
     if error.word == "busy":
         return "busy"
+    if error.fault is BmcFault.JUMP:
+        return NO_JUMP
     if error.fault in (BmcFault.TIMEOUT, BmcFault.UNREACHABLE):
         return "no answer"
     if error.fault is BmcFault.CERTIFICATE:

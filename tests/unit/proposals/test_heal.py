@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from metalswarm.cluster.fleet_plan import FleetPlan, judge_clusters
-from metalswarm.errors import InputError, PlanRefused
+from metalswarm.errors import BmcError, BmcFault, InputError, PlanRefused
 from metalswarm.proposals.draft import Draft
 from metalswarm.proposals.heal import heal
-from metalswarm.status.report import Check, FleetStatus, swarm_check
+from metalswarm.status.report import Check, FleetStatus, power_check, swarm_check
 from metalswarm.status.stacks import ServiceStatus, StackStatus
 from metalswarm.status.volumes import VolumeStatus
 from metalswarm.swarm.shortage import Shortage
@@ -38,6 +38,18 @@ def test_a_dead_worker_is_replaced_by_a_free_server(tmp_path: Path) -> None:
         ("hosts", "n4", "hold"): "does not answer",
         ("hosts", "n4", "evict"): True,
     }
+
+
+def test_a_host_whose_bmc_has_no_jump_host_is_not_dead(tmp_path: Path) -> None:
+    draft = draft_of(tmp_path)
+    found = status(draft, "n4")
+    error = BmcError("its jump host cannot be used", fault=BmcFault.JUMP, next_step="start the jump host")
+    silent = replace(found.hosts["n4"], power=power_check(draft.fleet.hosts["n4"], None, error))
+    found = replace(found, hosts={**found.hosts, "n4": silent})
+    (finding,) = heal(draft, found)
+    assert "the jump host of its BMC has failed" in finding.what
+    assert draft.changes == {}
+    assert found.next_step == "start the jump host"
 
 
 def test_a_dead_manager_is_replaced_by_a_host_of_another_rack(tmp_path: Path) -> None:
