@@ -8,6 +8,7 @@ from metalswarm.actions import Action, Verb
 from metalswarm.context import Context
 from metalswarm.host.reboot import RebootMove, RebootNote, decide_reboot, read_boot_id, read_note, reboot, write_note
 from metalswarm.locks import Disrupt
+from metalswarm.machine.console_log import showing_console
 from metalswarm.rollout.hooks import due_hooks, resume_hooks, run_drained
 from metalswarm.settings.access import Access
 from metalswarm.settings.spec import Moment
@@ -51,7 +52,9 @@ def ensure_rebooted(
             run_drained(ctx, access, hooks)
             run.progress(f"{access.host}: rebooting for {label}")
             run.record(Action(Verb.REBOOT, access.host))
-            reboot(ctx.ssh, access, deadline=run.deadline(limits.boot))
+            facts = ctx.fleet.facts(access.host)
+            with showing_console(ctx, facts.bmc if facts else None):
+                reboot(ctx.ssh, access, deadline=run.deadline(limits.boot))
             write_note(ctx.ssh.connect(access, deadline=run.deadline(limits.ssh)), RebootNote(label))
         return True
     if move is RebootMove.NOTE:
