@@ -95,6 +95,11 @@ class HostSpec:
     firmware: Firmware | None = None
 
     @property
+    def serial_port(self) -> int:
+        """Return the TCP port on the BMC's address that is the serial port of an emulated machine."""
+        return next(port for port in (2300, 2301, 2302) if port not in (self.bmc_port, self.redfish_port))
+
+    @property
     def bmc_directory(self) -> Path:
         return self.directory / "bmc"
 

@@ -204,6 +204,7 @@ def _simulator(lab: LabSpec, host: HostSpec) -> list[str]:
     loaded = "\n".join(f'loadlib "{modules}/{name}.so" "{folder}/{name}"' for name in MODULES)
     # What an emulated machine reaches its BMC through.
     inside = f"serial 15 {host.bmc} {host.bmc_port} codec VM" if host.firmware else ""
+    console = f'sol "tcp:{host.bmc}:{host.serial_port}" 115200' if host.firmware else ""
     replace_file(
         folder / "lan.conf",
         f"""\
@@ -219,6 +220,7 @@ set_working_mc 0x20
   {inside}
   chassis_control "{CHASSIS} {host.machine_directory}"
   user 2 true "{login.user}" "{login.password}" admin 10
+  {console}
 """,
         0o600,
     )

@@ -94,6 +94,7 @@ def _command(lab: LabSpec, host: HostSpec, *, from_network: bool) -> list[str]:
     card, system = (1, 2) if from_network else (2, 1)
     known = identity_of(host)
     raw = "format=raw,cache=unsafe,discard=unmap,detect-zeroes=unmap"
+    serial = f"host={host.bmc},port={host.serial_port}"
     network, firmware = f"mac={host.mac},bootindex={card}", []
     if host.firmware is Firmware.UEFI:
         # Its own network boot, not that of the card.
@@ -122,5 +123,7 @@ def _command(lab: LabSpec, host: HostSpec, *, from_network: bool) -> list[str]:
         # The system interface of the same BMC that answers over the network.
         *("-chardev", f"socket,id=bmc,host={host.bmc},port={host.bmc_port},reconnect=2"),
         *("-device", "ipmi-bmc-extern,id=bmc0,chardev=bmc", "-device", "isa-ipmi-kcs,bmc=bmc0"),
-        *("-serial", f"file:{folder}/console.log"),
+        # The BMC connects to this port for its serial console. The file gets all output, also without a connection.
+        *("-chardev", f"socket,id=serial,{serial},server=on,wait=off,logfile={folder}/console.log"),
+        *("-serial", "chardev:serial"),
     ]
