@@ -102,6 +102,11 @@ class HostSpec:
         return (self.mac, f"06{self.mac[2:]}") if self.redundant else (self.mac,)
 
     @property
+    def serial_port(self) -> int:
+        """Return the TCP port on the BMC's address that is the serial port of an emulated machine."""
+        return next(port for port in (2300, 2301, 2302) if port not in (self.bmc_port, self.redfish_port))
+
+    @property
     def bmc_directory(self) -> Path:
         return self.directory / "bmc"
 

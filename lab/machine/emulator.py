@@ -95,6 +95,7 @@ def _command(lab: LabSpec, host: HostSpec, *, from_network: bool) -> list[str]:
     known = identity_of(host)
     # Secure Boot needs the system management mode, which protects the firmware's keys.
     secure = host.redundant and host.firmware is Firmware.UEFI
+    serial = f"host={host.bmc},port={host.serial_port}"
     return [
         "qemu-system-x86_64",
         *("-name", f"{lab.name}-{host.name}", "-machine", "q35,smm=on" if secure else "q35"),
@@ -109,7 +110,9 @@ def _command(lab: LabSpec, host: HostSpec, *, from_network: bool) -> list[str]:
         # The system interface of the same BMC that answers over the network.
         *("-chardev", f"socket,id=bmc,host={host.bmc},port={host.bmc_port},reconnect=2"),
         *("-device", "ipmi-bmc-extern,id=bmc0,chardev=bmc", "-device", "isa-ipmi-kcs,bmc=bmc0"),
-        *("-serial", f"file:{folder}/console.log"),
+        # The BMC connects to this port for its serial console. The file gets all output, also without a connection.
+        *("-chardev", f"socket,id=serial,{serial},server=on,wait=off,logfile={folder}/console.log"),
+        *("-serial", "chardev:serial"),
     ]
 
 

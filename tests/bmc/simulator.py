@@ -66,6 +66,7 @@ class SimulatedBmc:
     :ivar fru: image of its FRU information; None for none.
     :ivar guid: of its machine; else one that follows from the address.
     :ivar emulation: further commands for the simulator, such as those that add sensors.
+    :ivar serial: TCP port on 127.0.0.1 that is the machine's serial port; 0 for a BMC without a console.
     """
 
     folder: Path
@@ -75,6 +76,7 @@ class SimulatedBmc:
     fru: Path | None = None
     guid: str = ""
     emulation: str = ""
+    serial: int = 0
     process: subprocess.Popen[bytes] | None = None
 
     @property
@@ -116,6 +118,7 @@ class SimulatedBmc:
             f"    addr {self.ip} {PORT}\n    priv_limit admin\n    guid {guid}\n  endlan\n"
             f'  chassis_control "{script} {self.folder}"\n'
             f'  user 2 true "{USER}" "{PASSWORD}" admin 10\n'
+            + (f'  sol "tcp:127.0.0.1:{self.serial}" 115200\n' if self.serial else "")
         )
         with (self.folder / "log").open("ab") as log:
             self.process = subprocess.Popen(
