@@ -157,6 +157,8 @@ KINDS: tuple[Kind, ...] = (
          _simple("boot", Action.HANG)),
     Kind("network-boot-ignored", Player.FIRMWARE, "boots from disk whatever the boot device is", "so many starts",
          _LASTS, _simple("boot", Action.DISK)),
+    Kind("bios-ignored", Player.FIRMWARE, "pending BIOS settings are dropped when the machine starts",
+         "so many starts with pending settings", _LASTS, _simple("bios", Action.IGNORE)),
     Kind("slow-boot", Player.SYSTEM, "SSH is open long before the system has booted, from the next start on", "",
          "seconds between the two (20)", _lasting("system", Action.SLOW_BOOT, 20.0)),
     Kind("dpkg-locked", Player.SYSTEM, "the package manager's lock is held, now and after each start", "",

@@ -123,6 +123,9 @@ class Behaviour:
     :ivar page: number of members on one page of a collection; 0 for all.
     :ivar same_state: status of a reset to the present power state.
     :ivar settles: seconds after a power off during which power on is refused.
+    :ivar apply_times: offer an apply time for BIOS settings, and require it. Otherwise it is refused.
+    :ivar lists_all_pending: list all BIOS settings as pending, not only the changed ones.
+    :ivar one_bios_change: `MessageId` that refuses a BIOS change while another is pending; empty to accept it.
     """
 
     slots: int = 8
@@ -144,6 +147,9 @@ class Behaviour:
     namesakes: bool = False
     page: int = 0
     settles: float = 0.0
+    apply_times: bool = True
+    lists_all_pending: bool = False
+    one_bios_change: str = ""
 
     @classmethod
     def of(cls, data: Mapping[str, Any]) -> Behaviour:

@@ -17,7 +17,9 @@ from http import HTTPStatus
 from typing import Any
 
 from lab.faults.rules import ActiveFaults
+from lab.machine.bios import Bios
 from lab.redfish.behaviour import Action, Behaviour, Etag, Mode, Rules
+from lab.redfish.bios import bios_documents, change_bios
 from lab.redfish.hardware import hardware_documents
 from lab.redfish.http import Certificate, Reply, Request, Server, refusal
 from lab.redfish.resources import (
@@ -77,6 +79,7 @@ class Responder:
     :ivar machines: systems by path; by default in memory, as the documents describe them.
     :ivar certificate: certificate for HTTPS; None for HTTP.
     :ivar faults: faults of the first system's hardware; None to show no hardware besides `tree`.
+    :ivar bios: BIOS settings of the first system; None for none.
     :ivar log: all requests, as (method, path, authentication: "", "basic" or "session").
     :ivar logins: number of sessions so far.
     :ivar changes: number of stored passwords.
@@ -92,6 +95,7 @@ class Responder:
     port: int = 0
     rules: Rules = field(default_factory=Rules)
     faults: ActiveFaults | None = None
+    bios: Bios | None = None
     log: list[tuple[str, str, str]] = field(default_factory=list)
     logins: int = 0
     most_open: int = 0
@@ -196,7 +200,7 @@ class Responder:
             return self._log_out(match["id"] or "")
         if request.method == "POST" and (reset := _RESET.match(path)):
             return self._reset(reset["system"], request.body)
-        if path not in self.tree and not (request.method == "GET" and path in self._hardware()):
+        if path not in self.tree and path not in self._hardware():
             return refusal(404, "Base.1.8.ResourceMissingAtURI")
         if self.behaviour.must_change and path != _ACCOUNT:
             return refusal(403, "Base.1.8.PasswordChangeRequired", arguments=[_ACCOUNT])
@@ -245,7 +249,13 @@ class Responder:
     # Resources
 
     def _hardware(self) -> dict[str, dict[str, Any]]:
-        return hardware_documents(next(iter(self.machines)), self.faults) if self.faults else {}
+        """Return the documents that follow the faults and the BIOS, and their properties in those of `tree`."""
+        system = next(iter(self.machines), "")
+        found = hardware_documents(system, self.faults) if self.faults else {}
+        if self.bios:
+            found |= bios_documents(system, self.bios, self.behaviour)
+            found.setdefault(system, {})["Bios"] = {"@odata.id": f"{system}/Bios"}
+        return found
 
     def _document(self, path: str) -> Reply:
         document = copy.deepcopy(self.tree.get(path, {})) | self._hardware().get(path, {})
@@ -274,9 +284,14 @@ class Responder:
         return replace(reply, body={**(reply.body or {}), "Members": members[first:after], **following})
 
     def _tag(self, path: str, document: Mapping[str, Any]) -> str:
-        if self.behaviour.etag is Etag.NONE or not ("Boot" in document or path == _ACCOUNT):
+        if self.behaviour.etag is Etag.NONE or not ("Boot" in document or "Attributes" in document or path == _ACCOUNT):
             return ""
-        shown = [document.get("Boot"), document.get(_POLICY), path == _ACCOUNT and self.changes]
+        shown = [
+            document.get("Boot"),
+            document.get(_POLICY),
+            document.get("Attributes"),
+            path == _ACCOUNT and self.changes,
+        ]
         strong = '"' + hashlib.sha256(json.dumps(shown, sort_keys=True).encode()).hexdigest()[:12] + '"'
         return f"W/{strong}" if self.behaviour.etag is Etag.WEAK else strong
 
@@ -304,6 +319,10 @@ class Responder:
         return Reply(HTTPStatus.NO_CONTENT)
 
     def _patch(self, path: str, request: Request) -> Reply:
+        if self.bios and path.endswith("/Bios/Pending"):
+            return self._unmet(path, request) or change_bios(self.bios, self.behaviour, request.body)
+        if path not in self.tree:
+            return refusal(400, "Base.1.8.PropertyNotWritable")
         if _POLICY in request.body:
             return self._keep_policy(path, request)
         if path == _ACCOUNT and isinstance(request.body.get("Password"), str):

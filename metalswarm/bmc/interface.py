@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Protocol, runtime_checkable
@@ -16,11 +16,14 @@ from metalswarm.wait import Deadline
 
 __all__ = [
     "Account",
+    "Bios",
+    "BiosValue",
     "Bmc",
     "BmcIdentity",
     "BootDevice",
     "BootTarget",
     "Event",
+    "HasBios",
     "HasBootFlags",
     "HasMailbox",
     "Health",
@@ -225,6 +228,31 @@ class HasMailbox(Protocol):
 
     def set_mailbox(self, content: bytes) -> bool:
         """Write the content and read it back. Return False if this BMC has no mailbox."""
+
+
+BiosValue = str | int | bool
+
+
+class Bios(Protocol):
+    """BIOS settings of a server, in its vendor's names. Valid within one session."""
+
+    @property
+    def writable(self) -> bool:
+        """True if the BMC takes pending values."""
+
+    def current(self) -> dict[str, BiosValue | None]:
+        """Read the current values. None for one that the BMC hides, like a password."""
+
+    def stage(self, wanted: Mapping[str, BiosValue]) -> None:
+        """Write the values that the next boot would not have as pending, and read them back."""
+
+
+@runtime_checkable
+class HasBios(Protocol):
+    """Optional part of :class:`Bmc`: BIOS settings."""
+
+    def bios(self) -> Bios | None:
+        """Return the settings. None if this BMC has none."""
 
 
 def restoring(bmc: object, address: BmcAddress) -> RestoresPower:

@@ -40,6 +40,7 @@ class Treatment:
     :ivar busy: Redfish: message keys that mean "try again later".
     :ivar full: Redfish: message keys that mean "no free session".
     :ivar serial: Redfish: the property with the serial number shown by the system's firmware.
+    :ivar bios_pending: Redfish: message keys that mean "other BIOS changes are pending".
     """
 
     efi_disk: int = 0
@@ -49,6 +50,7 @@ class Treatment:
     busy: tuple[str, ...] = ()
     full: tuple[str, ...] = ()
     serial: str = "SerialNumber"
+    bios_pending: tuple[str, ...] = ()
 
 
 BOOK = Treatment()
@@ -201,6 +203,14 @@ QUIRKS: tuple[Quirk, ...] = (
         treat=(("serial", "SKU"),),
         source="ansible/ansible#53461, bb-Ricardo/netbox-sync#375: the service tag, which the system shows as its "
         "serial number, is the SKU; SerialNumber is the board's",
+        recorded="redfish/dell-idrac9.json",
+    ),
+    Quirk(
+        family="Dell iDRAC, Redfish",
+        makers=("dell",),
+        treat=(("bios_pending", ("SYS011",)),),
+        source="dell/iDRAC-Redfish-Scripting#249, quadsproject/quads#726: a BIOS change is refused until the job of "
+        "an earlier one has run or is deleted",
         recorded="redfish/dell-idrac9.json",
     ),
 )

@@ -7,10 +7,10 @@ from typing import TypeVar
 
 from metalswarm.bmc.redfish.auth import describe
 from metalswarm.bmc.redfish.connection import RedfishConnection
-from metalswarm.bmc.redfish.http import Answer
+from metalswarm.bmc.redfish.http import Answer, is_sendable
 from metalswarm.wait import Pending, wait_until
 
-__all__ = ["store"]
+__all__ = ["etag_of", "store"]
 
 
 T = TypeVar("T")
@@ -83,3 +83,9 @@ def _read_back(
         interval=_POLL,
         host=connection.address.host,
     )
+
+
+def etag_of(answer: Answer) -> str:
+    """Return the ETag. Empty if missing or not valid in a header."""
+    tag = answer.headers.get("etag") or str(answer.json().get("@odata.etag") or "")
+    return tag if is_sendable(tag) else ""

@@ -30,10 +30,12 @@ from metalswarm.bmc.power import (
 )
 from metalswarm.bmc.quirks import BOOK, Treatment, asks_firmware, treatment_of
 from metalswarm.bmc.redfish.auth import describe
+from metalswarm.bmc.redfish.bios import RedfishBios
 from metalswarm.bmc.redfish.boot import decode_override, set_override
+from metalswarm.bmc.redfish.changes import etag_of
 from metalswarm.bmc.redfish.connection import ROOT, RedfishConnection
 from metalswarm.bmc.redfish.health import decode_health, failing_parts, read_events
-from metalswarm.bmc.redfish.http import Answer, is_path, is_sendable
+from metalswarm.bmc.redfish.http import is_path
 from metalswarm.bmc.redfish.power_restore import POLICY, read_restore, set_restore
 from metalswarm.bmc.redfish.systems import device_of, find_system, link_to
 from metalswarm.errors import BmcError, BmcFault
@@ -240,14 +242,14 @@ class RedfishBmc:
         path = self._service.settings.get((self._path, what))
         if path is not None and path != self._path:
             answer = self._connection.get(path)
-            return answer.json(), path, _etag(answer)
+            return answer.json(), path, etag_of(answer)
         system = self._read_system()
         elsewhere = link_to(system, "@Redfish.Settings", "SettingsObject")
         if path is None and elsewhere:
             answer = self._connection.get(elsewhere)
             if shows(answer.json()):
                 self._service.settings[self._path, what] = elsewhere
-                return answer.json(), elsewhere, _etag(answer)
+                return answer.json(), elsewhere, etag_of(answer)
         self._service.settings[self._path, what] = self._path
         return system, self._path, self._tag
 
@@ -277,6 +279,10 @@ class RedfishBmc:
         model = f"{identity.manufacturer} {identity.product}" if self._system.get("Model") else ""
         return Versions(*map(printable, (model, str(self._system.get("BiosVersion") or ""), identity.firmware)))
 
+    def bios(self) -> RedfishBios | None:
+        path = link_to(self._system, "Bios")
+        return RedfishBios(self._connection, path, self._treatment) if path else None
+
     def _now(self) -> float:
         return self._connection.deadline.run.clock()
 
@@ -290,7 +296,7 @@ class RedfishBmc:
                 self._service.systems.pop(self.address.host, None)
                 self._service.root = {}
                 raise
-            self._system, self._tag = answer.json(), _etag(answer)
+            self._system, self._tag = answer.json(), etag_of(answer)
         self._seen_at = float("-inf")
         return self._system
 
@@ -314,9 +320,3 @@ class RedfishBmc:
 def _boot_of(resource: dict[str, Any]) -> dict[str, Any]:
     boot = resource.get("Boot")
     return boot if isinstance(boot, dict) else {}
-
-
-def _etag(answer: Answer) -> str:
-    """Return the ETag. Empty if missing or not valid in a header."""
-    tag = answer.headers.get("etag") or str(answer.json().get("@odata.etag") or "")
-    return tag if is_sendable(tag) else ""

@@ -15,7 +15,7 @@ from lab.redfish.responder import Responder
 from metalswarm.bmc.interface import BootTarget
 from metalswarm.bmc.pool import BmcPool
 from metalswarm.bmc.redfish.auth import session_path
-from metalswarm.bmc.redfish.client import _etag
+from metalswarm.bmc.redfish.changes import etag_of
 from metalswarm.bmc.redfish.connection import _pause_of
 from metalswarm.bmc.redfish.http import Answer
 from metalswarm.errors import BmcError, BmcFault
@@ -183,7 +183,7 @@ def test_a_path_that_cannot_be_asked_for_is_an_error_of_this_bmc(redfish, at, ma
     ],
 )
 def test_an_etag_that_cannot_be_said_back_is_none(headers, body, tag):
-    assert _etag(Answer(200, headers, body)) == tag
+    assert etag_of(Answer(200, headers, body)) == tag
 
 
 @pytest.mark.parametrize(
