@@ -20,6 +20,7 @@ from lab.bmc.client import BmcLogin, read_login
 from lab.bmc.responder import Responder
 from lab.faults.kinds import Player, armed_at
 from lab.faults.rules import StoredFaults
+from lab.machine.bios import Bios
 from lab.machine.emulator import identity_of
 from lab.process import Daemon, ProcessId, made_once, output, replace_file
 from lab.redfish.http import Certificate, make_certificate
@@ -267,6 +268,7 @@ def _redfish_bmc(host: HostSpec, login: BmcLogin) -> RedfishResponder:
         certificate=certificate_of(host),
         address=str(host.bmc),
         port=host.redfish_port,
+        bios=Bios(host.machine_directory),
         faults=StoredFaults(host.faults, host.fault_counts[0]),
     )
 
