@@ -13,6 +13,7 @@ from lab.bmc.service import answers, bmc_daemon, ensure_bmc, redfish_daemon
 from lab.faults.kinds import ArmedFault, Player, arm, armed, disarm, kind_named
 from lab.faults.rules import Fault
 from lab.faults.system import fault_units, unit_script
+from lab.machine.bios import Bios
 from lab.machine.disk import MachineDisk
 from lab.machine.power import is_on, pull_power
 from lab.network import set_cable
@@ -69,6 +70,7 @@ class LabHost:
         self.name = spec.name
         self._run = run
         self._disk = MachineDisk(spec.machine_directory)
+        self.bios = Bios(spec.machine_directory)
 
     @property
     def _login(self) -> BmcLogin:

@@ -20,6 +20,7 @@ from lab.bmc.chassis import BootFlags, boot_clock, read_flags, write_flags
 from lab.faults.kinds import KINDS
 from lab.faults.rules import Action, Fault, StoredFaults, read_faults
 from lab.faults.system import fault_units, install_units
+from lab.machine.bios import Bios
 from lab.machine.disk import DiskState, MachineDisk, install_system
 from lab.machine.emulator import Emulator
 from lab.machine.system import REBOOT_STATUS, boot_command, end_everything, ensure_cgroups, start_system
@@ -86,6 +87,8 @@ class _Mainboard:
         decision = decide_boot(obeyed, self._disk.observe(), limit=limit, now=boot_clock())
         # Every start uses the flags up, whether they are obeyed or not.
         write_flags(flags_path, flags.consumed())
+        if (bios := Bios(self._directory)).pending():
+            bios.boot(ignored=self._faults.pick("bios", Action.IGNORE) is not None)
         if self._faults.pick("boot", Action.HANG):
             self._report("hangs")
             return self._hang()
