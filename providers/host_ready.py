@@ -8,6 +8,7 @@ from typing import Any
 import pulumi
 from pulumi.dynamic import DiffResult, Resource
 
+from metalswarm.errors import BmcError, PlanRefused
 from metalswarm.host.spec import ReadyResult, ReadySpec
 from metalswarm.machine.plan import OFF, SEEN_WRONG, wipes
 from metalswarm.machine.spec import MachineSpec, generation_of
@@ -91,7 +92,8 @@ class HostReadyProvider(HostResource):
         # A host that is degraded or low on disk space keeps its outputs, so that the next update does not touch it.
         assert seen.report is not None
         # Other values in place of the inputs are a difference that the next update corrects.
-        return {**_outputs(seen.report), **({"settings": dict(seen.report.settings)} if seen.report.settings else {})}
+        settings = {"settings": dict(seen.report.settings)} if seen.report.settings else {}
+        return {**_outputs(seen.report), **settings, **_bios(owner, spec)}
 
     def drift(self, olds: dict[str, Any], news: dict[str, Any]) -> tuple[str, ...]:
         # An unreachable host is no drift: it may come back, and Power corrects its power state.
@@ -154,6 +156,17 @@ def _moments(before: dict[str, Any], props: dict[str, Any]) -> tuple[Moment, ...
     if "machine_id" not in before:
         return ()
     return (Moment.READY, Moment.JOIN) if before.get("assignment") == props["assignment"] else (Moment.READY,)
+
+
+def _bios(owner: str, spec: ReadySpec) -> dict[str, Any]:
+    """Return the host's BIOS settings as outputs; none, with a warning, if they cannot be read."""
+    from metalswarm.rollout.bios import observe_bios
+
+    try:
+        return {"bios": observe_bios(process.ctx(owner), spec.host, spec.bios)} if spec.bios else {}
+    except (BmcError, PlanRefused) as error:
+        process.warn(f"{spec.host}: its BIOS settings were not checked: {error.brief}")
+        return {}
 
 
 def _known(outputs: dict[str, Any]) -> dict[str, Any]:

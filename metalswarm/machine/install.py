@@ -9,6 +9,7 @@ from metalswarm.actions import Action, Verb
 from metalswarm.bmc.interface import Bmc, BootTarget, HasMailbox
 from metalswarm.context import Context
 from metalswarm.errors import SILENT, HostError, HostFault, SettingsError
+from metalswarm.machine.bios import stage_bios
 from metalswarm.machine.boot_device import request_boot
 from metalswarm.machine.reports import await_report
 from metalswarm.machine.spec import MachineSpec
@@ -75,6 +76,8 @@ def boot_installer(ctx: Context, spec: MachineSpec) -> str:
         boot, system = _service(ctx, spec), _system(ctx, spec.host, spec.install)
         _public_keys(ctx, spec, system)
         ensure_service(ctx, boot, [*ctx.fleet.images(boot), system])
+    if (wanted := ctx.fleet.hosts.get(spec.host)) and stage_bios(ctx, spec.bmc, wanted.bios):
+        ctx.run.record(Action(Verb.CHANGE_BIOS, spec.host))
     with ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(ctx.fleet.deadlines.bmc)) as bmc:
         guid = bmc.guid()
         if spec.install:

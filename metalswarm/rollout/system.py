@@ -10,6 +10,7 @@ from metalswarm.host.reboot import reboot
 from metalswarm.host.spec import ReadySpec
 from metalswarm.host.upgrade import is_upgraded, note_upgraded, upgrade_packages
 from metalswarm.locks import Disrupt
+from metalswarm.rollout.bios import await_bios, plan_bios, request_bios
 from metalswarm.settings.access import Access
 from metalswarm.ssh.session import Ssh
 
@@ -29,7 +30,8 @@ def change_system(ctx: Context, access: Access, spec: ReadySpec, *, disrupt: Dis
 
     network = plan_network(ctx, connect(), spec.network) if spec.network else None
     upgrade = spec.upgrade and not is_upgraded(connect(), spec.upgrade)
-    due = {f"network: {spec.network}": network, f"upgrade for {spec.upgrade}": upgrade}
+    bios = spec.bios and plan_bios(ctx, connect(), spec.bios)
+    due = {f"network: {spec.network}": network, f"upgrade for {spec.upgrade}": upgrade, "BIOS settings": bios}
     if not any(due.values()):
         return
     with disrupt(", ".join(why for why, is_due in due.items() if is_due)):
@@ -39,9 +41,14 @@ def change_system(ctx: Context, access: Access, spec: ReadySpec, *, disrupt: Dis
         if upgrade:
             upgrade_packages(ctx, connect(), spec.upgrade)
             why = observe_facts(connect()).reboot
+        if bios:
+            request_bios(ctx, connect(), spec.bios)
+            why = "its BIOS settings change"
         if why:
             ctx.run.progress(f"{access.host}: rebooting, because {why}")
             ctx.run.record(Action(Verb.REBOOT, access.host))
             reboot(ctx.ssh, access, deadline=ctx.run.deadline(ctx.fleet.deadlines.boot))
         if upgrade:
             note_upgraded(connect(), spec.upgrade)
+        if bios:
+            await_bios(ctx, connect(), spec.bios)

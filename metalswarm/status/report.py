@@ -215,6 +215,8 @@ def ready_check(host: HostSpec, seen: ReadyStatus | None) -> Check:
     """Describe the ready state of a host that is wanted on."""
     if host.power is PowerState.OFF or seen is None:
         return NOT_ASKED
+    if seen.ready and seen.report and seen.report.reboot:
+        return Check("needs a reboot", True, seen.report.reboot)
     return Check(seen.condition, seen.ready, seen.cause or (seen.report.os if seen.report else ""), seen.next_step)
 
 
