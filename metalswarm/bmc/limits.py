@@ -187,9 +187,8 @@ class FailedLogins:
         self._lock = threading.Lock()
         self._known: dict[tuple[Endpoint, BmcLogin], BmcError] = {}
 
-    @contextmanager
-    def guard(self, endpoint: Endpoint, address: BmcAddress, login: BmcLogin) -> Iterator[None]:
-        """Guard a block that logs in: refuse known bad logins, and record new ones.
+    def check(self, endpoint: Endpoint, address: BmcAddress, login: BmcLogin) -> None:
+        """Refuse a known bad login.
 
         :raises BmcError: AUTH, with the details of the first refusal; nothing is sent.
         """
@@ -205,6 +204,11 @@ class FailedLogins:
                 code=before.code,
                 next_step=before.next_step,
             )
+
+    @contextmanager
+    def guard(self, endpoint: Endpoint, address: BmcAddress, login: BmcLogin) -> Iterator[None]:
+        """Guard a block that logs in: refuse known bad logins as :meth:`check` does, and record new ones."""
+        self.check(endpoint, address, login)
         try:
             yield
         except BmcError as error:

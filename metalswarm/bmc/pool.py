@@ -160,8 +160,9 @@ class BmcPool:
         with through_jump(address, self.ssh, deadline), ExitStack() as stack:
             with self._with_working_profile(address, deadline) as used:
                 login, endpoint = self._credentials.bmc(used.credentials), self._endpoint(used)
-                with self._failed_logins.guard(endpoint, used, login):
-                    console = stack.enter_context(open_console(used, login, endpoint, deadline, force=force))
+                # A refusal of pyghmi is not recorded, because it must not stop the logins of an update.
+                self._failed_logins.check(endpoint, used, login)
+                console = stack.enter_context(open_console(used, login, endpoint, deadline, force=force))
             yield console
 
     def spare_session(self, address: BmcAddress, run: Run) -> AbstractContextManager[None]:

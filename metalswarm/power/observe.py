@@ -11,7 +11,7 @@ from metalswarm.consul.spec import MemberSpec
 from metalswarm.consul.state import read_voters
 from metalswarm.context import Context
 from metalswarm.errors import SILENT, ClusterError, HostError, HostFault
-from metalswarm.host.marker import MARKER_PATH, parse_marker
+from metalswarm.host.marker import MARKER_PATH, MarkerState, parse_marker
 from metalswarm.power.plan import Group, System
 from metalswarm.settings.spec import ClusterSpec, Fleet
 from metalswarm.ssh.session import ABSENT, READ
@@ -35,7 +35,8 @@ def observe_system(ctx: Context, host: str) -> System:
         done = ssh.script(READ, MARKER_PATH, timeout=_SSH_SECONDS, check=False)
         if done.rc not in (0, ABSENT):
             return System(unread=f"{MARKER_PATH} cannot be read ({done.stderr.strip()})")
-        return System(None if done.rc else parse_marker(done.raw, host=host))
+        marker = None if done.rc else parse_marker(done.raw, host=host)
+        return System(marker.owner if marker and marker.state is MarkerState.CLAIMED else "")
     except HostError as error:
         # A refused login with the pinned host key comes from our own system, for example with a failed disk.
         doubtful = error.fault in (HostFault.HOST_KEY, HostFault.NOT_OURS) or (

@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from metalswarm.cluster.quorum import majority
-from metalswarm.host.marker import Marker, MarkerState
 
 __all__ = ["Group", "System", "owner_objection", "quorum_objection"]
 
@@ -14,13 +13,13 @@ __all__ = ["Group", "System", "owner_objection", "quorum_objection"]
 class System:
     """State of the system on a server, as seen over SSH.
 
-    :ivar marker: None if the system has none, or if it could not be read.
-    :ivar unread: why the marker could not be read; empty if the system has answered.
+    :ivar owner: the stack that has claimed the system; empty if none has, or if that could not be read.
+    :ivar unread: why its ownership marker could not be read; empty if the system has answered.
     :ivar silent: the server is off or hung. False if the cause may be elsewhere, such as a jump host.
     :ivar doubtful: something answers that may belong to somebody else: another host key, or a damaged marker.
     """
 
-    marker: Marker | None = None
+    owner: str = ""
     unread: str = ""
     silent: bool = False
     doubtful: bool = False
@@ -49,9 +48,8 @@ def owner_objection(system: System, *, owner: str, in_state: bool) -> str:
 
     :param in_state: this stack manages the server. That decides if its system cannot be asked.
     """
-    marker = system.marker
-    if marker and marker.owner != owner and marker.state is MarkerState.CLAIMED:
-        return f"it belongs to the stack {marker.owner}"
+    if system.owner not in ("", owner):
+        return f"it belongs to the stack {system.owner}"
     if system.doubtful:
         return f"its owner is unknown: {system.unread}"
     if system.unread and not in_state:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import signal
 import socket
 import termios
@@ -188,11 +189,13 @@ def test_the_console_is_reached_through_a_jump_host(workstation, network, start_
 
 def timed_out_boot(workstation: Workstation, meanwhile: Callable[[], None]) -> HostError:
     """Wait for n1 as an update does, and let the deadline pass after `meanwhile`."""
-    clock = Clock()
-    with workstation.context(Run(clock=clock)) as ctx, ThreadPoolExecutor(1) as threads:
+    clock, waiting = Clock(), threading.Event()
+    run = Run(clock=clock, progress=lambda line: waiting.set())
+    with workstation.context(run) as ctx, ThreadPoolExecutor(1) as threads:
         chassis, records = MachineSpec.of(ctx.fleet, "n1"), HostRecords(workstation.folder / "records")
         waits = threads.submit(begin_incarnation, ctx, chassis.access, ReadySpec.of(ctx.fleet, "n1"), records, chassis)
         try:
+            wait_for("the update waits", waiting.is_set)
             meanwhile()
         finally:
             clock.ahead = 100_000
@@ -222,6 +225,14 @@ def test_a_boot_that_times_out_shows_the_last_lines(workstation, bmc, serial, li
     assert "    | line 29\n    | Kernel panic\n  next: " in said
     assert serial.keys == b""
     assert not is_open(bmc)
+
+
+def test_the_commands_in_the_advice_of_a_timeout_work(workstation, bmc) -> None:
+    advice = timed_out_boot(workstation, lambda: None).next_step
+    console, power = re.findall(r"`metalswarm ((?:console|power) [^`]+)`", advice)
+    assert "serial console is closed" in workstation.run(*console.split(), typed=ESCAPE)
+    workstation.run(*power.split(), typed="y\n")
+    assert bmc.executed == ["power 0", "power 1"]
 
 
 def test_an_update_leaves_an_open_console_alone(workstation, bmc, listening, monkeypatch) -> None:

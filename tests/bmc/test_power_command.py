@@ -48,8 +48,8 @@ def system(tmp_path: Path, bmc: SimulatedBmc, workstation: Workstation) -> Itera
     server.stop()
 
 
-def mark(system: Sshd, owner: str) -> None:
-    marker = Marker(owner, "n1", 1, "g1", MarkerState.CLAIMED, False, "0" * 32)
+def mark(system: Sshd, owner: str, state: MarkerState = MarkerState.CLAIMED) -> None:
+    marker = Marker(owner, "n1", 1, "g1", state, False, "0" * 32)
     (system.folder / "lib/metalswarm/marker.json").write_text(marker.to_json())
 
 
@@ -97,6 +97,12 @@ def test_the_server_of_another_stack_needs_the_printed_command(workstation, bmc,
     assert "--stack prod" in forced
     assert "Cut the power of n1" in workstation.run(*shlex.split(forced), typed="y\n")
     assert bmc.executed == ["power 0"]
+
+
+def test_a_server_that_another_stack_has_released_is_switched(workstation, bmc, system) -> None:
+    mark(system, "shop/staging", MarkerState.RELEASED)
+    workstation.run("power", "n1", "off", "--yes")
+    assert bmc.executed == ["shutdown 1"]
 
 
 def test_a_system_with_another_host_key_is_not_switched(workstation, bmc, system, tmp_path) -> None:

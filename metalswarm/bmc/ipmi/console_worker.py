@@ -33,6 +33,8 @@ def _show(output: bytes | dict[str, Any]) -> None:
 
 
 class _Console(Console):  # type: ignore[misc]
+    myseq: int
+
     def __init__(self, given: dict[str, Any]) -> None:
         self._own_port = given["own_port"]
         # With strings in place of bytes, pyghmi's cache of sessions breaks.

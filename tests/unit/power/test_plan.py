@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from metalswarm.host.marker import Marker, MarkerState
 from metalswarm.power.plan import Group, System, owner_objection, quorum_objection
 
 RUNS, HUNG, NO_JUMP = System(), System(unread="silent", silent=True), System(unread="its jump host is down")
@@ -46,16 +45,11 @@ def test_without_a_leader_only_a_hung_host_is_switched(system: System, reachable
     assert bool(quorum_objection("a", system, unknown)) is refused
 
 
-def marked(owner: str, state: MarkerState = MarkerState.CLAIMED) -> System:
-    return System(Marker(owner, "a", 1, "g1", state, False, "id"))
-
-
 @pytest.mark.parametrize(
     ("system", "in_state", "refused"),
     [
-        (marked("shop/prod"), False, False),
-        (marked("shop/staging"), True, True),
-        (marked("shop/staging", MarkerState.RELEASED), False, False),
+        (System("shop/prod"), False, False),
+        (System("shop/staging"), True, True),
         (RUNS, False, False),
         (HUNG, True, False),
         (HUNG, False, True),
