@@ -7,6 +7,7 @@ import shlex
 from collections.abc import Sequence
 
 __all__ = [
+    "by_bmc",
     "clock_wrong",
     "continue_or_read_log",
     "disk_full",
@@ -50,6 +51,17 @@ def on_host(host: str, command: str) -> str:
     :param host: name in the inventory.
     """
     return f"`metalswarm ssh {host} {shlex.quote(command)}`"
+
+
+def by_bmc(host: str, *, console: bool = True, power: str = "") -> str:
+    """Return the last sentence of an advice that sends a person to the console or the power switch of a host.
+
+    :param power: `off` or `cycle`; empty if the advice does not switch the host.
+    """
+    commands = [f"`metalswarm console {host}` opens its console"] if console else []
+    if power:
+        commands.append(f"`metalswarm power {host} {power}` {'switches it off' if power == 'off' else 'restarts it'}")
+    return f"If {host} has a BMC, {' and '.join(commands)}"
 
 
 def restart_docker(*hosts: str) -> str:
@@ -159,5 +171,5 @@ def unreachable_leaver(host: str) -> str:
     """Return the advice for a host that shall leave, does not answer, and may still run."""
     return (
         f"look at the console of {host}: make SSH work, or switch the host off. To give up its data instead, set "
-        f"`hosts.{host}.lost: true` in the inventory"
+        f"`hosts.{host}.lost: true` in the inventory. {by_bmc(host, power='off')}"
     )

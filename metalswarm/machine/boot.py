@@ -258,7 +258,10 @@ def still_installs(ctx: Context, spec: MachineSpec) -> bool:
     """Return True if an installation needs more time than the last run had. Somebody may have switched it off."""
     if spec.bmc is None or not is_underway(ctx, spec) or is_off(ctx, spec.bmc):
         return False
-    ctx.run.progress(f"{spec.host}: has reported lately, so its installation goes on; switch it off to repeat it")
+    ctx.run.progress(
+        f"{spec.host}: has reported lately, so its installation goes on; switch it off to repeat it: "
+        f"`metalswarm power {spec.host} off --hard`"
+    )
     return True
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from metalswarm.actions import Action, Verb
+from metalswarm.advice import by_bmc
 from metalswarm.bmc.interface import Bmc, BootTarget, Power, restoring
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault
@@ -200,7 +201,8 @@ def _await_answer(ctx: Context, spec: MachineSpec) -> None:
         deadline=ctx.run.deadline(ctx.fleet.deadlines.boot),
         fault=HostFault.TIMEOUT,
         tried=(netboot_tried(spec), "power"),
-        next_step=f"run the same command again, which repeats the network boot. If it fails again, {LOOK}",
+        next_step=f"run the same command again, which repeats the network boot. If it fails again, {LOOK}. "
+        + by_bmc(spec.host),
         interval=2.0,
         host=spec.host,
     )

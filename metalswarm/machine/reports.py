@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import TypeVar
 
+from metalswarm.advice import by_bmc
 from metalswarm.bmc.interface import Power
 from metalswarm.context import Context
 from metalswarm.errors import BmcError, HostError, HostFault
@@ -69,7 +70,11 @@ def await_report(
 
     def fail(late: str, seen: str) -> HostError:
         tried = [f"network boot through {boot.interface} of {boot.place}"]
-        return HostError(late, fault=HostFault.TIMEOUT, host=host, tried=tried, seen=seen, next_step=finding.next_step)
+        step = finding.next_step
+        # A server that `discover` boots is not in the inventory yet.
+        if "console" in step and ctx.fleet.facts(host):
+            step += f". {by_bmc(host, power='off' if finding is _STARTED else '')}"
+        return HostError(late, fault=HostFault.TIMEOUT, host=host, tried=tried, seen=seen, next_step=step)
 
     deadline = ctx.run.deadline(ctx.fleet.deadlines.boot)
     return wait_until(what, probe, deadline=deadline, fail=fail, interval=1.0, host=host)

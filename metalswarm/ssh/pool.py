@@ -6,6 +6,7 @@ import threading
 import weakref
 from dataclasses import dataclass, field
 
+from metalswarm.advice import by_bmc
 from metalswarm.errors import HostError, HostFault, MetalError
 from metalswarm.settings.access import Access, Jump, with_port
 from metalswarm.settings.credentials import Credentials, correction
@@ -235,6 +236,5 @@ def _unreachable(access: Access, what: str, seen: str, deadline: Deadline) -> Ho
         tried=[f"ssh {access.user}@{with_port(access.address, access.port)}{way} for up to {deadline.seconds:.0f} s"],
         seen=seen,
         next_step="run `pulumi up --refresh`, which switches the host on if it is off. If it is on, look at its "
-        "console and "
-        "its network",
+        f"console and its network. {by_bmc(access.host, power='cycle')}",
     )

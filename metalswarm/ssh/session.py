@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, TypeVar
 
-from metalswarm.advice import disk_full, disk_read_only, not_root, on_host
+from metalswarm.advice import by_bmc, disk_full, disk_read_only, not_root, on_host
 from metalswarm.errors import HostError, HostFault
 from metalswarm.settings.access import Access
 from metalswarm.ssh import process as tunnel
@@ -339,7 +339,7 @@ class Ssh:
                 tried=[shown],
                 seen=failed.seen,
                 next_step="run the same command again. If the host still does not answer, look at its console and its "
-                "network",
+                f"network. {by_bmc(host, power='cycle')}",
             ) from None
         except Vanished as gone:
             raise HostError(
