@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 
+from metalswarm.advice import by_bmc
 from metalswarm.cluster.quorum import majority
 from metalswarm.cluster.verdict import Refuse
 from metalswarm.errors import PlanRefused
@@ -195,5 +196,5 @@ def refuse_second_swarm(others: Iterable[Voter]) -> None:
             "it is unknown whether the swarm still has a leader, so a restore could create a second swarm",
             seen=f"{names}: not reachable by SSH, and no BMC reports that the power is off",
             next_step=f"switch off {names}. If no BMC can confirm that, give up the data there: set {lost} in the "
-            "inventory",
+            f"inventory. {by_bmc(unknown[0], console=False, power='off')}",
         )

@@ -300,7 +300,8 @@ def _undecided(switch: PowerSwitch, state: Between) -> BmcError:
         f"power state is {state.seen}, neither on nor off",
         seen=f"power {state.seen}",
         next_step="look at the machine's console: firmware that waits there (a UEFI shell, a paused boot) ignores "
-        f"`on`. If it can be stopped safely, switch the machine off by its power button, then {AGAIN}",
+        f"`on`. If it can be stopped safely, switch the machine off by its power button, then {AGAIN}. "
+        f"`metalswarm console {switch.address.host}` opens its console",
     )
 
 

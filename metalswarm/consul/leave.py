@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from metalswarm.actions import Action, Verb
-from metalswarm.advice import continue_or_read_log
+from metalswarm.advice import by_bmc, continue_or_read_log
 from metalswarm.cluster.quorum import Rule, waives
 from metalswarm.cluster.verdict import Refuse, Wait
 from metalswarm.consul import spec as paths
@@ -200,12 +200,13 @@ def await_gone(spec: MemberSpec, api: ConsulApi, *, dead: bool, deadline: Deadli
 
     # A host that is off fails in gossip within seconds. One that runs would stay forever.
     first = f"switch {spec.host} off if it still runs, and " if dead else ""
+    last = f". {by_bmc(spec.host, console=False, power='off')}" if dead else ""
     _wait(
         f"{spec.host} is removed from Consul",
         probe,
         spec,
         deadline,
-        next_step=f"{first}{continue_or_read_log(paths.UNIT, api.host)}",
+        next_step=f"{first}{continue_or_read_log(paths.UNIT, api.host)}{last}",
     )
 
 

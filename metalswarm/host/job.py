@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import IO
 
+from metalswarm.advice import by_bmc
 from metalswarm.context import Context
 from metalswarm.errors import SILENT, Cancelled, HostError, HostFault, MetalError
 from metalswarm.host.reboot import read_boot_id
@@ -295,7 +296,7 @@ def _gone(host: str, job: Job, *, restarted: bool) -> HostError:
         tried=[f"systemctl show {job.unit}"],
         seen="the host restarted meanwhile" if restarted else "the unit was stopped and reset on the host",
         next_step="run `pulumi up` again, which starts the command again. If the host restarts again, look at its "
-        "console and at the event log of its BMC",
+        f"console and at the event log of its BMC. {by_bmc(host)}",
     )
 
 
@@ -306,5 +307,5 @@ def _late(host: str, job: Job, deadline: Deadline, seen: str) -> HostError:
         host=host,
         tried=[f"systemctl show {job.unit}"],
         seen=seen,
-        next_step="look at the host's console. The next run waits for the command, or starts it again",
+        next_step="look at the host's console. The next run waits for the command, or starts it again. " + by_bmc(host),
     )

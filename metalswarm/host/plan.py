@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from enum import Enum
 from fnmatch import fnmatchcase
 
-from metalswarm.advice import clock_wrong, disk_full, disk_read_only, on_host
+from metalswarm.advice import by_bmc, clock_wrong, disk_full, disk_read_only, on_host
 from metalswarm.errors import HostError, HostFault
 from metalswarm.host import identity
 from metalswarm.host.facts import Facts, Nic, Skew
@@ -352,8 +352,7 @@ def prove_new_incarnation(before: ReadyResult, after: ReadyResult, *, host: str 
             tried=["machine-id and SSH host key, before and after"],
             seen="the same: " + ", ".join(same),
             next_step="look at the host's console: was the system installed? An image must create its machine-id and "
-            "host "
-            "keys at the first boot",
+            "host keys at the first boot" + (f". {by_bmc(host)}" if host else ""),
         )
 
 

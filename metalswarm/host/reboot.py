@@ -6,6 +6,7 @@ import json
 from dataclasses import asdict, dataclass
 from enum import StrEnum
 
+from metalswarm.advice import by_bmc
 from metalswarm.errors import SILENT, HostError, HostFault
 from metalswarm.host.plan import BootState, boot_state
 from metalswarm.settings.access import Access
@@ -116,6 +117,7 @@ def reboot(pool: SshPool, access: Access, *, deadline: Deadline) -> str:
         deadline=deadline,
         fault=HostFault.TIMEOUT,
         tried=["systemctl reboot", f"another boot-id than {before}"],
-        next_step="look at the host's console, which shows where its boot stops. The next run continues with this host",
+        next_step="look at the host's console, which shows where its boot stops. The next run continues with this "
+        "host. " + by_bmc(access.host, power="cycle"),
         host=access.host,
     )

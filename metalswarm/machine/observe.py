@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from metalswarm.advice import by_bmc
 from metalswarm.bmc.interface import BootDevice, BootTarget, Power
 from metalswarm.context import Context
 from metalswarm.errors import SILENT, BmcError, HostError, HostFault
@@ -75,4 +76,5 @@ def netboot_tried(spec: MachineSpec) -> str:
 def tell_netboot(spec: MachineSpec, error: HostError) -> None:
     """Add the network boot to the error of an install, as its most likely cause."""
     error.tried = (netboot_tried(spec), *error.tried)
-    error.next_step = f"run `pulumi up` again, which repeats the network boot. If it fails again, {LOOK}"
+    again = "run `pulumi up` again, which repeats the network boot"
+    error.next_step = f"{again}. If it fails again, {LOOK}. {by_bmc(spec.host)}"

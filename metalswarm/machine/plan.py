@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Protocol
 
+from metalswarm.advice import by_bmc
 from metalswarm.cluster.verdict import Keep, Refuse
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.settings.spec import HostSpec, OnLeave, PowerState
@@ -219,7 +220,8 @@ def _maybe_installed_elsewhere(state: BootState) -> Decision:
         return Install("has no ownership marker on its disk, and is declared blank", cycle=True)
     return Refuse(
         "runs a system without our ownership marker, which may have been installed since its last update here",
-        f"switch it off and set `hosts.{state.host}.blank: true` in the inventory, which erases its disks",
+        f"switch it off and set `hosts.{state.host}.blank: true` in the inventory, which erases its disks. "
+        + by_bmc(state.host, console=False, power="off"),
     )
 
 
@@ -246,7 +248,8 @@ def _towards_off(state: BootState, ours: _Ours | None) -> Decision:
         return Keep("is on and should be off")
     return Refuse(
         "is running and may not be ours, so it is not switched off",
-        f"switch it off by hand. To give up its data, set `hosts.{state.host}.lost: true` in the inventory",
+        f"switch it off by hand. To give up its data, set `hosts.{state.host}.lost: true` in the inventory. "
+        + by_bmc(state.host, console=False, power="off"),
     )
 
 
@@ -271,13 +274,13 @@ def _running_unknown(state: BootState) -> Decision:
             return Refuse(
                 "did not answer when started from disk, so its disks may hold data",
                 f"look at the console of {state.host}, and make SSH work. If its disks may be erased, set "
-                f"`hosts.{state.host}.blank: true` in the inventory",
+                f"`hosts.{state.host}.blank: true` in the inventory. {by_bmc(state.host)}",
             )
         return Refuse(
             "is running but does not answer, so its owner is unknown",
             f"look at the console of {state.host}, and make SSH work. If it has no system, switch it off and set "
             f"`hosts.{state.host}.blank: true` in the inventory, which erases its disks. To give up its data, set "
-            f"`hosts.{state.host}.lost: true` there, which erases them too",
+            f"`hosts.{state.host}.lost: true` there, which erases them too. {by_bmc(state.host, power='off')}",
         )
     return Refuse(
         "was started from disk and has a system without our ownership marker"
@@ -285,7 +288,8 @@ def _running_unknown(state: BootState) -> Decision:
         else "is running without our ownership marker",
         f"set `hosts.{state.host}.generation: 0` in the stack file, which uses this system. To install the host "
         "instead, "
-        f"switch it off and set `hosts.{state.host}.blank: true` in the inventory, which erases its disks",
+        f"switch it off and set `hosts.{state.host}.blank: true` in the inventory, which erases its disks. "
+        + by_bmc(state.host, console=False, power="off"),
     )
 
 

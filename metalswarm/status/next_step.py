@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import Enum
 from typing import TYPE_CHECKING
 
+from metalswarm.advice import by_bmc
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.quorum import majority
 from metalswarm.cluster.verdict import Check
@@ -172,7 +173,7 @@ def _silent(hosts: Sequence[HostStatus]) -> Iterator[str]:
     if running:
         yield (
             f"look at the console of {names_in_short(running)}: the power is on, but SSH does not answer. A host that "
-            f"boots needs some minutes. Switch a host that hangs off, then {UP}"
+            f"boots needs some minutes. Switch a host that hangs off, then {UP}. {by_bmc(running[0], power='cycle')}"
         )
 
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
 
 from metalswarm.actions import Action, Verb
-from metalswarm.advice import on_host, quorum_lost
+from metalswarm.advice import by_bmc, on_host, quorum_lost
 from metalswarm.cluster.quorum import Rule, waives
 from metalswarm.cluster.verdict import Wait
 from metalswarm.context import Context, FencedHost
@@ -295,7 +295,7 @@ class _Leaver:
                     deadline=run.deadline(limits.evict),
                     host=self.host,
                     next_step="switch the host off, because the swarm still reaches it. If another machine has its "
-                    "host name, rename that machine",
+                    f"host name, rename that machine. {by_bmc(self.host, console=False, power='off')}",
                 )
             else:
                 remove(manager, node, deadline=run.deadline(limits.evict), host=self.host)
