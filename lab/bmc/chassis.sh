@@ -53,8 +53,7 @@ while [ $# -gt 0 ]; do
     set.power) if [ "$2" = 1 ]; then power_on; else power_off; fi || exit 1; shift ;;
     set.reset) is_on && to_leader HUP; shift ;;
     set.shutdown) is_on && to_leader TERM; shift ;;
-    set.boot) shift ;;
-    set.identify) shift 2 ;;
+    set.boot | set.identify) shift ;;
     *) exit 1 ;;
     esac
     shift
