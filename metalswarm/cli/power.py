@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-import signal
+import select
+import sys
 from enum import StrEnum
 from typing import TYPE_CHECKING, Annotated
 
@@ -13,8 +14,11 @@ from metalswarm.errors import InputError, PlanRefused, SettingsError
 if TYPE_CHECKING:
     from metalswarm.context import Context
     from metalswarm.settings.access import BmcAddress
+    from metalswarm.wait import Run
 
 __all__ = ["app"]
+
+_SLICE = 0.2  # seconds between two checks for a cancelled run
 
 app = typer.Typer()
 
@@ -68,7 +72,7 @@ def power(
         if not force:
             _refuse_harm(ctx, address, action, stack, hard=hard)
         if not yes:
-            _confirm((_HARD_QUESTION if hard else _QUESTIONS[action]).format(host=host))
+            _confirm((_HARD_QUESTION if hard else _QUESTIONS[action]).format(host=host), ctx.run)
         _switch(ctx, address, action, hard=hard)
     typer.echo(f"{host}: power is {'off' if action is Action.OFF else 'on'}")
 
@@ -92,15 +96,13 @@ def _refuse_harm(ctx: Context, address: BmcAddress, action: Action, stack: str |
         )
 
 
-def _confirm(question: str) -> None:
-    """Ask the operator. Signals end the question, whereas elsewhere they only cancel the next wait."""
-    numbers = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT)
-    before = {number: signal.signal(number, signal.default_int_handler) for number in numbers}
-    try:
-        typer.confirm(question, abort=True, err=True)
-    finally:
-        for number, handler in before.items():
-            signal.signal(number, handler)
+def _confirm(question: str, run: Run) -> None:
+    """Ask the operator. Unlike `typer.confirm`, this ends when a signal cancels the run."""
+    typer.echo(f"{question} [y/N]: ", nl=False, err=True)
+    while not (run.cancel.is_set() or select.select([sys.stdin], [], [], _SLICE)[0]):
+        continue
+    if run.cancel.is_set() or sys.stdin.readline().strip().lower() not in ("y", "yes"):
+        raise typer.Abort
 
 
 def _switch(ctx: Context, address: BmcAddress, action: Action, *, hard: bool) -> None:

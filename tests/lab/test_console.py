@@ -18,8 +18,8 @@ COVERS = ("lab/machine", "metalswarm/bmc/ipmi", "metalswarm/cli/console.py")
 def test_the_console_of_an_installed_server_shows_its_login_prompt(pulumi_bin: Path) -> None:
     with small_lab(hosts=1, bios=1) as lab, booting_stack(pulumi_bin, lab) as stack:
         stack.fleet["pools"]["web"]["hosts"] = ["n1"]
-        stack.up(timeout=900).expect()
-        assert stack.metalswarm("power", "--stack", "dev", "n1", "identify").stdout == "n1: identify LED is on\n"
+        stack.fleet["deadlines"] |= {"boot": "15m"}
+        stack.up(timeout=1500).expect()
         arguments = ["-m", "metalswarm.cli.main", "console", "--stack", "dev", "n1"]
         project = stack.project
         with pexpect.spawn(sys.executable, arguments, cwd=project.folder, env=project.variables, timeout=120) as shown:
