@@ -206,7 +206,7 @@ def _find_peer(ctx: Context, host: str) -> tuple[str, dict[str, int]]:
     # Those of the same pool get the same change, so they know its new networks.
     names = [each.name for each in sorted(mates, key=lambda each: each.pool != own.pool) if was_ready(ctx, each)]
     names = [name for name in names if name != host]
-    found = {}
+    found: dict[str, dict[str, int]] = {}
     for name in names:
         if len(found) == _PEERS:
             break

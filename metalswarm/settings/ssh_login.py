@@ -11,7 +11,7 @@ __all__ = ["AUTHORITY", "SshLogin", "has_passphrase"]
 AUTHORITY = "cert-authority "
 """Start of a line with the key of a CA, as in authorized_keys."""
 
-_PRIVATE = re.compile(r"-----BEGIN [A-Z ]*PRIVATE KEY-----.*?-----END [A-Z ]*PRIVATE KEY-----", re.DOTALL)
+_PRIVATE = re.compile(r"-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(-----END [A-Z ]*PRIVATE KEY-----|\Z)", re.DOTALL)
 _PUBLIC = re.compile(rf"({AUTHORITY})?(ssh|ecdsa|sk)-\S+ AAAA[A-Za-z0-9+/]+=*( .*)?")
 _MAGIC = b"openssh-key-v1\0"
 
