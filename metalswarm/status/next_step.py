@@ -7,7 +7,6 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import Enum
 from typing import TYPE_CHECKING
 
-from metalswarm.advice import by_bmc
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.quorum import majority
 from metalswarm.cluster.verdict import Check

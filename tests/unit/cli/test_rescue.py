@@ -104,7 +104,9 @@ def test_restore_shows_what_the_file_is_and_asks(tmp_path: Path, monkeypatch: py
         metalswarm.backup.recover, "restore_consul", lambda ctx, cluster, sealed: put.append("consul") or "n1"
     )
     monkeypatch.setattr(
-        metalswarm.backup.recover, "restore_swarm", lambda ctx, cluster, host, sealed, ask_key: put.append(host) or "swarm1"
+        metalswarm.backup.recover,
+        "restore_swarm",
+        lambda ctx, cluster, host, sealed, ask_key: put.append(host) or "swarm1",
     )
     for kind in BackupKind:
         label = Label(OWNER, "blue", kind, "n2", "2026-01-02T03:04:05.000000Z")

@@ -13,7 +13,9 @@ from metalswarm.wait import Run
 def test_the_command_is_installed_where_the_engine_came_without_it(monkeypatch, status, installed):
     asked = []
     ssh = SimpleNamespace(script=lambda text, *, check: SimpleNamespace(rc=status))
-    monkeypatch.setattr(package, "packages_of", lambda _: SimpleNamespace(ensure=lambda name, *_, **__: asked.append(name)))
+    monkeypatch.setattr(
+        package, "packages_of", lambda _: SimpleNamespace(ensure=lambda name, *_, **__: asked.append(name))
+    )
     ctx = SimpleNamespace(run=Run(), fleet=SimpleNamespace(deadlines=Deadlines()))
     package.ensure_package(ctx, ssh, SimpleNamespace(package="moby-engine", version="*"), started="", before=None)
     assert asked == installed
