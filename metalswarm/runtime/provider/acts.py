@@ -25,7 +25,6 @@ MODULES = (
     "metalswarm.pki.secrets",
     "metalswarm.portainer.registration",
     "metalswarm.portainer.update",
-    "metalswarm.rollout.bios",
     "metalswarm.rollout.hooks",
     "metalswarm.rollout.reboot",
     "metalswarm.rollout.rolling",
