@@ -7,6 +7,8 @@ import shlex
 import shutil
 import sys
 from collections.abc import Iterable
+from functools import partial
+from pathlib import Path
 from typing import NoReturn
 
 import typer
@@ -79,7 +81,7 @@ def down(
             print(f"\nLab {demo.lab.name} is up from another checkout, and stays: {other}")
         elif demo.exists:
             user = _User(demo)
-            code = user.run(*user.select) or user.run("pulumi", "destroy", "--yes")
+            code = user.run(*user.select) or user.logged("destroy")
             if code and not force:
                 _fail(
                     "pulumi destroy",
@@ -98,7 +100,7 @@ class _User:
     def __init__(self, demo: Demo) -> None:
         self.load = f". {demo.env_file.relative_to(CHECKOUT)}"
         self.select = ("pulumi", "stack", "select", "--create", demo.stack)
-        self._log = demo.folder / "pulumi-up.log"
+        self._folder = demo.folder
         self._environment = demo.variables()
         if not shutil.which("pulumi", path=self._environment["PATH"]):
             _fail("starting the demo", "no `pulumi` on PATH", "`make demo` gets one")
@@ -115,14 +117,20 @@ class _User:
 
     def update(self) -> None:
         """Run `pulumi up`, with a line for each host and stage; end this program if it fails."""
-        log = self._log.relative_to(CHECKOUT)
-        print(f"\n$ pulumi up --yes  # full output: {log}", flush=True)
-        if code := run(("pulumi", "up", "--yes"), environment=self._environment, follow=self._show)[0]:
-            print(self._log.read_text(encoding="utf-8").rpartition("Diagnostics:")[2].partition("\nOutputs:")[0])
-            _fail("pulumi up", f"exit code {code}, see above and {log}", _AGAIN)
+        if code := self.logged("up"):
+            _fail("pulumi up", f"exit code {code}, see above", _AGAIN)
 
-    def _show(self, lines: Iterable[str]) -> None:
-        with self._log.open("w", encoding="utf-8", buffering=1) as log:
+    def logged(self, verb: str) -> int:
+        """Run `pulumi VERB --yes` with its full output in a file, and show its errors. Return its exit code."""
+        file = self._folder / f"pulumi-{verb}.log"
+        print(f"\n$ pulumi {verb} --yes  # full output: {file.relative_to(CHECKOUT)}", flush=True)
+        code = run(("pulumi", verb, "--yes"), environment=self._environment, follow=partial(self._show, file))[0]
+        if code:
+            print(file.read_text(encoding="utf-8").rpartition("Diagnostics:")[2].partition("\nOutputs:")[0])
+        return code
+
+    def _show(self, file: Path, lines: Iterable[str]) -> None:
+        with file.open("w", encoding="utf-8", buffering=1) as log:
 
             def logged(line: str) -> str:
                 log.write(line)

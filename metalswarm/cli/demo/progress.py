@@ -24,7 +24,7 @@ def shorten(lines: Iterable[str]) -> Iterator[str]:
     seen = set()
     updating = result = False
     for line in lines:
-        updating = updating or line.startswith("Updating")
+        updating = updating or line.startswith(("Updating", "Destroying"))
         result = result or (updating and line.startswith(_SHOWN_SECTIONS))
         if result and line.strip():
             yield line.rstrip()

@@ -32,13 +32,14 @@ def test_it_holds_an_authority_and_no_secret(fleet) -> None:
     assert x509.load_pem_x509_certificate(outs["certificate"].encode())
 
 
-def test_a_rotation_is_an_update_that_keeps_the_id(fleet) -> None:
+def test_a_rotation_is_an_update_that_keeps_the_id(fleet, told) -> None:
     before = PROVIDER.create(wanted(fleet))
     found = PROVIDER.diff(before.id, arriving(before.outs), wanted(fleet, ca=2))
     assert (found.changes, found.replaces) == (True, [])
     after = PROVIDER.update(before.id, arriving(before.outs), wanted(fleet, ca=2)).outs
     assert after["certificate"] != before.outs["certificate"]
     assert after["uuid"] == before.outs["uuid"]
+    assert [line for line in told.warnings if "runs `metalswarm context blue" in line]
 
 
 def test_a_number_may_only_rise_and_a_preview_says_what_it_rotates(fleet, told) -> None:
