@@ -18,7 +18,7 @@ from metalswarm.errors import SILENT, HostError, HostFault, PlanRefused
 from metalswarm.host.facts import observe_facts
 from metalswarm.host.firewall import was_ready
 from metalswarm.host.hardware import Nic, is_nic
-from metalswarm.host.network_plan import choose_cards, network_document
+from metalswarm.host.network_plan import choose_cards, is_same, network_document
 from metalswarm.settings.access import Access
 from metalswarm.settings.layout import NetworkSpec
 from metalswarm.ssh.session import Ssh
@@ -61,7 +61,7 @@ def plan_network(ctx: Context, ssh: Ssh, wanted: NetworkSpec) -> NetworkChange |
     macs = [mac for _, card in cards if (mac := str(card.get("match", {}).get("macaddress", "")).lower())]
     if macs and _still_fit(wanted, macs, observe_facts(ssh).nics):
         new = network_document(wanted, macs)
-        if new == old:
+        if is_same(new, old):
             return None
     else:
         new = {}

@@ -8,7 +8,7 @@ from typing import Any
 from metalswarm.host.hardware import Nic, is_nic
 from metalswarm.settings.layout import BOND, Bond, NetworkSpec
 
-__all__ = ["choose_cards", "network_document"]
+__all__ = ["choose_cards", "is_same", "network_document"]
 
 _MODES = {
     Bond.LACP: {"mode": "802.3ad", "lacp-rate": "fast", "transmit-hash-policy": "layer3+4"},
@@ -59,3 +59,12 @@ def network_document(spec: NetworkSpec, macs: Sequence[str]) -> dict[str, Any]:
             for vlan in spec.vlans
         }
     return document
+
+
+def is_same(one: Any, other: Any) -> bool:
+    """Compare netplan documents. netplan writes some numbers back as strings."""
+    if isinstance(one, dict) and isinstance(other, dict):
+        return one.keys() == other.keys() and all(is_same(one[key], other[key]) for key in one)
+    if isinstance(one, list) and isinstance(other, list):
+        return len(one) == len(other) and all(map(is_same, one, other))
+    return str(one) == str(other)

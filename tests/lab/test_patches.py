@@ -56,7 +56,7 @@ def test_an_upgrade_takes_the_hosts_in_turn_and_keeps_the_engine(stack: LabStack
     version = "dpkg-query --show --showformat '${Version}' "
     engines, boots = seen(stack, version + "docker.io"), seen(stack, BOOT)
     offer_newer(stack.lab, "docker.io", "+lab1")
-    patched = offer_newer(stack.lab, "iptables", "+lab1")
+    patched = offer_newer(stack.lab, "containerd", "+lab1")
     stack.ssh("n3", "touch /run/reboot-required")
     assert needing_reboot(stack) == {"n3"}
 
@@ -66,9 +66,10 @@ def test_an_upgrade_takes_the_hosts_in_turn_and_keeps_the_engine(stack: LabStack
         assert samples.running[-1] == 1
     assert max(map(len, samples.away)) == 1, samples.away
     assert set().union(*samples.away) == set(WORKERS)
-    assert {name for name, has in seen(stack, version + "iptables").items() if has == patched} == set(WORKERS)
+    assert {name for name, has in seen(stack, version + "containerd").items() if has == patched} == set(WORKERS)
     assert seen(stack, version + "docker.io") == engines
     assert rebooted(stack, boots) == {"n3"}
+    assert "deleted" not in stack.ssh("n2", "readlink /proc/$(pidof containerd)/exe")
     assert needing_reboot(stack) == set()
     assert set(stack.up("--refresh").expect().changes) == {"same"}
 

@@ -3,7 +3,7 @@
 import pytest
 
 from metalswarm.errors import PlanRefused, SettingsError
-from metalswarm.host.network_plan import network_document
+from metalswarm.host.network_plan import is_same, network_document
 from tests.lab.scenario import patched
 from tests.unit import previewing
 from tests.unit.small_fleet import document, small_fleet
@@ -26,6 +26,14 @@ def test_a_host_has_its_address_on_the_bond_and_its_number_in_each_vlan(tmp_path
     bond = made["bonds"]["bond0"]
     assert (bond["addresses"], bond["macaddress"], bond["routes"][0]["via"]) == (["10.0.0.2/24"], "aa", "10.0.0.254")
     assert made["vlans"] == {"swarm": {"id": 20, "link": "bond0", "mtu": 9000, "addresses": ["10.77.20.2/24"]}}
+
+
+def test_a_number_that_netplan_has_quoted_is_no_change(tmp_path):
+    made, read = (network_document(fleet(tmp_path, network=NETWORK).hosts["n2"].network, ["aa", "bb"]) for _ in "12")
+    read["bonds"]["bond0"]["parameters"]["mii-monitor-interval"] = "100"
+    assert is_same(made, read)
+    read["vlans"]["swarm"]["addresses"].append("10.77.20.3/24")
+    assert not is_same(made, read)
 
 
 @pytest.mark.parametrize(
