@@ -46,7 +46,7 @@ def rebooted(stack: LabStack, boots: dict[str, str]) -> set[str]:
 
 
 def needing_reboot(stack: LabStack) -> set[str]:
-    done = stack.metalswarm("status", "--json")
+    done = stack.metalswarm("status", "--json", "--stack", "dev")
     assert done.returncode == 0, done.stdout + done.stderr
     hosts = json.loads(done.stdout)["hosts"]
     return {name for name, host in hosts.items() if host["ready"]["state"] == "needs a reboot"}
@@ -107,7 +107,7 @@ def test_a_bios_value_that_does_not_stick_costs_one_reboot(stack: LabStack) -> N
         assert "QuietBoot: true; wanted: false" in failed.output
         assert rebooted(stack, boots) == reboots
     assert "metalswarm ssh n2 'rm /var/lib/metalswarm/bios'" in failed.output
-    assert stack.metalswarm("ssh", "n2", "rm /var/lib/metalswarm/bios").returncode == 0
+    assert stack.metalswarm("ssh", "--stack", "dev", "n2", "rm /var/lib/metalswarm/bios").returncode == 0
     stack.up().expect()
     assert host.bios.current()["QuietBoot"] is False
     assert {node["availability"] for node in stack.swarm_nodes().values()} == {"active"}

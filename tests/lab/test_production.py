@@ -135,7 +135,8 @@ def test_overlays_have_the_mtu_and_one_is_encrypted(stack):
     stack.ssh("n1", f"{inside} ping -c 3 -s 8800 {other}")
     counters = stack.ssh("n1", "ip -s xfrm state | awk '/\\(packets\\)$/ {print $2 + 0}' | sort -n | tail -n 1")
     assert int(counters) >= 3
-    doctor = stack.metalswarm("doctor", "--json", timeout=300)
+    doctor = stack.metalswarm("doctor", "--json", "--stack", "dev", timeout=300)
+    assert json.loads(doctor.stdout)
     assert "overlay" not in doctor.stdout
 
 
@@ -160,7 +161,7 @@ def test_the_service_survives_a_pulled_disk_and_cable_and_status_repairs_the_mir
 
 
 def report(stack):
-    stack.metalswarm("report", "--output", "report.html", timeout=300)
+    stack.metalswarm("report", "--output", "report.html", "--stack", "dev", timeout=300)
     return (stack.project.folder / "report.html").read_text()
 
 
