@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from importlib.resources import files
-from ipaddress import ip_interface
+from ipaddress import ip_address, ip_interface
 from typing import Any
 
 import yaml
@@ -18,9 +18,9 @@ from metalswarm.errors import SILENT, HostError, HostFault, PlanRefused
 from metalswarm.host.facts import observe_facts
 from metalswarm.host.firewall import was_ready
 from metalswarm.host.hardware import Nic, is_nic
-from metalswarm.host.network_plan import choose_cards, is_same, network_document
+from metalswarm.host.network_plan import Target, choose_cards, is_same, network_document, objection, targets
 from metalswarm.settings.access import Access
-from metalswarm.settings.layout import NetworkSpec
+from metalswarm.settings.layout import BOND, NetworkSpec
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Pending, wait_until
 
@@ -29,11 +29,13 @@ __all__ = ["NetworkChange", "change_network", "plan_network"]
 _FILE = "/etc/netplan/50-cloud-init.yaml"
 _TRIAL = "/run/metalswarm-network.sh"
 _STATE = f"[ ! -e {_TRIAL} ] || exec sh {_TRIAL} state; echo none"
+_ADVERTISED = "! systemctl -q is-active docker || docker info --format '{{.Swarm.NodeAddr}}'"
 # Seconds for one connection attempt, and for a card to get its link.
 _LOOK_SECONDS, _LINK_SECONDS = 10.0, 30.0
 # Bytes of the IPv4 and ICMP headers.
 _HEADERS = 28
 _PEERS = 4
+_USUAL_MTU = 1500
 
 
 @dataclass(frozen=True)
@@ -74,7 +76,16 @@ def plan_network(ctx: Context, ssh: Ssh, wanted: NetworkSpec) -> NetworkChange |
             next_step=f"remove `network` from the pool of {host} in the stack file; or increase its `generation`, "
             "which reinstalls it and erases its disks",
         )
-    return NetworkChange(old, new or network_document(wanted, _await_cards(ctx, ssh, wanted, macs[0])))
+    new = new or network_document(wanted, _await_cards(ctx, ssh, wanted, macs[0]))
+    advertised = ssh.script(_ADVERTISED).stdout.strip()
+    if why := objection(old, new, _links(ssh), advertised):
+        raise PlanRefused(
+            f"its network is not changed, because {why}",
+            host=host,
+            next_step="correct `network` of its pool in the stack file. To move a swarm to another network, add the "
+            "new VLAN, then change `swarm.interface`, then remove the old VLAN, each in an update of its own",
+        )
+    return NetworkChange(old, new)
 
 
 def _still_fit(wanted: NetworkSpec, macs: list[str], cards: tuple[Nic, ...]) -> bool:
@@ -121,8 +132,9 @@ def change_network(ctx: Context, access: Access, change: NetworkChange) -> None:
     """
     host, limits = access.host, ctx.fleet.deadlines
     _await_no_trial(ctx, access)
-    peer, networks = _find_peer(ctx, host)
+    peers = _find_peers(ctx, host)
     ssh = ctx.ssh.connect(access, deadline=ctx.run.deadline(limits.ssh))
+    routed = _routed(ctx, ssh, peers)
     ssh.write(_TRIAL, files(__package__).joinpath("network_trial.sh").read_text(), mode=0o600)
     ctx.run.progress(f"{host}: changing its network; it rolls back after {limits.network:.0f} s unless confirmed")
     ctx.run.record(Action(Verb.CHANGE_NETWORK, host))
@@ -130,13 +142,15 @@ def change_network(ctx: Context, access: Access, change: NetworkChange) -> None:
     document = json.dumps({"network": change.new}, indent=2)
     ssh.run(["sh", _TRIAL, "try", f"{limits.network:.0f}", " ".join(change.links)], stdin=document)
     lost = ""
+    tested: list[Target] = []
 
     def confirm() -> bool | Pending:
-        nonlocal lost
+        nonlocal lost, tested
         fresh, state = _look(ctx, access)
         if fresh is None or state != "applied":
             return False if state == "none" else Pending(lost or state)
-        if lost := next((why for target in _targets(fresh, networks) if (why := _ping(fresh, peer, *target))), ""):
+        tested = targets(_addresses(fresh), peers, routed)
+        if lost := next((why for target in tested if (why := _ping(fresh, target))), ""):
             return Pending(lost)
         return fresh.run(["sh", _TRIAL, "keep"], check=False).rc == 0
 
@@ -157,6 +171,9 @@ def change_network(ctx: Context, access: Access, change: NetworkChange) -> None:
     except HostError:
         _await_no_trial(ctx, access)
         raise
+    packets = ", ".join(f"{target.size} bytes to {target.address}" for target in tested)
+    how = f"SSH and packets of {packets}" if packets else "SSH only, because no peer shares a network with it"
+    ctx.run.progress(f"{host}: new network confirmed by {how}")
 
 
 def _look(ctx: Context, access: Access) -> tuple[Ssh | None, str]:
@@ -184,45 +201,53 @@ def _await_no_trial(ctx: Context, access: Access) -> None:
     )
 
 
+def _links(ssh: Ssh) -> list[dict[str, Any]]:
+    return list(json.loads(ssh.run(["ip", "-json", "-details", "address"]).stdout))
+
+
 def _addresses(ssh: Ssh) -> dict[str, int]:
     """Return the MTU at each IPv4 address of the host's cards, bonds and VLANs."""
-    links = json.loads(ssh.run(["ip", "-json", "-details", "address"]).stdout)
     return {
         f"{entry['local']}/{entry['prefixlen']}": link["mtu"]
-        for link in links
+        for link in _links(ssh)
         if link.get("linkinfo", {}).get("info_kind", "bond") in ("bond", "vlan")
         for entry in link.get("addr_info", ())
         if entry["family"] == "inet" and entry["scope"] == "global"
     }
 
 
-def _find_peer(ctx: Context, host: str) -> tuple[str, dict[str, int]]:
-    """Return another host of the pool or cluster with its addresses. One that has the change already is preferred.
+def _find_peers(ctx: Context, host: str) -> dict[str, dict[str, int]]:
+    """Return some other hosts of the pool or cluster with their addresses.
 
     :raises PlanRefused: there are such hosts, and none answers.
     """
     own = ctx.fleet.hosts[host]
     mates = [each for each in ctx.fleet.hosts.values() if each.pool == own.pool or each.cluster == (own.cluster or "")]
-    # Those of the same pool get the same change, so they know its new networks.
-    names = [each.name for each in sorted(mates, key=lambda each: each.pool != own.pool) if was_ready(ctx, each)]
-    names = [name for name in names if name != host]
+    mates = [each for each in mates if each.name != host and was_ready(ctx, each)]
+    mates.sort(key=lambda each: int(ip_address(each.access.address)) ^ int(ip_address(own.access.address)))
     found: dict[str, dict[str, int]] = {}
-    for name in names:
-        if len(found) == _PEERS:
-            break
+    # The nearest address is probably in the same rack. Hosts of the same pool get the same new networks.
+    for mate in (*mates[:1], *sorted(mates[1:], key=lambda each: each.pool != own.pool)):
         with suppress(HostError):
-            found[name] = _addresses(ctx.ssh.connect(ctx.access(name), deadline=ctx.run.deadline(_LOOK_SECONDS)))
-            if _has_networks(found[name], own.network):
-                return name, found[name]
-    if names and not found:
+            ssh = ctx.ssh.connect(ctx.access(mate.name), deadline=ctx.run.deadline(_LOOK_SECONDS))
+            found[mate.name] = _addresses(ssh)
+        if len(found) == _PEERS or any(_has_networks(each, own.network) for each in found.values()):
+            break
+    if mates and not found:
         raise PlanRefused(
-            f"its network is not changed, because no peer answers to test it: {', '.join(names)}",
+            f"its network is not changed, because no peer answers to test it: {', '.join(one.name for one in mates)}",
             host=host,
             next_step="run `metalswarm status`, which shows why",
         )
-    if not found:
-        ctx.run.progress(f"{host}: has no peer, so only SSH confirms its network")
-    return next(iter(found.items()), ("", {}))
+    return found
+
+
+def _routed(ctx: Context, ssh: Ssh, peers: Collection[str]) -> Target | None:
+    """Return a peer that answers now at its inventory address, and the packet size that routers must carry to it."""
+    cluster = ctx.fleet.clusters.get(ctx.fleet.hosts[ssh.access.host].cluster or "")
+    size = cluster.swarm.mtu if cluster and cluster.swarm.interface in (None, BOND) else None
+    each = (Target(name, ctx.access(name).address, size or _USUAL_MTU) for name in peers)
+    return next((target for target in each if not _ping(ssh, replace(target, size=2 * _HEADERS))), None)
 
 
 def _has_networks(addresses: Mapping[str, int], wanted: NetworkSpec | None) -> bool:
@@ -234,15 +259,8 @@ def _has_networks(addresses: Mapping[str, int], wanted: NetworkSpec | None) -> b
     )
 
 
-def _targets(ssh: Ssh, theirs: Mapping[str, int]) -> Iterator[tuple[str, int]]:
-    """Yield the peer's address and the largest common packet size for each network that both are in."""
-    for own, mtu in _addresses(ssh).items():
-        for other, other_mtu in theirs.items():
-            if ip_interface(other).ip in ip_interface(own).network:
-                yield str(ip_interface(other).ip), min(mtu, other_mtu)
-
-
-def _ping(ssh: Ssh, peer: str, address: str, size: int) -> str:
+def _ping(ssh: Ssh, target: Target) -> str:
     """Return why an unfragmented packet and its answer do not arrive; empty if they do."""
+    peer, address, size = target.peer, target.address, target.size
     done = ssh.run(["ping", "-M", "do", "-s", str(size - _HEADERS), "-c", "1", "-w", "5", address], check=False)
     return f"packets of {size} bytes do not reach {peer} at {address} {done.stderr}".strip() if done.rc else ""

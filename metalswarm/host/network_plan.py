@@ -1,14 +1,16 @@
-"""Choice of network cards, and the netplan document for them. No I/O; needs the standard library only."""
+"""Network cards, their netplan document, and the tests of a change. No I/O; needs the standard library only."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from ipaddress import ip_address, ip_interface
 from typing import Any
 
 from metalswarm.host.hardware import Nic, is_nic
 from metalswarm.settings.layout import BOND, Bond, NetworkSpec
 
-__all__ = ["choose_cards", "is_same", "network_document"]
+__all__ = ["Target", "choose_cards", "is_same", "network_document", "objection", "targets"]
 
 _MODES = {
     Bond.LACP: {"mode": "802.3ad", "lacp-rate": "fast", "transmit-hash-policy": "layer3+4"},
@@ -68,3 +70,58 @@ def is_same(one: Any, other: Any) -> bool:
     if isinstance(one, list) and isinstance(other, list):
         return len(one) == len(other) and all(map(is_same, one, other))
     return str(one) == str(other)
+
+
+def objection(old: Mapping[str, Any], new: Mapping[str, Any], links: Sequence[Any], advertised: str) -> str:
+    """Return why a running host must not get a document; empty if it may.
+
+    :param links: output of `ip -json address`.
+    :param advertised: address of the host's swarm node; empty without one.
+    """
+    before, after = old.get("vlans") or {}, new.get("vlans") or {}
+    wanted = {ip_interface(address): name for name, vlan in after.items() for address in vlan["addresses"]}
+    for name, vlan in before.items():
+        has = {str(ip_interface(address).ip) for address in vlan.get("addresses", ())}
+        if advertised in has - {str(address.ip) for address in wanted}:
+            return f"its swarm node uses the address {advertised} of the VLAN {name}, which would be removed"
+    for link in (link for link in links if link["ifname"] not in before):
+        if link["ifname"] in after:
+            return f"it already has an interface named {link['ifname']}"
+        for entry in (entry for entry in link.get("addr_info", ()) if entry["family"] == "inet"):
+            used = ip_interface(f"{entry['local']}/{entry['prefixlen']}").network
+            for address, name in wanted.items():
+                if name not in before and used.overlaps(address.network):
+                    return f"the subnet of the VLAN {name} overlaps {used} of its interface {link['ifname']}"
+    return ""
+
+
+@dataclass(frozen=True)
+class Target:
+    """A packet that must reach a peer.
+
+    :ivar size: in bytes, with the IP header.
+    """
+
+    peer: str
+    address: str
+    size: int
+
+
+def targets(own: Mapping[str, int], peers: Mapping[str, Mapping[str, int]], routed: Target | None) -> list[Target]:
+    """Return the largest packet that a peer can take in each of a host's networks.
+
+    :param own, peers: the MTU at each address, which has its prefix length.
+    :param routed: added if its address is in none of the host's networks.
+    """
+    found = []
+    for address, mtu in own.items():
+        near = [
+            Target(peer, str(ip_interface(other).ip), min(mtu, other_mtu))
+            for peer, theirs in peers.items()
+            for other, other_mtu in theirs.items()
+            if ip_interface(other).ip in ip_interface(address).network
+        ]
+        found += sorted(near, key=lambda target: -target.size)[:1]
+    if routed and own and not any(ip_address(routed.address) in ip_interface(address).network for address in own):
+        found.append(replace(routed, size=min(routed.size, max(own.values()), *peers[routed.peer].values())))
+    return found

@@ -20,6 +20,7 @@ if command -v apt-get >/dev/null; then
   loose=$(dpkg-query --show --showformat '${db:Status-Abbrev}${Package}\\n' $engines 2>/dev/null | sed -n 's/^ii //p')
   if [ -n "$loose" ]; then
     trap 'apt-mark unhold $loose' EXIT
+    trap 'exit 1' TERM
     apt-mark hold $loose
   fi
   get() { apt-get -y -q -o DPkg::Lock::Timeout=120 "$@"; }

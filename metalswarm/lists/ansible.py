@@ -171,6 +171,8 @@ def read_groups(data: Mapping[str, Any], file: str) -> ServerList:
     for name, content in data.items():
         if name != "_meta":
             add(str(name), content)
+    if not isinstance(known, Mapping) or not all(isinstance(values or {}, Mapping) for values in known.values()):
+        raise InputError([f"{file}: _meta.hostvars: has an entry that is no map; allowed: variables by host"])
     if known:
         groups.setdefault("all", _Group()).hosts |= {str(host): values or {} for host, values in known.items()}
     return ServerList(_KIND, _rows(groups, file), is_complete="_meta" in data)
@@ -212,6 +214,11 @@ def _rows(groups: dict[str, _Group], file: str) -> tuple[Row, ...]:
         merged: dict[str, Any] = {}
         for name in sorted(member[host], key=lambda name: (depths[name], groups[name].priority, name)):
             merged |= groups[name].variables
-        texts = flatten({"inventory_hostname": host, **merged, **values})
+        merged |= values
+        # Ansible has two names for each of these, and prefers the longer one.
+        for key in ("host", "port", "user"):
+            if f"ansible_ssh_{key}" in merged:
+                merged[f"ansible_{key}"] = merged.pop(f"ansible_ssh_{key}")
+        texts = flatten({"inventory_hostname": host, **merged})
         rows.append(Row(host, {title.removesuffix(".__ansible_unsafe"): text for title, text in texts.items()}))
     return tuple(rows)

@@ -266,8 +266,8 @@ class _Reader:
     def _with_bmc(self, server: Server) -> Server:
         text, kind = self._text(Field.BMC), self._text(Field.BMC_TYPE).lower()
         user, password = self._text(Field.BMC_USER), self._text(Field.BMC_PASSWORD)
-        if text.lower() in ("", "no", "false"):
-            if kind and not text:
+        if text.lower() in ("", "no", "false", "dhcp"):
+            if (kind and not text) or text.lower() == "dhcp":
                 self._notes.add("the list has no address for their BMC", self._label)
             return server
         protocol = next((protocol for pattern, protocol in _PROTOCOLS if pattern.search(kind)), None)

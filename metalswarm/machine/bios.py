@@ -32,11 +32,14 @@ def read_bios(ctx: Context, bmc: BmcAddress, wanted: Mapping[str, BiosValue]) ->
         return _known(bmc.host, wanted, _bios_of(bmc, session).current())
 
 
-def stage_bios(ctx: Context, bmc: BmcAddress, wanted: Mapping[str, BiosValue]) -> tuple[str, ...]:
+def stage_bios(
+    ctx: Context, bmc: BmcAddress, wanted: Mapping[str, BiosValue], *, write: bool = True
+) -> tuple[str, ...]:
     """Make the next boot use the wanted values, and return the names that need this boot. Safe to repeat.
 
     A pending change away from a wanted value is taken back, which needs no boot.
 
+    :param write: False only raises the refusals.
     :raises PlanRefused: as :func:`read_bios`, or a value has the wrong type. Nothing was written.
     :raises HostError: NOT_OURS: the BMC belongs to another machine. Nothing was written.
     :raises BmcError: a failed request, or the BMC does not take a value.
@@ -50,9 +53,9 @@ def stage_bios(ctx: Context, bmc: BmcAddress, wanted: Mapping[str, BiosValue]) -
         current = _known(bmc.host, wanted, bios.current())
         typed = {name: _typed(bmc.host, name, value, current[name]) for name, value in wanted.items()}
         changed = tuple(name for name, value in typed.items() if value != current[name])
-        if bios.writable:
+        if bios.writable and write:
             bios.stage(typed)
-        elif changed:
+        elif changed and not bios.writable:
             raise PlanRefused(
                 f"its BMC takes no changes of BIOS settings: {', '.join(differing(wanted, current))}",
                 host=bmc.host,

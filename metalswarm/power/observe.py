@@ -39,7 +39,7 @@ def observe_system(ctx: Context, host: str) -> System:
         return System(marker.owner if marker and marker.state is MarkerState.CLAIMED else "")
     except HostError as error:
         # A refused login with the pinned host key comes from our own system, for example with a failed disk.
-        doubtful = error.fault in (HostFault.HOST_KEY, HostFault.NOT_OURS) or (
+        doubtful = error.fault in (HostFault.HOST_KEY, HostFault.NOT_OURS, HostFault.SETUP) or (
             error.fault is HostFault.AUTH and not pinned
         )
         return System(unread=error.brief, silent=error.fault in SILENT, doubtful=doubtful)

@@ -16,7 +16,7 @@ class System:
     :ivar owner: the stack that has claimed the system; empty if none has, or if that could not be read.
     :ivar unread: why its ownership marker could not be read; empty if the system has answered.
     :ivar silent: the server is off or hung. False if the cause may be elsewhere, such as a jump host.
-    :ivar doubtful: something answers that may belong to somebody else: another host key, or a damaged marker.
+    :ivar doubtful: it may belong to somebody else: another host key, a damaged marker, or no way to ask from here.
     """
 
     owner: str = ""

@@ -44,6 +44,7 @@ def plan_bios(ctx: Context, ssh: Ssh, wanted: Mapping[str, Any]) -> bool:
     staged, _, boot_id = (ssh.read(_NOTE) or b"").decode(errors="replace").partition("\n")
     if staged == _text(wanted) and boot_id != read_boot_id(ssh):
         raise _not_applied(host, "; ".join(lines))
+    stage_bios(ctx, _bmc(ctx, host), wanted, write=False)
     return True
 
 

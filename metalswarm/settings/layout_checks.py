@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from dataclasses import replace
 from ipaddress import IPv4Network, ip_address, ip_network
@@ -13,7 +14,8 @@ from metalswarm.settings.access import BmcProtocol
 from metalswarm.settings.boot_model import SYSTEMS, BootModel
 from metalswarm.settings.layout import BOND, NetworkSpec, StorageSpec, VlanSpec
 from metalswarm.settings.problems import Path, Problems
-from metalswarm.settings.requirements import Amount, NicSpec
+from metalswarm.settings.requirements import Amount, DiskSpec, NicSpec
+from metalswarm.settings.swarm import SwarmSpec
 
 if TYPE_CHECKING:
     from metalswarm.settings.inventory import Inventory
@@ -24,6 +26,8 @@ __all__ = ["check_layout", "resolve_network", "resolve_storage"]
 
 # Prefixes of the built-in systems that can have each key. The boot service checks other images.
 _SUPPORTED = {"storage": ("debian-",), "network": ("debian-", "ubuntu-")}
+_TAKEN_NAMES = re.compile(rf"{BOND}|(lan|lo|docker|eth|eno)\d*|en[psx]\d\w*|docker_gwbridge")
+_SYSTEM_FOLDERS = ("", "/boot", "/etc", "/root", "/run", "/usr", "/var", "/var/lib", "/var/log")
 _ANSWER_FILE = 'an answer file that sets it up; see "Answer files" in installation.md'
 
 
@@ -106,6 +110,14 @@ def _check_storage(path: Path, pool: PoolModel, storage: StorageModel, intent: I
     for key, disks in (("system", storage.system), ("docker", storage.docker)):
         if disks and _count(disks.count) not in (1, 2):
             problems.add((*path, "storage", key, "count"), "is not supported", f"1, 2 for a mirror, or {_ANSWER_FILE}")
+    if storage.docker:
+        system, docker = (replace(disks.resolve(), count=Amount()) for disks in (storage.system, storage.docker))
+        if docker in (system, DiskSpec(count=Amount())):
+            problems.add((*path, "storage", "docker"), "also takes the system's disks", "a `kind` or `size` of its own")
+        root = intent.docker.data_root if intent.docker else None
+        if root and (root.rstrip("/") in _SYSTEM_FOLDERS or not re.fullmatch(r"[\w./-]+", root)):
+            what, allowed = f"cannot be the mount point of {path[-1]}'s disk", "a directory of its own, without spaces"
+            problems.add(("docker", "daemon", "data-root"), what, allowed, value=root)
     with_disk = [("hosts", host) for host in pool.hosts if (own := intent.hosts.get(host)) and own.disk]
     for place in (*([path] if pool.disk else []), *with_disk):
         problems.add((*place, "disk"), f"cannot be combined with `storage` of pool {path[-1]}", "one of the two")
@@ -119,10 +131,15 @@ def _check_network(path: Path, pool: PoolModel, network: HostNetworkModel, inten
     if "network" in (yaml.safe_load(pool.user_data or "") or {}):
         problems.add(path, "cannot be combined with the key `network` in `user_data`", "one of the two")
     taken = {f"boot.subnet {boot.subnet}": boot.subnet for boot in intent.boot.values() if boot and boot.subnet}
+    taken |= {"reserved addresses": "224.0.0.0/3", "the loopback network": "127.0.0.0/8"}
+    cluster = intent.clusters.get(pool.cluster or "")
+    # The default is so large that only its start is used.
+    if cluster and cluster.swarm.address_pool != SwarmSpec.address_pool:
+        taken[f"the address_pool of {pool.cluster}"] = cluster.swarm.address_pool
     ids: dict[int, str] = {}
     for name, vlan in network.vlans.items():
         place = (*path, "vlans", name)
-        if name == BOND or name.rstrip("0123456789") in ("lan", "lo", "docker", "eth", "eno"):
+        if _TAKEN_NAMES.fullmatch(name):
             problems.add(place, "is the name of another interface", "a name like swarm or vlan20")
         if ids.setdefault(vlan.id, name) != name:
             problems.add((*place, "id"), f"is that of {ids[vlan.id]}", "another id", value=vlan.id)
@@ -132,8 +149,13 @@ def _check_network(path: Path, pool: PoolModel, network: HostNetworkModel, inten
             if ip_network(subnet).overlaps(ip_network(vlan.subnet)):
                 problems.add((*place, "subnet"), f"overlaps {other}", "another network", value=vlan.subnet)
         taken[f"the subnet of {name}"] = vlan.subnet
-    if cluster := intent.clusters.get(pool.cluster or ""):
-        used = network.vlans.get(cluster.swarm.interface or "")
+    if cluster:
+        interface = cluster.swarm.interface or ""
+        used = network.vlans.get(interface)
+        others = [other.network for other in intent.pools.values() if other and other.cluster == pool.cluster]
+        is_made = interface == BOND or any(interface in other.vlans for other in others if other)
+        if is_made and not (used or (interface == BOND and network.bond)):
+            problems.add(path, f"has no interface {interface}, which its swarm uses", "a `bond` or VLAN of this name")
         most = (used and used.mtu) or network.mtu
         if (cluster.swarm.mtu or 1500) > most:
             where: Path = ("clusters", pool.cluster or "", "swarm", "mtu")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
 from typing import Any
 
@@ -15,6 +16,8 @@ from metalswarm.wait import Pending, wait_until
 __all__ = ["ensure_ingress"]
 
 _DEFAULT = 1500
+# Label of the swarm with the settings of the removed network, in case that the run ends before the new one exists.
+_KEPT = "metalswarm.ingress"
 _VXLAN_IDS = "com.docker.network.driver.overlay.vxlanid_list"
 
 
@@ -37,15 +40,17 @@ def ensure_ingress(ctx: Context, cluster: str, mtu: int | None) -> None:
                 "`ports` of these services in one update, then change the MTU and add them again",
             )
         ctx.run.progress(f"{name}: creating the ingress network with MTU {wanted}")
+        swarm = manager.swarm()
+        labels = swarm["Spec"].get("Labels") or {}
+        kept = json.loads(labels.get(_KEPT, "{}"))
         if old:
+            kept = {"Name": old["Name"], "Options": options, "IPAM": {"Config": old["IPAM"].get("Config") or []}}
+            manager.swarm_update(
+                int(swarm["Version"]["Index"]), {**swarm["Spec"], "Labels": {**labels, _KEPT: json.dumps(kept)}}
+            )
             manager.remove("networks", str(old["Id"]))
-        body = {
-            "Name": old.get("Name", "ingress"),
-            "Driver": "overlay",
-            "Ingress": True,
-            "Options": {**options, MTU_OPTION: wanted},
-            "IPAM": {"Config": (old.get("IPAM") or {}).get("Config") or []},
-        }
+        options = {**kept.get("Options", {}), MTU_OPTION: wanted}
+        body = {"Name": "ingress", **kept, "Driver": "overlay", "Ingress": True, "Options": options}
 
         def create() -> bool | Pending:
             if any(network["Id"] == old.get("Id") for network in manager.networks()):

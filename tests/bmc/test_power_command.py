@@ -111,6 +111,13 @@ def test_a_system_with_another_host_key_is_not_switched(workstation, bmc, system
     assert bmc.executed == []
 
 
+def test_a_missing_ssh_agent_does_not_make_a_host_count_as_hung(workstation, bmc, system, monkeypatch) -> None:
+    monkeypatch.delenv("SSH_AUTH_SOCK", raising=False)
+    workstation.secrets["ssh-default"] = (system.folder / "login.pub").read_text()
+    assert "needs ssh-agent" in workstation.run("power", "n1", "off", "--hard", "--yes", code=1)
+    assert bmc.executed == []
+
+
 def test_a_server_that_is_off_and_not_in_the_state_is_not_switched_on(workstation, bmc) -> None:
     bmc.power(0)
     workstation.applied = {}

@@ -82,6 +82,11 @@ def test_bios_settings_apply_in_one_reboot_and_a_change_by_hand_is_reverted(stac
     assert "no setting LogicalProcs (nearest: LogicalProc" in refused.output
     assert not any(stack.lab.host(name).bios.pending() for name in WORKERS)
 
+    pool["bios"] = {"AcPwrRcvryUserDelay": "long"}
+    refused = stack.up()
+    assert "AcPwrRcvryUserDelay cannot be long" in refused.output
+    assert "draining" not in refused.output
+
     pool["bios"] = {"LogicalProc": "Disabled"}
     stack.lab.host("n3").bios.set_by_hand(LogicalProc="Disabled")
     with sampled(stack, service=None) as samples:

@@ -35,21 +35,31 @@ loaders() {
     versions >"$stamp"
 }
 
+is_blank() { # DISK: 64 samples spread over it can be read, and have no data
+    step=$(($(cat "/sys/class/block/$1/size") / 64))
+    sample() { for at in $(seq 0 63); do dd if="/dev/$1" bs=512 count=8 skip=$((at * step)) 2>/dev/null || true; done; }
+    [ "$(sample "$1" | wc -c)" = 262144 ] && [ "$(sample "$1" | tr -d '\000\377' | wc -c)" = 0 ]
+}
+
 may_take() { # DISK SOURCE: it is large enough and unused, and has nothing or only old members of this server's arrays
     end=$(sfdisk --dump "/dev/$2" | awk -F '[=,]' '/start=/ {end = $2 + $4} END {printf "%.0f", end}')
     [ "$(blockdev --getsize64 "/dev/$1")" -gt $(((end + 34) * $(blockdev --getss "/dev/$2"))) ] || return 1
     [ -z "$(lsblk --noheadings --output TYPE,MOUNTPOINT "/dev/$1" | grep -Ev '^(disk|part) *$')" ] || return 1
-    [ -n "$(wipefs --noheadings "/dev/$1")" ] || return 0
+    signatures=$(wipefs --noheadings "/dev/$1" 2>/dev/null) || return 1
+    # Data without a signature is overwritten only on a disk that the operator has named.
+    [ -n "$signatures" ] || { [ -n "$wanted" ] || is_blank "$1"; return; }
     last=$(lsblk --noheadings --list --output PATH "/dev/$1" | tail -n 1)
     uuid=$(mdadm --examine --export "$last" 2>/dev/null | grep '^MD_UUID=') && echo "$own" | grep -qxF "$uuid"
 }
 
 choose() { # SOURCE: the only disk that may take its copy
     found=$(for disk in ${wanted:-$(lsblk --noheadings --nodeps --output NAME,TYPE,RM | awk '$2 == "disk" && !$3 {print $1}')}; do
+        # If two mirrors lack a disk, an NVMe disk goes to the mirror of its kind.
+        [ "$(echo $sources | wc -w)" = 1 ] || [ "${disk%%[!n]*}" = "${1%%[!n]*}" ] || continue
         ! may_take "$disk" "$1" || echo "$disk"
     done)
     case $(echo $found | wc -w) in
-    0) die "found no empty disk that is large enough for a copy of /dev/$1. Insert one, or empty one with wipefs --all" ;;
+    0) die "found no empty disk that is large enough for a copy of /dev/$1. Insert one; or run wipefs --all on a used one, and name it: metalswarm-disks rebuild DISK" ;;
     1) echo "$found" ;;
     *) die "several disks are empty ($(echo $found)). Name one: metalswarm-disks rebuild /dev/$(echo "$found" | head -n 1)" ;;
     esac
@@ -64,8 +74,9 @@ rebuild() {
         for gone in detached failed; do mdadm --quiet "/dev/$array" --fail "$gone" --remove "$gone" 2>/dev/null || true; done
         [ "$(members "$array" | wc -l)" != 1 ] || degraded="$degraded $array"
     done
-    for source in $(for array in $degraded; do disk_of "$(members "$array")"; done | sort -u); do
-        target=$(choose "$source")
+    sources=$(for array in $degraded; do disk_of "$(members "$array")"; done | sort -u)
+    for source in $sources; do
+        target=$(choose "$source") || continue
         echo "copying /dev/$source onto /dev/$target"
         wipefs --all --quiet $(lsblk --noheadings --list --output PATH "/dev/$target" | sort -r)
         sfdisk --dump "/dev/$source" | sed -E '/^(label-id|last-lba|device)/d; s/, uuid=[^,]*//; s|^/dev/[^:]*:||' |
@@ -82,6 +93,9 @@ rebuild() {
     loaders 2>/dev/null || true
     mdadm --wait $(printf '/dev/%s ' $arrays) || true
     loaders
+    for array in $arrays; do
+        [ "$(cat "/sys/block/$array/md/degraded")" = 0 ] || die "/dev/$array still lacks a disk; see above, and dmesg"
+    done
 }
 
 case ${1:-} in

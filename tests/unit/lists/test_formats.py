@@ -246,3 +246,20 @@ def test_titles_that_come_again_may_have_another_order(tmp_path):
 def test_a_sheet_without_titles_is_named(tmp_path, workbook):
     found = taken(tmp_path, workbook({"Rack 1": [["name", "ip"], ["a", "10.0.0.1"]], "Rack 2": [["b", "10.0.0.2"]]}))
     assert found.notes == ("left out, because no line has titles of columns: sheet Rack 2",)
+
+
+def test_each_ansible_host_may_use_either_name_of_a_variable(tmp_path):
+    text = "[web]\nn1 ansible_host=10.1.0.11 ansible_ssh_port=2222\nn2 ansible_ssh_host=10.1.0.12 ansible_port=2200\n"
+    servers, _ = taken(tmp_path, text)
+    assert [(one.address, one.ssh_port) for one in servers] == [("10.1.0.11", 2222), ("10.1.0.12", 2200)]
+
+
+def test_host_variables_that_are_no_map_are_refused(tmp_path):
+    with pytest.raises(SettingsError, match="hostvars: has an entry that is no map"):
+        taken(tmp_path, '{"_meta": {"hostvars": {"a": "x"}}, "all": {"hosts": ["a"]}}')
+
+
+def test_dhcp_is_no_name_of_a_bmc(tmp_path):
+    servers, notes = taken(tmp_path, TABLE.replace("10.9.1.12", "DHCP"))
+    assert not servers[1].bmc
+    assert "no address for their BMC: r1-02" in "".join(notes)

@@ -13,12 +13,12 @@ VLAN = {"id": 20, "subnet": "10.77.20.0/24"}
 NETWORK = {"nics": {"count": 2, "speed": "25Gb/s"}, "bond": "lacp", "mtu": 9000, "vlans": {"swarm": VLAN}}
 
 
-def fleet(root, mtu=None, **pool):
+def fleet(root, mtu=None, edit=None, **pool):
     boot = {"host": "here", "interface": "eth0", "subnet": "10.0.0.0/24", "gateway": "10.0.0.254"}
     pools = {"core": {"system": "debian-13", **pool}, "spare": {"system": "debian-13"}}
     cluster = {"clusters": {"blue": {"swarm": {"mtu": mtu}}}} if mtu else {}
     wanted = patched(document(), {"boot": boot, "pools": pools, **cluster})
-    return small_fleet(root, wanted, n1={"blank": True}, n2={"blank": True})
+    return small_fleet(root, patched(wanted, edit or {}), n1={"blank": True}, n2={"blank": True})
 
 
 def test_a_host_has_its_address_on_the_bond_and_its_number_in_each_vlan(tmp_path):
@@ -51,6 +51,10 @@ def test_a_number_that_netplan_has_quoted_is_no_change(tmp_path):
         ({"network": {"vlans": {"a": VLAN | {"mtu": 9000}}}}, "is above the MTU of the cards"),
         ({"network": {"vlans": {"a": VLAN | {"subnet": "10.0.0.0/25"}}}}, "overlaps boot.subnet"),
         ({"network": {"vlans": {"a": VLAN | {"subnet": "10.5.0.0/31"}}}}, "gives n2 the address 10.5.0.0"),
+        ({"network": {"vlans": {"enp1s0f0": VLAN}}}, "is the name of another interface"),
+        ({"network": {"vlans": {"a": VLAN | {"subnet": "127.0.0.0/24"}}}}, "overlaps the loopback network"),
+        ({"storage": {"system": {"count": 2}, "docker": {}}}, "docker: also takes the system's disks"),
+        ({"storage": {"system": {"kind": "ssd"}, "docker": {"kind": "ssd", "count": 2}}}, "also takes the system's"),
         ({"network": {"mtu": 1500}, "mtu": 9000}, "swarm.mtu = 9000: is above the MTU of pool core"),
         ({"bios": {"LogicalProc": "Disabled"}}, "needs Redfish, but the inventory has IPMI or no BMC for n1, n2"),
     ],
@@ -58,6 +62,20 @@ def test_a_number_that_netplan_has_quoted_is_no_change(tmp_path):
 def test_what_cannot_work_is_refused(tmp_path, pool, said):
     with pytest.raises(SettingsError, match=said):
         fleet(tmp_path, **pool)
+
+
+@pytest.mark.parametrize(
+    ("edit", "said"),
+    [
+        ({"clusters": {"blue": {"swarm": {"address_pool": "10.77.0.0/16"}}}}, "overlaps the address_pool of blue"),
+        ({"clusters": {"blue": {"swarm": {"interface": "bond0"}}}}, "has no interface bond0, which its swarm uses"),
+        ({"docker": {"daemon": {"data-root": "/var"}}}, "cannot be the mount point"),
+        ({"docker": {"daemon": {"data-root": "/srv/my docker"}}}, "cannot be the mount point"),
+    ],
+)
+def test_other_settings_must_fit_the_layout(tmp_path, edit, said):
+    with pytest.raises(SettingsError, match=said):
+        fleet(tmp_path, edit=edit, storage=STORAGE, network={"vlans": {"swarm": VLAN}})
 
 
 def lines(root, old, new):
