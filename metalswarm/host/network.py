@@ -247,6 +247,7 @@ def _routed(ctx: Context, ssh: Ssh, peers: Collection[str]) -> Target | None:
     cluster = ctx.fleet.clusters.get(ctx.fleet.hosts[ssh.access.host].cluster or "")
     size = cluster.swarm.mtu if cluster and cluster.swarm.interface in (None, BOND) else None
     each = (Target(name, ctx.access(name).address, size or _USUAL_MTU) for name in peers)
+    each = (target for target in each if ip_address(target.address).version == 4)
     return next((target for target in each if not _ping(ssh, replace(target, size=2 * _HEADERS))), None)
 
 

@@ -61,7 +61,7 @@ def test_a_push_names_the_services_with_the_old_image(stack, person, tmp_path):
     stack.ssh("n1", f"docker service create --quiet --no-resolve-image {run}")
     stack.load_image("n5", tar)
     saved = tmp_path / "new.tar"
-    rebuilt = f"docker create --name b {IMAGE} other >&2 && docker commit b {IMAGE} >&2 && docker save {IMAGE}"
+    rebuilt = f"docker create --name built {IMAGE} other >&2 && docker commit built {IMAGE} >&2 && docker save {IMAGE}"
     built = person.run(f"metalswarm ssh n5 '{rebuilt}' >{saved}")
     assert built.returncode == 0, built.stdout
     person.follow(f"metalswarm image push {saved}")

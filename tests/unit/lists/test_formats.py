@@ -250,7 +250,7 @@ def test_a_sheet_without_titles_is_named(tmp_path, workbook):
 
 def test_each_ansible_host_may_use_either_name_of_a_variable(tmp_path):
     text = "[web]\nn1 ansible_host=10.1.0.11 ansible_ssh_port=2222\nn2 ansible_ssh_host=10.1.0.12 ansible_port=2200\n"
-    servers, _ = taken(tmp_path, text)
+    servers = taken(tmp_path, text).servers
     assert [(one.address, one.ssh_port) for one in servers] == [("10.1.0.11", 2222), ("10.1.0.12", 2200)]
 
 
@@ -260,6 +260,6 @@ def test_host_variables_that_are_no_map_are_refused(tmp_path):
 
 
 def test_dhcp_is_no_name_of_a_bmc(tmp_path):
-    servers, notes = taken(tmp_path, TABLE.replace("10.9.1.12", "DHCP"))
-    assert not servers[1].bmc
-    assert "no address for their BMC: r1-02" in "".join(notes)
+    found = taken(tmp_path, TABLE.replace("10.9.1.12", "DHCP"))
+    assert not found.servers[1].bmc
+    assert "no address for their BMC: r1-02" in "".join(found.notes)
