@@ -8,10 +8,16 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-__all__ = ["LONGEST", "Group", "groups_of", "in_order"]
+__all__ = ["Group", "groups_of", "in_order", "is_too_long"]
 
-LONGEST = 600
+_LONGEST = 600
 """Seconds that a job should take at most, because an interrupted job starts over."""
+# Its two emulated servers need longer than that for their installation alone.
+_UNLIMITED = "lab/production (long)"
+
+
+def is_too_long(job: str, seconds: float) -> bool:
+    return seconds > _LONGEST and job != _UNLIMITED
 
 
 @dataclass(frozen=True)

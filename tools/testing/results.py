@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from tools.testing.plan import LONGEST
+from tools.testing.plan import is_too_long
 
 __all__ = ["Result", "is_success", "summary"]
 
@@ -65,7 +65,11 @@ def summary(results: Mapping[str, Result]) -> list[str]:
     skipped = Counter(reason for one in every for reason in one.skipped)
     left_out = sum(one.left_out for one in every)
     return [
-        *(f"slow: {name} took {one.seconds:.0f} s; split it" for name, one in results.items() if one.seconds > LONGEST),
+        *(
+            f"slow: {name} took {one.seconds:.0f} s; split it"
+            for name, one in results.items()
+            if is_too_long(name, one.seconds)
+        ),
         *(f"flaky: {test}" for test in flaky),
         *(f"could not run {count} of the tests: {reason}" for reason, count in skipped.items()),
         *(f"failed: {test}" for test in failed),

@@ -6,7 +6,7 @@ import json
 import pytest
 
 from tools.cache import ROOT
-from tools.testing.plan import LONGEST, Group, in_order
+from tools.testing.plan import Group, in_order, is_too_long
 
 SWARM = Group("long", "job", "tests/lab/test_swarm_node.py", ("metalswarm/swarm", "providers/swarm_node.py"))
 BMC = Group("long", "job", "tests/lab/test_bmc.py", ("metalswarm/bmc",))
@@ -57,4 +57,4 @@ def test_every_test_on_virtual_servers_says_what_it_is_about() -> None:
 
 def test_no_job_is_known_to_take_over_ten_minutes() -> None:
     durations = json.loads((ROOT / "tests/durations.json").read_text())
-    assert {name for name, seconds in durations.items() if seconds > LONGEST} == set()
+    assert {name for name, seconds in durations.items() if is_too_long(name, seconds)} == set()
