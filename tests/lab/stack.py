@@ -211,7 +211,7 @@ class LabStack:
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,
-            timeout=60,
+            timeout=60 * self._slowness(host),
             check=False,
         )
         assert not check or done.returncode == 0, f"{host}: {command}\n{done.stdout}{done.stderr}"
@@ -352,8 +352,13 @@ class LabStack:
             raise ApiRefusedError(f"{host}: {arguments}: {done.stdout.strip()} {done.stderr.strip()}")
         return done.stdout
 
+    def _slowness(self, host: str) -> int:
+        """Return the factor for timeouts. An emulated server that runs a swarm answers late."""
+        return 8 if any(each.name == host and each.redundant for each in self.lab.spec.machines) else 1
+
     def _ssh_command(self, host: str) -> list[str]:
-        options = ("StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "BatchMode=yes", "ConnectTimeout=5")
+        connect = f"ConnectTimeout={5 * self._slowness(host)}"
+        options = ("StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "BatchMode=yes", connect)
         flags = [flag for option in (*options, "LogLevel=ERROR") for flag in ("-o", option)]
         return ["ssh", "-i", str(self.lab.ssh_key), *flags, f"root@{self.address(host)}"]
 

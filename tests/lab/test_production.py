@@ -75,7 +75,7 @@ def settings(stack):
             "ssh": "8m",
             "packages": "25m",
             "ready": "10m",
-            "network": 60,
+            "network": 120,
             "evict": 10,
         },
         "ready": {"clock_skew": 30},
@@ -187,10 +187,12 @@ def test_a_change_that_cuts_a_host_off_is_rolled_back_and_stops_the_rollout(stac
 
     running = RunningUp(stack)
     running.until("changing its network", seconds=600)
-    wait_for("a host has the change", lambda: any(" id 21 " in shown(stack, one) for one in HOSTS), interval=1)
+    wait_for(
+        "a host has the change", lambda: any(" id 21 " in shown(stack, one) for one in HOSTS), seconds=100, interval=1
+    )
     running.kill()
     unlock(stack)
-    wait_for("it rolls back", lambda: all(" id 20 " in shown(stack, one) for one in HOSTS), seconds=180, interval=2)
+    wait_for("it rolls back", lambda: all(" id 20 " in shown(stack, one) for one in HOSTS), seconds=300, interval=2)
     vlan["id"] = 20
     stack.up(timeout=1800).expect()
     serves(stack)
