@@ -149,7 +149,7 @@ KINDS: tuple[Kind, ...] = (
          "seconds of the restart (5)", _lasting(_CONTROLS, Action.RESTART, 5.0, count=1)),
     Kind("power-supply-failed", Player.BMC, "the BMC reports a failed power supply", "", _LASTS,
          _simple(POWER_SUPPLY, Action.BREAK)),
-    Kind("disk-failing", Player.BMC, "the BMC reports a disk that predicts its failure", "", _LASTS,
+    Kind("disk-failing", Player.BMC, "the BMC reports a disk that reports a predictive failure", "", _LASTS,
          _simple(DISK, Action.BREAK)),
     Kind("firmware-outdated", Player.BMC, "the BMC and the BIOS have older versions", "", _LASTS,
          _simple(FIRMWARE, Action.BREAK)),

@@ -65,7 +65,7 @@ def heal_command(
         if repository:
             _propose(repository, settings, changed, findings, branch, title)
         else:
-            typer.echo("next: read the difference. Then run `pulumi preview` and `pulumi up`")
+            typer.echo("next: review the diff. Then run `pulumi preview` and `pulumi up`")
     elif not findings:
         typer.echo("no edit heals it" if has_fault else "nothing to heal")
         if found.next_step:

@@ -307,7 +307,7 @@ def _lab(context: typer.Context) -> Lab:
     stands = asked.stands()
     if stands is None:
         raise LabError(
-            f"no lab stands in {asked.directory}",
+            f"no lab exists in {asked.directory}",
             seen=asked.others(),
             next_step="`metalswarm lab up`; or name another lab with --name",
         )

@@ -90,7 +90,7 @@ def _refuse_harm(ctx: Context, address: BmcAddress, action: Action, stack: str |
     if objection := find_objection(ctx, address, state, stops=stops, starts=starts):
         forced = f"metalswarm power {address.host} {action}{' --hard' if hard else ''} --force"
         raise PlanRefused(
-            f"its power was not changed, because {objection}",
+            f"was not switched, because {objection}",
             host=address.host,
             next_step=f"check that this is the right server, and what depends on it. To switch it anyway: `{forced}`",
         )

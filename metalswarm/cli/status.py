@@ -44,7 +44,8 @@ def status(
         bool, typer.Option("--watch", help="First show what each host waits for, until the running update ends.")
     ] = False,
     prometheus: Annotated[
-        bool, typer.Option("--prometheus", help="Print metrics in the Prometheus text format; faults exit with 0.")
+        bool,
+        typer.Option("--prometheus", help="Print metrics in the Prometheus text format; exit with 0 even on faults."),
     ] = False,
 ) -> None:
     """Ask hosts, BMCs, Consul, the swarm and the container manager. Exit code 1 means that a host or a service differs

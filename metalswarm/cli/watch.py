@@ -27,6 +27,8 @@ _SECONDS = 1.0
 _BEGIN_SECONDS = 30.0
 # How long a wait may take says nothing about how long it will.
 _LIMIT = re.compile(r", [^,()]+ of [^,()]+$")
+# The last line of a wait stays until the next step has something to say.
+_MET = re.compile(r"^(\w+: )(?!is |has |may |leads )(.+), after \d+ s$")
 _STYLES = {Phase.FAILED: "bold red", Phase.RUNS: "", Phase.WAITS: "dim", Phase.DONE: "green"}
 _ORDER = list(_STYLES)
 
@@ -41,7 +43,7 @@ def watch_update(stack: str | None) -> bool:
     data = fleet.data(project_folder())
     # `pulumi up` first previews.
     begins = wait_until(
-        "an update changes hosts",
+        "an update has started",
         lambda: is_locked(data.lock) or Pending("none runs on this machine", last=False),
         deadline=run.deadline(_BEGIN_SECONDS),
     )
@@ -89,15 +91,20 @@ def _table(fleet: Fleet, hosts: Sequence[HostProgress]) -> Table:
     table = Table(box=None, expand=True, pad_edge=False, header_style="bold", title_justify="left", title_style="")
     table.title = f"{done} of {len(of_hosts)} hosts are done"
     table.add_column("host", no_wrap=True)
-    table.add_column("", ratio=1, no_wrap=True, overflow="ellipsis")
-    table.add_column("done in", justify="right", no_wrap=True, min_width=10)
+    table.add_column("step", ratio=1, no_wrap=True, overflow="ellipsis")
+    if estimates := any(map(_left, hosts)):
+        table.add_column("done in", justify="right", no_wrap=True, min_width=10)
     for host in sorted(hosts, key=lambda host: _ORDER.index(host.phase)):
-        table.add_row(host.subject, Text(_does(host), style=_STYLES[host.phase]), _left(host))
+        if host.subject in fleet.hosts or host.phase is not Phase.DONE:
+            step = Text(_does(host), style=_STYLES[host.phase])
+            table.add_row(host.subject, step, *([_left(host)] if estimates else []))
     return table
 
 
 def _does(host: HostProgress) -> str:
-    return f"done after {host.seconds:.0f} s" if host.phase is Phase.DONE else _LIMIT.sub("", host.text)
+    if host.phase is Phase.DONE:
+        return f"done after {host.seconds:.0f} s"
+    return _MET.sub(r"\1continuing now that \2", _LIMIT.sub("", host.text))
 
 
 def _left(host: HostProgress) -> str:

@@ -387,7 +387,7 @@ def _other(old: Membership | None, new: Membership) -> list[Line]:
     both = sorted(before.keys() & after.keys())
     failed = [name for name in both if after[name].down and not before[name].down]
     lines = {
-        "becomes container manager": [
+        "now runs the container manager": [
             n for n in both if after[n].container_manager and not before[n].container_manager
         ],
         "no longer runs the container manager": [
@@ -409,7 +409,7 @@ def _other(old: Membership | None, new: Membership) -> list[Line]:
 
 def sentence(names: Sequence[str], what: str) -> str:
     """Join names and a predicate, whose verb is in the singular."""
-    if what.startswith("no longer runs ") and len(names) > 1:
+    if what.startswith(("now runs ", "no longer runs ")) and len(names) > 1:
         return f"{names_in_short(names)} {what.replace('runs', 'run', 1)}"
     verb, _, rest = what.partition(" ")
     if len(names) > 1:

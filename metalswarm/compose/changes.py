@@ -233,7 +233,9 @@ class _Service:
             pace = "all at once" if self._batch == "0" else f"{self._batch} at a time"
             return f"tasks of service {self.name} are replaced, {pace} ({self.reasons})"
         if _CONSTRAINTS in self.keys and not self._idle:
-            return f"tasks of service {self.name} move if their host no longer fits ({self.reasons})"
+            return (
+                f"tasks of service {self.name} move if their host does not match the new constraints ({self.reasons})"
+            )
         if before != after:
             return f"service {self.name} is scaled from {before} to {after}"
         return f"service {self.name} is updated without a restart ({self.reasons})" if self.keys else ""

@@ -222,7 +222,8 @@ def observe_ready(
         marker = read_marker(ssh)
     except HostError as error:
         refused = error.fault in (HostFault.AUTH, HostFault.HOST_KEY)
-        return ReadyStatus(None, "refused" if refused else "unreachable", error.brief, error.next_step)
+        condition, asked = "refused" if refused else "unreachable", error.fault is not HostFault.SETUP
+        return ReadyStatus(None, condition, error.brief, error.next_step, asked)
     if marker is None or (marker.owner == owner and marker.state is MarkerState.RELEASED):
         return ReadyStatus(None, "unclaimed", f"has no ownership marker of {owner}")
     if marker.owner != owner:

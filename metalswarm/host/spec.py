@@ -132,12 +132,14 @@ class ReadyStatus:
         "unclaimed", "claimed by <owner>", "other settings", or another difference from the settings.
     :ivar cause: text for a warning in one line, without the host's name; empty if ready.
     :ivar next_step: advice for the operator; empty if the next update corrects the condition.
+    :ivar asked: False if the connection failed before it reached the host, for example without ssh-agent.
     """
 
     report: ReadyResult | None
     condition: str
     cause: str = ""
     next_step: str = ""
+    asked: bool = True
 
     @property
     def ready(self) -> bool:

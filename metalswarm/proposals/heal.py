@@ -125,8 +125,8 @@ def _replaced(draft: Draft, found: FleetStatus, dead: HostStatus) -> Finding:
     draft.more[*hold, "hold"] = _SILENT
     if cluster:
         draft.more[*hold, "evict"] = True
-    leaves = " and leaves its cluster" if cluster else ""
-    return Finding(what, (*edits, f"{name}: is on hold{leaves}. Remove `hosts.{name}` after its repair"))
+    leaves = " and evicted" if cluster else ""
+    return Finding(what, (*edits, f"{name}: will be put on hold{leaves}. Remove `hosts.{name}` after its repair"))
 
 
 def _promotable(draft: Draft, found: FleetStatus, cluster: ClusterSpec, racks: Mapping[str | None, float]) -> str:

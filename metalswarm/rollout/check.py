@@ -77,7 +77,7 @@ def await_restarts(ctx: Context, manager: DockerApi, node: str, *, host: str) ->
         starting = [f"{name}: {one}" for name, one in states.items() if one.phase in (Phase.STARTS, Phase.WAITS)]
         return Pending("; ".join(starting), last=False) if starting else True
 
-    wait_until("its services run again", probe, deadline=ctx.run.deadline(_RESTART_SECONDS), host=host)
+    wait_until("its services are running", probe, deadline=ctx.run.deadline(_RESTART_SECONDS), host=host)
 
 
 def may_collect_logs(manager: DockerApi, services: Collection[str]) -> bool:
@@ -134,7 +134,7 @@ def await_tasks(
         return all(age >= MONITOR_SECONDS for age in ages) or Pending("all tasks run; monitoring them")
 
     wait_until(
-        "its services run again",
+        "its services are running",
         probe,
         deadline=ctx.run.deadline(ctx.fleet.deadlines.swarm),
         fail=lambda _, seen: failure(seen),

@@ -78,7 +78,10 @@ async def client_keys(login: SshLogin) -> AsyncIterator[Sequence[asyncssh.SSHKey
             try:
                 agent = await stack.enter_async_context(asyncssh.connect_agent(login.agent))
                 loaded = await agent.get_keys()
-                pairs, seen = [pair for pair in loaded if _is_allowed(pair, allowed)], "the agent has none of its keys"
+                pairs, seen = (
+                    [pair for pair in loaded if _is_allowed(pair, allowed)],
+                    "the agent holds none of this profile's keys",
+                )
             except (OSError, ValueError):
                 seen = "the agent at SSH_AUTH_SOCK does not answer"
         if not pairs:

@@ -219,7 +219,7 @@ def _refused(access: Access, seen: str, count: int) -> HostError:
 
 def _not_set_up(access: Access, seen: str, next_step: str) -> HostError:
     return HostError(
-        "SSH cannot be set up, so nothing is known about the host",
+        "no SSH login was possible from here, so the host's state is unknown",
         fault=HostFault.SETUP,
         host=access.host,
         seen=seen,

@@ -168,7 +168,7 @@ def decide_seed(state: RingState) -> Start | Wait:
         names = sorted(state.reachable.keys() - state.leaving) or sorted(state.reachable)
         # The hash spreads nodes over the ring members and keeps each node with the same member.
         name = names[0] if state.admin else names[zlib.crc32(state.host.encode()) % len(names)]
-        return Start(state.reachable[name], f"registers with {name}")
+        return Start(state.reachable[name], f"registering with {name}")
     others = sorted(state.recorded - {state.host})
     if settled and running is not None and state.host in state.recorded and running.seed is not None:
         return Start(running.seed, "was in the ring; no member answers now")
@@ -176,7 +176,7 @@ def decide_seed(state: RingState) -> Start | Wait:
         return Wait(f"no ring member answers ({', '.join(others)})")
     if not state.admin:
         return Wait("no ring member answers yet")
-    return Start(None, "founds the ring")
+    return Start(None, "starting as the first manager node")
 
 
 def is_outlived(

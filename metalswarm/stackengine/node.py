@@ -50,7 +50,7 @@ def remove_manager_node(ctx: Context, spec: ManagerNodeSpec, *, destroying_clust
     :raises ClusterError: no other ring member was ready, or none deregistered the host, within the deadline `manager`.
     """
     driver = driver_for(spec.driver)
-    ssh = reach_leaver(ctx, spec.access, instead="the ring deregisters it")
+    ssh = reach_leaver(ctx, spec.access, instead="the container manager deregisters it")
     cluster = ctx.fleet.clusters.get(spec.cluster)
     if cluster is not None and not cluster.container_managers:
         # The settings have no container manager any more (`manager.driver: none`), so no ring member remains to ask.
@@ -119,7 +119,7 @@ def _deregister(ctx: Context, driver: Driver, spec: ManagerNodeSpec, ssh: Ssh | 
             return True
 
         wait_until(
-            f"the ring deregisters {spec.host}",
+            f"the container manager has deregistered {spec.host}",
             remove,
             deadline=deadline,
             fail=_late,
@@ -136,7 +136,7 @@ def _await_permission(
 ) -> None:
     """Wait until the host may leave."""
     wait_until(
-        f"{spec.host} may leave the ring",
+        f"{spec.host} may leave the container manager",
         lambda: _ask_ring(ctx, driver, spec, names, deadline),
         deadline=deadline,
         fail=_late,
@@ -168,7 +168,9 @@ def _await_forgotten(
         still = [name for name, nodes in ring.items() if any(node.name == spec.host for node in nodes)]
         return Pending(f"still listed by {', '.join(still)}") if still else True
 
-    wait_until(f"the ring no longer lists {spec.host}", probe, deadline=deadline, fail=_late, host=spec.host)
+    wait_until(
+        f"the container manager no longer lists {spec.host}", probe, deadline=deadline, fail=_late, host=spec.host
+    )
 
 
 def _late(late: str, seen: str) -> ClusterError:
@@ -218,7 +220,7 @@ def _bring(
         # Recorded before the ring exists, so that after a crash no other host founds a second ring.
         record.add(spec.host, spec.address)
     if outlived:
-        ctx.run.progress(f"{spec.host}: container manager: removed from the ring while offline; deleting its old data")
+        ctx.run.progress(f"{spec.host}: container manager: deregistered while offline; deleting its old data")
         driver.clear(ssh, deadline=ctx.run.deadline(limit))
     settings = NodeSettings(key, spec.admin, decision.seed, spec.address, spec.artifact)
     driver.ensure(ssh, settings, deadline=ctx.run.deadline(limit))

@@ -32,7 +32,7 @@ __all__ = ["SILENT", "Answer", "HostAnswers", "ask_host", "presence_of", "show_i
 
 T = TypeVar("T")
 
-SILENT = ("unreachable", "refused", "installing", "not installed")
+SILENT = ("unreachable", "refused", "not asked", "installing", "not installed")
 """Conditions of a host whose system answers no question."""
 
 # After this time without an answer from the BMC, the host is asked too.
@@ -92,6 +92,8 @@ def ask_host(ctx: Context, host: HostSpec) -> HostAnswers:
             return replace(power.result(), ready=ReadyStatus(None, "refused", error.what, error.next_step))
         wanted = ReadySpec.of(ctx.fleet, host.name)
         ready = observe_ready(ctx, access, owner=ctx.fleet.owner, spec=wanted)
+        if not ready.asked:
+            return replace(power.result(), ready=replace(ready, condition="not asked"))
         if ready.condition in SILENT and host.install:
             ready = _installation(ctx, host.access) or ready
         engine = None if ready.condition in SILENT else try_ask(lambda: observe_engine(ctx, access))

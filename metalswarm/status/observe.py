@@ -97,7 +97,7 @@ def observe_fleet(
     clusters = {host.cluster: fleet.clusters[host.cluster] for host in shown if host.cluster}
     asked = {host.name: host for host in shown}
     asked |= {name: fleet.hosts[name] for cluster in clusters.values() for name in _control_plane(cluster)}
-    hosts = ask_all(ctx, "all hosts are examined", asked, ask_host, _HOSTS_SECONDS)
+    hosts = ask_all(ctx, "all hosts have been checked", asked, ask_host, _HOSTS_SECONDS)
     hosts |= {name: show_installation(hosts[name], updating=updating) for name in hosts.keys() & set(installing)}
     late = HostAnswers(ready=ReadyStatus(None, "unreachable", f"not examined within {_HOSTS_SECONDS:.0f} s"))
     answering = {name for name, seen in hosts.items() if seen.ready and seen.ready.condition not in SILENT}

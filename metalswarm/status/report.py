@@ -309,7 +309,9 @@ def swarm_check(host: HostSpec, node: Node | None, why: str = "", moved: str = "
     pairs = ((node.state, "ready"), (node.availability, host.availability.value))
     if wrong := [pair for pair in pairs if pair[0] != pair[1]]:
         seen, lacks = (" and ".join(words) for words in zip(*wrong, strict=True))
-        return Check(f"{role}, {node.state}, {node.availability}", False, f"its node is {seen}, wanted {lacks}")
+        usual = " (normal for a minute after a leader election)" if node.state == "unknown" else ""
+        detail = f"its node is {seen}, wanted {lacks}{usual}"
+        return Check(f"{role}, {node.state}, {node.availability}", False, detail)
     if node.role is not wanted:
         lacks = f"its node is {node.role.value}, wanted {wanted.value}"
         return Check(f"{role}, wanted as {wanted.value}", False, lacks)

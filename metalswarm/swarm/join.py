@@ -70,11 +70,15 @@ def change_role(own: OwnEngine, manager: DockerApi, node: str, role: Role, *, de
         if found is None:
             return Pending(f"not listed by the manager {manager.host}")
         if role is Role.WORKER and found.voter:
-            return Pending("still takes part in Raft")
+            return Pending("it is still a voter")
         if role is Role.MANAGER and not found.reachable:
             return Pending(" ".join(filter(None, ("not yet reachable as a manager", local.error))))
         if local.role is not role:
-            return Pending(" ".join(filter(None, ("its engine still has another role:", local.state, local.error))))
+            return Pending(
+                " ".join(
+                    filter(None, ("Docker does not report the new role yet; swarm state:", local.state, local.error))
+                )
+            )
         return True
 
     return wait_until(
@@ -135,7 +139,7 @@ class _Member:
                 stack.enter_context(disrupt(f"its swarm node {self.moved}"))
             deadline = self._deadline(local)
             return wait_until(
-                f"is {self.spec.role} in the swarm of {self.spec.cluster}",
+                f"is a {self.spec.role} of the swarm {self.spec.cluster}",
                 lambda: self._step(deadline),
                 deadline=deadline,
                 fail=lambda late, seen: ClusterError(late, seen=seen, next_step=self._advice()),

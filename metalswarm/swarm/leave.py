@@ -141,7 +141,7 @@ class _Leaver:
         whole = limits.swarm if self.destroying_cluster else timeout(self.ctx, self.spec.cluster) + limits.drain
         deadline = self.ctx.run.deadline(whole)
         left: bool = wait_until(
-            f"has left the swarm of {self.spec.cluster}",
+            f"has left the swarm {self.spec.cluster}",
             lambda: self._step(deadline, until_manager),
             deadline=deadline,
             next_step="run the same command again, which continues. If it fails again, run `metalswarm status`, which "
@@ -261,7 +261,7 @@ class _Leaver:
             self.managers.learn(addresses=local.managers)
         run.record(Action(Verb.LEAVE, self.host))
         for step in steps:
-            run.progress(f"{self.host}: {step.act}" + (f" {step.node}" if step.node else ""))
+            run.progress(f"{self.host}: {step.act}" + (f" (node {step.node})" if step.node else ""))
             if step.act is LeaveAct.LEAVE:
                 assert api is not None
                 assert self.ssh is not None

@@ -54,8 +54,8 @@ def demote(api: DockerApi, view: View, node: str, *, deadline: Deadline, host: s
     await_node(
         api,
         node,
-        "out of Raft",
-        lambda found: "still takes part in Raft" if found.voter else None,
+        "has left Raft",
+        lambda found: "it is still a voter" if found.voter else None,
         deadline=deadline,
         host=host,
     )
@@ -102,7 +102,7 @@ def remove(api: DockerApi, node: str, *, deadline: Deadline, host: str) -> None:
     def probe() -> bool | Pending:
         found = observe_view(api).node(node)
         if found is not None and found.voter:
-            return Pending("still takes part in Raft")
+            return Pending("it is still a voter")
         api.node_remove(node, force=True)
         return True
 

@@ -221,7 +221,7 @@ def await_running(record: Record, services: Collection[str], host: str) -> None:
         return Pending("; ".join(waiting)) if waiting else True
 
     wait_until(
-        "the services of its volumes run",
+        "the services that use the volumes are running",
         probe,
         deadline=record.ctx.run.deadline(record.ctx.fleet.deadlines.drain),
         next_step=f"run `metalswarm status`, which names the cause. The data is on {host}",

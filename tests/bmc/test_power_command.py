@@ -91,7 +91,7 @@ def test_a_hung_host_is_switched_without_force_even_on_hold(workstation, bmc, sy
 def test_the_server_of_another_stack_needs_the_printed_command(workstation, bmc, system) -> None:
     mark(system, "shop/staging")
     said = workstation.run("power", "--stack", "prod", "n1", "off", "--hard", "--yes", code=1)
-    assert "n1: its power was not changed, because it belongs to the stack shop/staging" in said
+    assert "n1: was not switched, because it belongs to the stack shop/staging" in said
     assert bmc.executed == []
     (forced,) = re.findall(r"`metalswarm (.+)`", said)
     assert "--stack prod" in forced
@@ -116,6 +116,12 @@ def test_a_missing_ssh_agent_does_not_make_a_host_count_as_hung(workstation, bmc
     workstation.secrets["ssh-default"] = (system.folder / "login.pub").read_text()
     assert "needs ssh-agent" in workstation.run("power", "n1", "off", "--hard", "--yes", code=1)
     assert bmc.executed == []
+
+
+def test_status_without_ssh_agent_advises_no_power_cycle(workstation, bmc, system, monkeypatch) -> None:
+    monkeypatch.delenv("SSH_AUTH_SOCK", raising=False)
+    workstation.secrets["ssh-default"] = (system.folder / "login.pub").read_text()
+    assert "next: start ssh-agent" in workstation.run("status", "n1", code=1)
 
 
 def test_a_server_that_is_off_and_not_in_the_state_is_not_switched_on(workstation, bmc) -> None:

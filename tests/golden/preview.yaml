@@ -296,7 +296,7 @@ a promotion and another label:
   lines:
   - "blue: 1. n4 is promoted to manager (4 voters, 3 needed, 1 may fail)"
   - "blue: 2. n3 is demoted to worker (3 voters, 2 needed, 1 may fail)"
-  - "blue: n4 becomes container manager"
+  - "blue: n4 now runs the container manager"
   - "blue: n3 no longer runs the container manager"
   - "n1, n2 are updated in place (list of Consul servers)"
   - "n4 is updated in place (labels; services may move)"

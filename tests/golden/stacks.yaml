@@ -77,7 +77,7 @@ edits:
   other hosts:
     edit: {shop: {services: {web: {deploy: {placement: {constraints: [node.role == worker]}}}}}}
     lines:
-    - tasks of service shop_web move if their host no longer fits (deploy.placement.constraints)
+    - tasks of service shop_web move if their host does not match the new constraints (deploy.placement.constraints)
 
   another mode:
     edit: {shop: {services: {web: {deploy: {mode: global, replicas: null}}}}}

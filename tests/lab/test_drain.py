@@ -126,7 +126,7 @@ def test_what_is_stuck_stops_a_removal_or_is_left_behind_as_the_settings_say(swa
     wait_for("its work back", lambda: running(swarm, "web") == [FIRST])
 
     remove_node(ctx, swarm.node_spec(FIRST, on_stuck=OnStuck.FORCE), record)
-    (line,) = [line for line in swarm.lines if "although not empty (on_stuck: force)" in line]
+    (line,) = [line for line in swarm.lines if "with tasks still running (on_stuck: force)" in line]
     assert "container agent" in line
     assert "web" in line
     assert swarm.docker(FIRST, "info", "--format", "{{.Swarm.LocalNodeState}}") == "inactive"

@@ -165,7 +165,7 @@ def test_last_manager_is_not_demoted(rack: Rack, record: MemoryRecord, parts: Pa
     rack.want([parts.stays], parts.others)
     limits = replace(rack.ctx.fleet.deadlines, boot=1, ssh=2, ready=0, packages=0, engine=0, consul=0, swarm=2)
     short = replace(rack.ctx, fleet=replace(rack.ctx.fleet, deadlines=limits))
-    with pytest.raises(ClusterError, match="is worker in the swarm") as refused:
+    with pytest.raises(ClusterError, match="is a worker of the swarm") as refused:
         ensure_node(short, rack.node_spec(parts.stays, role=Role.WORKER), record)
     assert "quorum" in str(refused.value)
     assert listed(rack, parts.stays)[parts.stays] == "Ready Leader"

@@ -74,7 +74,10 @@ def test_a_stack_of_release_0_2_is_bound_without_a_restart(db: Database) -> None
 def test_it_waits_for_its_host_during_a_reboot_also_if_release_0_2_deployed_it(db: Database) -> None:
     db.unbind()
     db.stack.fleet["pools"]["a"]["reboot"] = "now"
-    assert f"will be down while n2 is drained, waiting for {VOLUME}" in db.stack.preview().expect().output
+    assert (
+        f"will be down while n2 is drained, because its data stays there ({VOLUME})"
+        in db.stack.preview().expect().output
+    )
     with db.keeping_rows():
         db.stack.up().expect()
     assert db.host() == "n2"

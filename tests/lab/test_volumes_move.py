@@ -80,7 +80,7 @@ def test_the_volume_follows_the_placement_with_all_attributes(db: Database) -> N
     assert stack.ssh(source, stale) == "refused"
 
 
-@pytest.mark.parametrize("moment", ["copying volume", "services stopped", "has the verified copy"])
+@pytest.mark.parametrize("moment", ["copying volume", "services stopped", "verified the copy"])
 def test_the_next_update_continues_a_killed_move(db: Database, moment: str) -> None:
     with db.keeping_rows():
         _, target = send_away(db)

@@ -113,7 +113,7 @@ everything:
   - 3. n3 is demoted to worker (3 voters, 2 needed, 1 may fail)
   - n8 joins as worker
   - n6 leaves
-  - n1 becomes container manager
+  - n1 now runs the container manager
   - n5 is declared lost and counts as failed
   - n7 counts as working again
 

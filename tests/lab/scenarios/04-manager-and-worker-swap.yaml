@@ -10,7 +10,7 @@ steps:
     says:
       - "blue: 1. n4 is promoted to manager (4 voters, 3 needed, 1 may fail)"
       - "blue: 2. n3 is demoted to worker (3 voters, 2 needed, 1 may fail)"
-      - "blue: n4 becomes container manager"
+      - "blue: n4 now runs the container manager"
       - "blue: n3 no longer runs the container manager"
     touched: &all
       dev: [FleetPlan]
@@ -31,7 +31,7 @@ steps:
     says:
       - "blue: 1. n3 is promoted to manager (4 voters, 3 needed, 1 may fail)"
       - "blue: 2. n4 is demoted to worker (3 voters, 2 needed, 1 may fail)"
-      - "blue: n3 becomes container manager"
+      - "blue: n3 now runs the container manager"
       - "blue: n4 no longer runs the container manager"
     touched: *all
     order:

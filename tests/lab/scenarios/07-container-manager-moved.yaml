@@ -9,7 +9,7 @@ start:
 steps:
   - edit: {clusters: {blue: {manager: {nodes: [n1, n2, n4]}}}}
     says:
-      - "blue: n4 becomes container manager"
+      - "blue: n4 now runs the container manager"
       - "blue: n3 no longer runs the container manager"
     touched: {dev: [FleetPlan], n3: [ManagerNode], n4: [ManagerNode]}
     order:

@@ -11,7 +11,7 @@ steps:
     says:
       - "blue: 1. n4 is promoted to manager (4 voters, 3 needed, 1 may fail)"
       - "blue: 2. n5 is promoted to manager (5 voters, 3 needed, 2 may fail)"
-      - "blue: n4, n5 become container manager"
+      - "blue: n4, n5 now run the container manager"
     touched: &all
       dev: [FleetPlan]
       n1: [ConsulMember]

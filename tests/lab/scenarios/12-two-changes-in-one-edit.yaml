@@ -15,7 +15,7 @@ steps:
       - "blue: 1. n4 is promoted to manager (4 voters, 3 needed, 1 may fail)"
       - "blue: 2. n3 is demoted to worker (3 voters, 2 needed, 1 may fail)"
       - "blue: n8, n9 leave"
-      - "blue: n4 becomes container manager"
+      - "blue: n4 now runs the container manager"
       - "blue: n3 no longer runs the container manager"
       - "green: 1. n8 joins as manager (2 voters, 2 needed, none may fail)"
       - "green: 2. n9 joins as manager (3 voters, 2 needed, 1 may fail)"

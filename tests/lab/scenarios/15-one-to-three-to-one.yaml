@@ -12,7 +12,7 @@ steps:
     says:
       - "green: 1. n6 is promoted to manager (2 voters, 2 needed, none may fail)"
       - "green: 2. n8 is promoted to manager (3 voters, 2 needed, 1 may fail)"
-      - "green: n6, n8 become container manager"
+      - "green: n6, n8 now run the container manager"
     touched: &all
       dev: [FleetPlan]
       n6: [ConsulMember, SwarmNode, ManagerNode]

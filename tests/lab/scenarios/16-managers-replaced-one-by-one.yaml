@@ -14,7 +14,7 @@ steps:
     says:
       - "blue: 1. n3 is promoted to manager (4 voters, 3 needed, 1 may fail)"
       - "blue: 2. n1 leaves (3 voters, 2 needed, 1 may fail)"
-      - "blue: n3 becomes container manager"
+      - "blue: n3 now runs the container manager"
     touched:
       dev: [FleetPlan]
       n1: chain
@@ -34,7 +34,7 @@ steps:
     says:
       - "blue: 1. n5 is promoted to manager (4 voters, 3 needed, 1 may fail)"
       - "blue: 2. n2 leaves (3 voters, 2 needed, 1 may fail)"
-      - "blue: n5 becomes container manager"
+      - "blue: n5 now runs the container manager"
     touched:
       dev: [FleetPlan]
       n2: chain

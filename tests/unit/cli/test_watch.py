@@ -26,6 +26,11 @@ def test_a_line_is_written_when_a_host_does_something_else() -> None:
     ]
 
 
+def test_a_wait_that_has_ended_does_not_look_like_the_current_step() -> None:
+    host = HostProgress("n4", Phase.RUNS, "HostReady: pool web can spare this host, after 47 s", 50)
+    assert list(_news([host], {})) == ["n4: HostReady: continuing now that pool web can spare this host"]
+
+
 def test_a_long_message_leaves_room_for_the_host_and_the_time(tmp_path) -> None:
     console = Console(width=100)
     with console.capture() as shown:

@@ -130,7 +130,7 @@ def test_a_dead_host_outside_a_cluster_gets_only_a_hold(tmp_path: Path) -> None:
     draft = draft_of(tmp_path, wanted)
     free, engine = heal(draft, status(draft, "n6", "n4"))[::-1]
     assert free.edits == ("n6: is on hold",)
-    assert engine.edits[-1] == "n4: is on hold. Remove `hosts.n4` after its repair"
+    assert engine.edits[-1] == "n4: will be put on hold. Remove `hosts.n4` after its repair"
     assert draft.changes == {
         ("pools", "web", "hosts"): ["n4", "n5", "n7"],
         ("pools", "spare", "hosts"): ["n6", "n8"],

@@ -89,7 +89,7 @@ def test_a_host_that_trusts_only_a_ca_accepts_the_certificate(keys, added, files
 @pytest.mark.parametrize(
     ("file", "variables", "seen", "step"),
     [
-        ("me.pub", {}, "the agent has none of its keys", "ssh-add"),
+        ("me.pub", {}, "the agent holds none of this profile's keys", "ssh-add"),
         ("me.pub", {"SSH_AUTH_SOCK": ""}, "SSH_AUTH_SOCK is not set", "start ssh-agent"),
         ("locked", {"SSH_AUTH_SOCK": "/nowhere"}, "does not answer", "metalswarm:passphrase-test"),
         ("locked", {"METALSWARM_PASSPHRASE_TEST": "wrong-words"}, "cannot be read", "metalswarm:passphrase-test"),

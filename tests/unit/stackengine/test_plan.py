@@ -22,8 +22,8 @@ def node(name, *, admin=True, active=True, address=None):
 
 
 def test_the_first_ring_member_founds_and_the_next_registers():
-    assert decide_seed(FRESH) == Start(None, "founds the ring")
-    assert decide_seed(replace(FRESH, reachable=LIVING)) == Start("10.0.0.2", "registers with n2")
+    assert decide_seed(FRESH) == Start(None, "starting as the first manager node")
+    assert decide_seed(replace(FRESH, reachable=LIVING)) == Start("10.0.0.2", "registering with n2")
 
 
 def test_no_second_ring_while_members_of_the_first_are_recorded():

@@ -74,11 +74,13 @@ def test_who_does_not_answer_is_named_and_left_out_after_the_deadline(monkeypatc
     lines: list[str] = []
     hosts = {"n1": 0.0, **{f"n{number}": 60.0 for number in range(2, 9)}}
     began = time.monotonic()
-    answers = parallel.ask_all(Asking(Run(progress=lines.append)), "all hosts are examined", hosts, answer_after, 0.5)
+    answers = parallel.ask_all(
+        Asking(Run(progress=lines.append)), "all hosts have been checked", hosts, answer_after, 0.5
+    )
     assert answers == {"n1": 0.0}
     assert time.monotonic() - began < 10
     silent = "no answer yet: n2, n3, n4, n5, n6 and 2 more"
-    assert lines[0].startswith(f"waiting until all hosts are examined ({silent}), 0 s of 0 s")
+    assert lines[0].startswith(f"waiting until all hosts have been checked ({silent}), 0 s of 0 s")
     assert lines[-1] == "continuing after 0 s without the missing answers"
 
 
