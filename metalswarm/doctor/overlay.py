@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from metalswarm.advice import on_host
+from metalswarm.advice import on_host, restart_docker
 from metalswarm.context import Context
 from metalswarm.host.firewall import Filter, find_peer, needed_ports, observe_filter, open_advice
 from metalswarm.host.plan import Shortfall
 from metalswarm.settings.spec import ClusterSpec
 from metalswarm.ssh.session import Ssh
+from metalswarm.wait import Pending, wait_until
 
 __all__ = ["End", "check_overlay", "judge_overlay"]
 
@@ -24,6 +25,14 @@ inside() { nsenter --net="$1" ip -o -4 "$2" show dev eth0; }
 link=$(ip -o addr show | awk -v a="$2" '{sub("/.*", "", $4)} $4 == a {print $2; exit}')
 echo $(inside "$1" addr | awk '{sub("/.*", "", $4); print $4; exit}') \\
   $(inside "$1" link | sed 's/.* mtu \\([0-9]*\\) .*/\\1/') $link $(cat "/sys/class/net/$link/mtu")
+"""
+
+# A node that has started before the managers tries them again after a minute.
+_GOSSIP_SECONDS = 90.0
+# Prints "yes" if this node has overlays, and none of them leads to the host with the address $1.
+_LACKS = """
+known=$(for space in /var/run/docker/netns/[0-9]*-*; do nsenter --net="$space" bridge fdb || true; done 2>/dev/null)
+case $known in *" dst $1 "* | '') ;; *) echo yes ;; esac
 """
 
 # Arguments: namespace, address, and payload sizes. Prints the sizes that arrive, up to the first one that does not. The
@@ -74,6 +83,17 @@ def check_overlay(ctx: Context, ssh: Ssh) -> Shortfall | None:
     if source is None or target is None:
         return None
     sizes = ("1", str(source.mtu - _HEADERS))
+
+    def know_each_other() -> bool | Pending:
+        lacking = (one.script(_LACKS, other.filter.address).stdout for one, other in ((peer, target), (ssh, source)))
+        return Pending("Swarm's gossip has not connected them yet", last=False) if any(lacking) else True
+
+    what = f"{source.host} and {target.host} know each other's overlay address"
+    if not wait_until(what, know_each_other, deadline=ctx.run.deadline(_GOSSIP_SECONDS), interval=2):
+        return Shortfall(
+            f"{source.host} and {target.host} do not know each other in the overlay; Swarm's gossip does not work",
+            restart_docker(target.host),
+        )
     arrived = peer.script(_SEND, _SANDBOX, target.address, *sizes).stdout.split()
     return judge_overlay(cluster, source, target, small=sizes[0] in arrived, full=sizes[1] in arrived)
 
