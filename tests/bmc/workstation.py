@@ -27,6 +27,7 @@ case "$1 $2" in
   "stack --show-name") echo prod ;;
   "stack export") cat {folder}/state.json ;;
   config*) cat {folder}/config.json ;;
+  whoami*) echo '{{}}' ;;
 esac
 """
 
