@@ -411,13 +411,13 @@ class _Service:
 
         :raises HostError: it ended, with its last words.
         """
+        log = Path(folder, "service.log")
         with self._lock:
-            if self._process and self._process.poll() is None:
-                return
-            log = Path(folder, "service.log")
-            with log.open("wb") as output:
-                self._process = self._spawn(folder, output)
-        process = self._process
+            if self._process is None or self._process.poll() is not None:
+                with log.open("wb") as output:
+                    self._process = self._spawn(folder, output)
+            # Other callers wait too: only a service that serves has marked the tasks of earlier runs as old.
+            process = self._process
 
         def serves() -> bool | Pending:
             said = log.read_text(errors="replace").strip()
