@@ -281,6 +281,8 @@ def test_added_packages_replace_a_kernel_for_virtual_machines(boot_host: BootHos
     with loop_device(disk) as device:
         # No udev runs here, and this kernel may know no partition tables.
         table = "mount -o bind /dev /host/dev; read_table() { chroot /host partx --update $disk; }"
+        # Nor may it know the file system of the EFI partition. `report` runs once the root is mounted.
+        table += "; report() { sed -i /vfat/d /run/new/etc/fstab; }"
         (ram / "host").mkdir()
         run("mount", "--bind", "/", ram / "host")
         try:
@@ -292,7 +294,7 @@ def test_added_packages_replace_a_kernel_for_virtual_machines(boot_host: BootHos
     assert "bnx2x/bnx2x-e2-7.13.21.0.fw" in after.drivers.firmware
     status = (tmp_path / "apt/status").read_text()
     assert "Package: linux-image-amd64\nStatus: install ok installed" in status
-    assert "-cloud-amd64\nStatus" not in status
+    assert not re.search(r"^Package: linux-image\S*-cloud-amd64$", status, re.MULTILINE)
 
 
 @pytest.mark.parametrize("content", ["a file system", "unknown data"])
