@@ -13,7 +13,7 @@ from metalswarm.rollout.hooks import due_hooks, resume_hooks, run_drained
 from metalswarm.settings.access import Access
 from metalswarm.settings.spec import Moment
 
-__all__ = ["ensure_rebooted"]
+__all__ = ["ensure_rebooted", "reboot_host"]
 
 
 def ensure_rebooted(
@@ -51,10 +51,7 @@ def ensure_rebooted(
             write_note(ssh, RebootNote(label, boot_id))
             run_drained(ctx, access, hooks)
             run.progress(f"{access.host}: rebooting for {label}")
-            run.record(Action(Verb.REBOOT, access.host))
-            facts = ctx.fleet.facts(access.host)
-            with showing_console(ctx, facts.bmc if facts else None):
-                reboot(ctx.ssh, access, deadline=run.deadline(limits.boot))
+            reboot_host(ctx, access)
             write_note(ctx.ssh.connect(access, deadline=run.deadline(limits.ssh)), RebootNote(label))
         return True
     if move is RebootMove.NOTE:
@@ -63,3 +60,14 @@ def ensure_rebooted(
         with disrupt(reasons[0]):
             run_drained(ctx, access, hooks)
     return False
+
+
+def reboot_host(ctx: Context, access: Access) -> None:
+    """Reboot a host and wait for it.
+
+    :raises HostError: TIMEOUT after the deadline `boot`, with the last lines of its console.
+    """
+    ctx.run.record(Action(Verb.REBOOT, access.host))
+    facts = ctx.fleet.facts(access.host)
+    with showing_console(ctx, facts.bmc if facts else None):
+        reboot(ctx.ssh, access, deadline=ctx.run.deadline(ctx.fleet.deadlines.boot))

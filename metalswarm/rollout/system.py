@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-from metalswarm.actions import Action, Verb
 from metalswarm.context import Context
 from metalswarm.docker.package import renew_runtime
 from metalswarm.host.facts import observe_facts
 from metalswarm.host.network import change_network, plan_network
-from metalswarm.host.reboot import reboot
 from metalswarm.host.spec import ReadySpec
 from metalswarm.host.upgrade import is_upgraded, note_upgraded, upgrade_packages
 from metalswarm.locks import Disrupt
-from metalswarm.machine.console_log import showing_console
 from metalswarm.rollout.bios import await_bios, plan_bios, request_bios
+from metalswarm.rollout.reboot import reboot_host
 from metalswarm.settings.access import Access
 from metalswarm.ssh.session import Ssh
 
@@ -48,10 +46,7 @@ def change_system(ctx: Context, access: Access, spec: ReadySpec, *, disrupt: Dis
             why = "its BIOS settings change"
         if why:
             ctx.run.progress(f"{access.host}: rebooting, because {why}")
-            ctx.run.record(Action(Verb.REBOOT, access.host))
-            facts = ctx.fleet.facts(access.host)
-            with showing_console(ctx, facts.bmc if facts else None):
-                reboot(ctx.ssh, access, deadline=ctx.run.deadline(ctx.fleet.deadlines.boot))
+            reboot_host(ctx, access)
         if upgrade:
             renew_runtime(connect(), ctx.run.deadline(ctx.fleet.deadlines.engine))
             note_upgraded(connect(), spec.upgrade)

@@ -29,6 +29,7 @@ __all__ = [
     "Line",
     "Login",
     "Mac",
+    "Mtu",
     "Name",
     "Natural",
     "Port",
@@ -302,6 +303,7 @@ Flag = Annotated[bool, Rules(strict=True)]
 Natural = Annotated[int, Rules(strict=True, ge=0, le=_MOST)]
 Positive = Annotated[int, Rules(strict=True, ge=1, le=_MOST)]
 Port = Annotated[int, Rules(strict=True, ge=1, le=65535)]
+Mtu = Annotated[int, Rules(strict=True, ge=1280, le=9216)]
 Duration = Annotated[
     float,
     Rules(

@@ -23,10 +23,6 @@ class StorageSpec:
     system: DiskSpec
     docker: DiskSpec | None = None
 
-    @property
-    def has_mirror(self) -> bool:
-        return any(disks.count.exactly == 2 for disks in (self.system, self.docker) if disks)
-
     def __str__(self) -> str:
         system = _describe(self.system)
         return f"{system}, with Docker's data on {_describe(self.docker)}" if self.docker else system

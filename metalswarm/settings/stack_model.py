@@ -25,6 +25,7 @@ from metalswarm.settings.fields import (
     LabelValue,
     Line,
     Mac,
+    Mtu,
     Name,
     Natural,
     Positive,
@@ -208,13 +209,10 @@ class StorageModel(Model):
     docker: DiskModel | None = Field(default=None, description="default: Docker's data is on the system's disks")
 
 
-_Mtu = Annotated[int, Rules(strict=True, ge=1280, le=9216)]
-
-
 class VlanModel(Model):
     id: Annotated[int, Rules(strict=True, ge=1, le=4094)]
     subnet: Cidr = Field(description="each host has the same host number here as in its inventory address")
-    mtu: _Mtu | None = Field(default=None, description="default: that of the pool's network")
+    mtu: Mtu | None = Field(default=None, description="default: that of the pool's network")
 
 
 class HostNetworkModel(Model):
@@ -222,7 +220,7 @@ class HostNetworkModel(Model):
 
     nics: NicModel | None = Field(default=None, description="exactly `count` must match; default: the card that booted")
     bond: Bond | None = None
-    mtu: _Mtu = 1500
+    mtu: Mtu = 1500
     vlans: dict[Interface, VlanModel] = Field(default_factory=dict, description="by the name of their interface")
 
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Annotated
 
 from metalswarm.settings.codec import LOCAL
-from metalswarm.settings.fields import Cidr, Flag, Interface, Port, Positive
+from metalswarm.settings.fields import Cidr, Flag, Interface, Mtu, Port, Positive
 from metalswarm.settings.rules import Rules, Setting
 
 __all__ = ["BackupSpec", "Identity", "SwarmSpec"]
@@ -31,7 +31,7 @@ class SwarmSpec(Setting):
     interface: Interface | None = None
     port: Port = 2475
     rebalance: Flag = field(default=False, metadata=LOCAL)
-    mtu: Annotated[int, Rules(strict=True, ge=1280, le=9216)] | None = field(default=None, metadata=LOCAL)
+    mtu: Mtu | None = field(default=None, metadata=LOCAL)
 
 
 @dataclass(frozen=True)

@@ -47,7 +47,7 @@ def authorized_keys(login: SshLogin) -> list[str]:
         if login.uses_agent and "OPENSSH" in login.private:
             # This format has the public key outside of its encryption.
             keys.append(asyncssh.import_public_key(login.private))
-        keys += [_certificate(line).key for line in certificates(login)]
+        keys += [asyncssh.import_certificate(line).key for line in certificates(login)]
         others = [line for line in login.lines if line not in certificates(login)]
         for line in others:
             asyncssh.import_public_key(line.removeprefix(AUTHORITY))
@@ -55,10 +55,6 @@ def authorized_keys(login: SshLogin) -> list[str]:
         name = f"metalswarm:ssh-{login.profile}"
         raise SettingsError([f"{name}: a public key cannot be read: {error}"], next_step=correction(name)) from None
     return list(dict.fromkeys([*(key.export_public_key().decode().strip() for key in keys), *others]))
-
-
-def _certificate(line: str) -> asyncssh.SSHCertificate:
-    return asyncssh.import_certificate(line)
 
 
 @contextlib.asynccontextmanager
@@ -111,7 +107,7 @@ def _is_allowed(pair: asyncssh.SSHKeyPair, lines: Sequence[str]) -> bool:
 
 def _with_certificates(login: SshLogin, pairs: Sequence[asyncssh.SSHKeyPair]) -> list[asyncssh.SSHKeyPair]:
     certified = []
-    for certificate in map(_certificate, certificates(login)):
+    for certificate in map(asyncssh.import_certificate, certificates(login)):
         for pair in (pair for pair in pairs if pair.public_data == certificate.key.public_data):
             certified.append(copy.copy(pair))
             certified[-1].set_certificate(certificate)

@@ -231,12 +231,10 @@ def choose_disks(task: InstallTask, machine: Machine) -> tuple[Disk, list[str]]:
 def _doomed(task: InstallTask, machine: Machine) -> list[str]:
     doomed: dict[str, None] = {}
     for spec in task.wipe:
-        is_system = task.storage is not None and spec == task.storage.system
-        fit = (
-            choose_layout(task.storage, machine.disks)[0]
-            if task.storage and is_system
-            else fitting(spec, machine.disks)
-        )
+        if task.storage and spec == task.storage.system:
+            fit = choose_layout(task.storage, machine.disks)[0]
+        else:
+            fit = fitting(spec, machine.disks)
         if not spec.count.fits(len(fit)):
             raise ValueError(f"{len(fit)} disks fit `wipe: {spec}`; nothing was changed")
         doomed |= {f"/dev/{disk.name}": None for disk in fit}
