@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import ssl
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from types import TracebackType
@@ -238,7 +239,10 @@ class DockerApi:
         self._path = stack.enter_context(self._ssh.tunnel_socket(_SOCKET, _DIAL))
         # Each HTTP connection uses a channel of the SSH connection, so one is enough.
         transport = httpx.HTTPTransport(
-            uds=str(self._path), limits=httpx.Limits(max_connections=1, max_keepalive_connections=1)
+            uds=str(self._path),
+            limits=httpx.Limits(max_connections=1, max_keepalive_connections=1),
+            # The socket has no TLS. By default, httpx would read all public CA certificates for each client.
+            verify=ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT),
         )
         return httpx.Client(transport=transport, base_url="http://docker", timeout=self._timeout)
 

@@ -28,6 +28,7 @@ from metalswarm.ssh.host_key import (
     text_of,
 )
 from metalswarm.ssh.keys import client_keys
+from metalswarm.ssh.login_shell import Shell, Shells
 
 __all__ = [
     "JUMP",
@@ -140,8 +141,6 @@ _OPEN_SECONDS = 15.0
 # Below sshd's default MaxSessions of 10, with one left for a person. Tunnels leave some for commands.
 _SESSIONS = 8
 _TUNNEL_SESSIONS = 5
-# A busy server frees a session some time after its end.
-_FULL_SECONDS = 5.0
 # An empty set ignores the user's known_hosts. An empty value would mean "the default file".
 _NO_KNOWN_HOSTS: tuple[list[str], list[str], list[str]] = ([], [], [])
 
@@ -198,6 +197,8 @@ class Connection:
         # Targets that sshd allows, or refuses only because nothing listens there.
         self._allowed: set[tuple[str, int]] = set()
         self._urgent_session = asyncio.Semaphore(1)
+        self._shells: Shells | None = None
+        self._shells_in_use = 0
         self._users = 0
         self._retired = False
         self._closed = False
@@ -231,10 +232,8 @@ class Connection:
             raise self._refused or Attempt(Verdict.NOT_YET, f"{self.endpoint.shown}: no answer in time") from None
 
     @contextlib.asynccontextmanager
-    async def process(
-        self, command: str, *, tunnel: bool = False, urgent: bool = False
-    ) -> AsyncIterator[asyncssh.SSHClientProcess[bytes]]:
-        """Start a remote process for a shell line, within the session limit. Closed at the end of the block.
+    async def shell(self, *, tunnel: bool = False, urgent: bool = False) -> AsyncIterator[Shell]:
+        """Get a session for one command, within the session limit. Closed at the end of the block.
 
         A lost connection is reopened once, because nothing has been started yet.
 
@@ -242,16 +241,31 @@ class Connection:
         :param urgent: use a reserved session, for ending another process.
         :raises Attempt: the host cannot be reached.
         """
+
+        async def opened(_: asyncssh.SSHClientConnection) -> tuple[Shells, Shell]:
+            shells = self._shells
+            assert shells is not None
+            # In a spare session, an urgent command could start before the process that it has to end.
+            return shells, await (shells.new() if urgent else shells.take(room=self._room))
+
         async with contextlib.AsyncExitStack() as stack:
             if tunnel:
                 await stack.enter_async_context(self._tunnel_sessions)
             await stack.enter_async_context(self._urgent_session if urgent else self._sessions)
-            stack.enter_context(self._use())
-            process = await self._open(lambda connection: _start(connection, command))
+            stack.enter_context(self._use(sessions=1))
+            shells, shell = await self._open(opened)
+            if not tunnel and not urgent:
+                shells.prepare(room=self._room)
             try:
-                yield process
+                yield shell
+                if shell.process.returncode is not None:
+                    shells.note_answer()
             finally:
-                process.close()
+                shell.process.close()
+
+    @property
+    def _room(self) -> int:
+        return max(0, _SESSIONS - self._shells_in_use)
 
     @contextlib.asynccontextmanager
     async def stream(
@@ -284,6 +298,8 @@ class Connection:
     ) -> AsyncIterator[tuple[asyncssh.SSHReader[bytes], asyncssh.SSHWriter[bytes]]]:
         with self._use():
             reader, writer = await self._open(opened)
+            assert self._shells is not None
+            self._shells.note_answer()
             try:
                 yield reader, writer
             finally:
@@ -342,12 +358,14 @@ class Connection:
         raise AssertionError("unreachable")
 
     @contextlib.contextmanager
-    def _use(self) -> Iterator[None]:
+    def _use(self, sessions: int = 0) -> Iterator[None]:
         self._users += 1
+        self._shells_in_use += sessions
         try:
             yield
         finally:
             self._users -= 1
+            self._shells_in_use -= sessions
             self._end_if_unused()
 
     def _end_if_unused(self) -> None:
@@ -411,6 +429,7 @@ class Connection:
         # First contact: from now on only this key is accepted.
         self.host_key = check.seen
         self._connection = connection
+        self._shells = Shells(connection)
         self._allowed.clear()
         return connection
 
@@ -425,15 +444,3 @@ class Connection:
         except Attempt as failed:
             verdict = Verdict.FATAL if failed.verdict is Verdict.FATAL else Verdict.JUMP
             raise Attempt(verdict, f"through {self.through.endpoint.name}: {failed.seen}", failed.next_step) from None
-
-
-async def _start(connection: asyncssh.SSHClientConnection, command: str) -> asyncssh.SSHClientProcess[bytes]:
-    """Open a session for `command`. If the server refuses it, retry for some seconds."""
-    limit = asyncio.get_running_loop().time() + _FULL_SECONDS
-    while True:
-        try:
-            return await connection.create_process(command, encoding=None)
-        except asyncssh.ChannelOpenError:
-            if connection.is_closed() or asyncio.get_running_loop().time() > limit:
-                raise
-            await asyncio.sleep(0.1)

@@ -11,7 +11,7 @@ from pathlib import Path
 import asyncssh
 
 from metalswarm.ssh.connection import Connection
-from metalswarm.ssh.login_shell import NotStarted, ShellStart
+from metalswarm.ssh.login_shell import NotStarted
 from metalswarm.ssh.process import command_line
 
 __all__ = ["Datagrams", "Flow", "RelayEnded"]
@@ -124,12 +124,11 @@ class Datagrams:
         await flow.ended.wait()
 
     async def _serve(self, started: asyncio.Future[asyncssh.SSHWriter[bytes]]) -> None:
-        shell = ShellStart()
-        line = shell.line(command_line(["python3", "-I", "-B", "-c", _PROGRAM.read_text("utf-8")], sudo=False))
+        line = command_line(["python3", "-I", "-B", "-c", _PROGRAM.read_text("utf-8")], sudo=False)
         failure: Exception = RelayEnded("the connection to the jump host was lost", ran=False)
         try:
-            async with self._connection.process(line, tunnel=True) as process:
-                await shell.finish(process)
+            async with self._connection.shell(tunnel=True) as shell:
+                process = await shell.start(line)
                 process.stdin.write(b"close 0\n")
                 while answer := await process.stdout.readline():
                     if not started.done():

@@ -16,7 +16,7 @@ import asyncssh
 
 from metalswarm.settings.access import with_port
 from metalswarm.ssh.connection import Attempt, Connection, describe
-from metalswarm.ssh.login_shell import NotStarted, ShellStart
+from metalswarm.ssh.login_shell import NotStarted, Shell
 
 __all__ = [
     "Completed",
@@ -105,25 +105,25 @@ async def execute(
     :raises NotStarted, Overflow, Vanished, Attempt: as named.
     """
     tag = secrets.token_hex(8)
-    start = ShellStart()
-    line = start.line(command_line(argv, sudo=sudo, tag=tag, seconds=seconds))
+    line = command_line(argv, sudo=sudo, tag=tag, seconds=seconds)
+    shell: Shell | None = None
     try:
-        async with asyncio.timeout(seconds), connection.process(line) as process:
+        async with asyncio.timeout(seconds), connection.shell() as shell:
             try:
-                return await _drain(process, start, stdin, longest)
+                return await _drain(shell, line, stdin, longest)
             except (asyncio.CancelledError, Overflow):
                 # A time-out and a cancelled run both arrive as a cancellation. End the remote process too.
                 await asyncio.shield(asyncio.wait_for(end(connection, tag, sudo), timeout=_KILL_SECONDS))
                 raise
     except TimeoutError:
-        if start.waiting:
+        if shell and shell.waiting:
             raise NotStarted(f"its start-up files did not end within {seconds:.0f} s") from None
         raise
 
 
-async def _drain(
-    process: asyncssh.SSHClientProcess[bytes], start: ShellStart, stdin: bytes | None, longest: int
-) -> Completed:
+async def _drain(shell: Shell, line: str, stdin: bytes | None, longest: int) -> Completed:
+    process = shell.process
+
     async def feed() -> None:
         # A command may end without reading all its input; its exit status tells the result.
         with contextlib.suppress(BrokenPipeError, ConnectionResetError, asyncssh.Error):
@@ -142,8 +142,7 @@ async def _drain(
         return bytes(parts)
 
     try:
-        # Start-up files that read standard input must not get that of the command.
-        await start.finish(process)
+        await shell.start(line)
         async with asyncio.TaskGroup() as group:
             group.create_task(feed())
             out = group.create_task(collect(process.stdout))
@@ -167,7 +166,8 @@ async def end(connection: Connection, tag: str, sudo: bool) -> None:
     """End the processes with this tag; see :func:`command_line`. Does nothing if the host does not answer."""
     with contextlib.suppress(Exception):
         line = command_line(["sh", "-c", _KILL, "TERM"], sudo=sudo, seconds=_KILL_SECONDS)
-        async with connection.process(line, urgent=True) as process:
+        async with connection.shell(urgent=True) as shell:
+            process = await shell.start(line)
             process.stdin.write(f"{_TAG}={tag}\n".encode())
             process.stdin.write_eof()
             await process.wait_closed()
@@ -234,9 +234,8 @@ def to_command(connection: Connection, path: Path, command: str) -> Tunnel:
     """Make a tunnel that connects each client to the standard streams of a shell line on the host."""
 
     async def bridge(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        start = ShellStart()
-        async with connection.process(start.line(command), tunnel=True) as process:
-            await start.finish(process)
+        async with connection.shell(tunnel=True) as shell:
+            process = await shell.start(command)
             tail = asyncio.create_task(_tail(process.stderr))
             try:
                 await both_ways(reader, writer, process.stdout, process.stdin)
