@@ -46,10 +46,13 @@ def observe_marker(ctx: Context, access: Access, *, deadline: Deadline | None = 
         raise
 
 
-def own_power(ctx: Context, bmc: BmcAddress) -> Power | None:
-    """Read the chassis power. None if the BMC does not answer, or may belong to another machine."""
+def own_power(ctx: Context, bmc: BmcAddress, *, deadline: Deadline | None = None) -> Power | None:
+    """Read the chassis power. None if the BMC does not answer, or may belong to another machine.
+
+    :param deadline: default: `deadlines.bmc`.
+    """
     try:
-        with ctx.bmcs.open(bmc, deadline=ctx.run.deadline(ctx.fleet.deadlines.bmc)) as session:
+        with ctx.bmcs.open(bmc, deadline=deadline or ctx.run.deadline(ctx.fleet.deadlines.bmc)) as session:
             return None if other_machine(ctx, bmc, session) else session.power()
     except (BmcError, HostError):
         return None

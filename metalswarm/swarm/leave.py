@@ -382,8 +382,8 @@ class _Leaver:
             return True
         if not self.destroying_cluster or record is None or self.record is None:
             return True
-        still = [name for name, local in self.managers.locals_of(self.managers.names) if _is_in(local, record.swarm)]
-        if not still:
+        others = tuple(name for name in self.managers.names if self.ctx.fencing.known(name) is None)
+        if not any(_is_in(local, record.swarm) for _, local in self.managers.locals_of(others)):
             try:
                 self.record.forget(replacing=record)
             except Cancelled:
