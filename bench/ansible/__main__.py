@@ -1,6 +1,7 @@
 """Benchmark of `pulumi up` against an Ansible playbook, on the same virtual servers in turn (`make bench-ansible`).
 
-`python -m bench.ansible --rounds 1 --only first,label --ours` runs a part, and writes nothing into the documents.
+`python -m bench.ansible --part local --rounds 1 --only first,label --ours` runs a few steps. Only a complete part is
+written into the documents. `.metalswarm/bench-traces` has the time of each round trip.
 """
 
 from __future__ import annotations
@@ -8,100 +9,83 @@ from __future__ import annotations
 import argparse
 import os
 import sys
-import tempfile
-from collections.abc import Collection, Iterator
-from contextlib import closing, contextmanager, nullcontext
-from pathlib import Path
 
-from bench.ansible.hosts import SPEC, BareHosts, check
-from bench.ansible.install import Ansible, ensure_ansible
-from bench.ansible.ours import Ours
-from bench.ansible.report import Measured, report, table, with_summary
-from bench.ansible.service import served
-from bench.ansible.steps import STEPS, Cluster
-from bench.ansible.theirs import Theirs
-from bench.figures import memory_gib, put_section, say
-from lab.api import Lab
+from bench.ansible.install import ensure_ansible
+from bench.ansible.report import distance_table, rack_report, report, table, with_summary
+from bench.ansible.rounds import Player, bare_hosts, measure_destroy, take_turns
+from bench.ansible.steps import RACK_STEPS, STEPS, Cluster
+from bench.figures import markdown, memory_gib, put_section
 from tools.cache import ROOT
 
 ROUNDS = 3
+RACK, DELAY = 20, 40
+_BENCHMARKS = ROOT / "docs" / "benchmarks.md"
+_CORES = os.cpu_count() or 1
 
 
 def main() -> int:
-    arguments, load = _arguments(), os.getloadavg()[0]
-    tools = [None] if arguments.ours else [None, ensure_ansible()]
-    found = [(ansible, Measured()) for ansible in tools]
-    lab = Lab.from_spec(SPEC)
-    lab.down()
-    try:
-        lab.up()
-        hosts = BareHosts(lab)
-        for turn in range(arguments.rounds):
-            for ansible, measured in found[:: -1 if turn % 2 else 1]:
-                hosts.reset()
-                with _tool(lab, ansible) as tool:
-                    play(lab, tool, arguments.only, measured)
-    finally:
-        lab.down()
-    if arguments.ours:
-        return 0
-    (_, ours), (_, theirs) = found
-    sys.stdout.write(table(ours, theirs))
-    if {*arguments.only} == {*STEPS}:
-        text = report(ours, theirs, cores=os.cpu_count() or 1, memory=memory_gib(), load=load)
-        benchmarks, readme = ROOT / "docs" / "benchmarks.md", ROOT / "README.md"
-        put_section(benchmarks, "make bench-ansible", text)
-        readme.write_text(with_summary(readme.read_text(encoding="utf-8"), text), encoding="utf-8")
+    arguments = _arguments()
+    for name, part in _PARTS.items():
+        if arguments.part in (None, name):
+            part(arguments)
     return 0
 
 
-@contextmanager
-def _tool(lab: Lab, ansible: Ansible | None) -> Iterator[Ours | Theirs]:
-    """Prepare a tool for one round: `pulumi up`, or Ansible if it is given."""
-    with tempfile.TemporaryDirectory(prefix="metalswarm-bench-") as folder:
-        if ansible is None:
-            yield Ours(lab, Path(folder, "ours"))
-        else:
-            with closing(Theirs(lab, Path(folder, "theirs"), ansible)) as tool:
-                yield tool
+def _local(arguments: argparse.Namespace) -> None:
+    only, load = [name for name in arguments.only if name in STEPS], os.getloadavg()[0]
+    if not only:
+        return
+    players = [Player()] if arguments.ours else [Player(), Player(ensure_ansible())]
+    with bare_hosts(len(Cluster().hosts)) as hosts:
+        take_turns(hosts, players, STEPS, only=only, rounds=arguments.rounds)
+    if arguments.ours:
+        return
+    ours, theirs = (player.found for player in players)
+    sys.stdout.write(table(ours, theirs))
+    if {*only} == {*STEPS}:
+        text, readme = report(ours, theirs, cores=_CORES, memory=memory_gib(), load=load), ROOT / "README.md"
+        put_section(_BENCHMARKS, "make bench-ansible", text)
+        readme.write_text(with_summary(readme.read_text(encoding="utf-8"), text), encoding="utf-8")
+
+
+def _rack(arguments: argparse.Namespace) -> None:
+    only, destroy = [name for name in arguments.only if name in RACK_STEPS], None
+    far, near = Player(delay=DELAY), Player(delay=0)
+    theirs = None if arguments.ours or not only else Player(ensure_ansible(), DELAY)
+    if only:
+        with bare_hosts(RACK) as hosts:
+            players = [far, near, theirs] if theirs else [far, near]
+            take_turns(hosts, players, RACK_STEPS, only=only, rounds=arguments.rounds)
+        sys.stdout.write(distance_table(far.found, near.found))
+    if theirs:
+        sys.stdout.write(table(far.found, theirs.found, RACK_STEPS))
+    if "destroy" in arguments.only:
+        with bare_hosts(len(Cluster().hosts)) as hosts:
+            destroy = measure_destroy(hosts, arguments.rounds)
+        sys.stdout.write(markdown([destroy]))
+    if theirs and destroy and {*only} == {*RACK_STEPS}:
+        text = rack_report(far.found, near.found, theirs.found, destroy, hosts=RACK, delay=DELAY, cores=_CORES)
+        put_section(_BENCHMARKS, "make bench-ansible, rack", text)
+
+
+_PARTS = {"local": _local, "rack": _rack}
+_NAMES = (*STEPS, "destroy")
 
 
 def _arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m bench.ansible", description=__doc__)
+    parser.add_argument("--part", choices=_PARTS, help="default: both")
     parser.add_argument("--rounds", type=int, default=ROUNDS, help=f"default: {ROUNDS}")
-    parser.add_argument("--only", type=_steps, default=tuple(STEPS), help=f"some of {','.join(STEPS)}; default: all")
+    parser.add_argument("--only", type=_steps, default=_NAMES, help=f"some of {','.join(_NAMES)}; default: all")
     parser.add_argument("--ours", action="store_true", help="leave Ansible out")
     return parser.parse_args()
 
 
 def _steps(text: str) -> tuple[str, ...]:
     names = tuple(text.split(","))
-    if unknown := [name for name in names if name not in STEPS]:
-        raise argparse.ArgumentTypeError(f"{','.join(unknown)}: allowed are {','.join(STEPS)}")
+    if unknown := [name for name in names if name not in _NAMES]:
+        raise argparse.ArgumentTypeError(f"{','.join(unknown)}: allowed are {','.join(_NAMES)}")
     return names
-
-
-def play(lab: Lab, tool: Ours | Theirs, only: Collection[str], found: Measured) -> None:
-    """Measure the steps in `only` on bare hosts, one after the other. Changes of other steps are applied before."""
-    wanted = {STEPS[name].against or name for name in only} if isinstance(tool, Theirs) else only
-    cluster, applied = Cluster(), None
-    tool.load(cluster)
-    for name, step in STEPS.items():
-        before, cluster = cluster, step.change(cluster)
-        if name not in wanted:
-            continue
-        if name != "first" and applied != before:
-            tool.apply(before)
-        with served(lab, before) if step.served else nullcontext() as requests:
-            seconds = tool.apply(cluster, step)
-        applied = cluster
-        check(lab, cluster, tool)
-        found.seconds.setdefault(name, []).append(seconds)
-        say(f"{tool.name}: {step.title}: {seconds:.1f} s")
-        if requests:
-            found.sent += requests.sent
-            found.failed += requests.failed
-            say(f"{tool.name}: {requests.failed} of {requests.sent} requests failed")
 
 
 if __name__ == "__main__":

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+from collections import Counter
 from pathlib import Path
 from typing import Any
 
@@ -22,7 +24,13 @@ class Ours:
         self._stack = LabStack(folder, pulumi(), lab, _document(lab))
         # The hosts have a system, which stays.
         self._stack.inventory["defaults"]["blank"] = False
-        self._stack.project.environment["PULUMI_RUN_PROGRAM"] = "true"  # as in .envrc
+        self._trace = folder / "round-trips.tsv"
+        path = [str(Path(__file__).with_name("trace")), self._stack.project.variables.get("PYTHONPATH", "")]
+        self._stack.project.environment |= {
+            "PULUMI_RUN_PROGRAM": "true",  # as in .envrc
+            "PYTHONPATH": os.pathsep.join(filter(None, path)),
+            "BENCH_TRACE": str(self._trace),
+        }
 
     def load(self, cluster: Cluster) -> None:
         """Load the program into memory with a preview, which contacts no host."""
@@ -32,7 +40,24 @@ class Ours:
     def apply(self, cluster: Cluster, step: Step | None = None) -> float:
         """Run `pulumi up`, and return its seconds."""
         self._want(cluster)
-        return self._stack.up(*(step.options if step else ())).expect().seconds
+        self._trace.write_text("")
+        return self._stack.up(*(step.options if step else ()), timeout=1800).expect().seconds
+
+    def destroy(self) -> float:
+        """Run `pulumi destroy`, and return its seconds."""
+        self._trace.write_text("")
+        return self._stack.destroy().expect().seconds
+
+    def trace(self) -> str:
+        """Return the round trips of the last run, a line each: time, host, number and purpose."""
+        return self._trace.read_text()
+
+    def round_trips(self) -> Counter[str]:
+        """Count the round trips of the last run by host."""
+        found: Counter[str] = Counter()
+        for _, host, count, _ in (line.split("\t") for line in self.trace().splitlines()):
+            found[host] += int(count)
+        return found
 
     def _want(self, cluster: Cluster) -> None:
         fleet = self._stack.fleet

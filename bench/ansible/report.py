@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import statistics
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from bench.ansible.install import CORE
-from bench.ansible.steps import STEPS
-from bench.figures import table_of
+from bench.ansible.steps import RACK_STEPS, STEPS, Step
+from bench.figures import Figure, markdown, table_of
 
-__all__ = ["SUMMARY", "Measured", "report", "summary", "table", "with_summary"]
+__all__ = ["SUMMARY", "Measured", "distance_table", "rack_report", "report", "summary", "table", "with_summary"]
 
 
 @dataclass
@@ -18,6 +18,7 @@ class Measured:
     """Results of one tool.
 
     :ivar seconds: of each step in each round.
+    :ivar round_trips: of each step in its last round: those of each host of the cluster.
     :ivar sent: requests to the service that runs while engines restart.
     :ivar failed: those that nobody has answered.
     """
@@ -25,6 +26,7 @@ class Measured:
     seconds: dict[str, list[float]] = field(default_factory=dict)
     sent: int = 0
     failed: int = 0
+    round_trips: dict[str, list[int]] = field(default_factory=dict)
 
 
 _TEXT = """## Comparison with Ansible
@@ -63,18 +65,76 @@ def report(ours: Measured, theirs: Measured, *, cores: int, memory: int, load: f
     )
 
 
-def table(ours: Measured, theirs: Measured, *, goals: bool = True) -> str:
+def table(ours: Measured, theirs: Measured, steps: Mapping[str, Step] = STEPS, *, goals: bool = True) -> str:
     """Make a table with one line for each measured step.
 
     :param goals: add each step's goal and whether it was met, which the manual leaves out.
     """
     rows = [["step", "`pulumi up`", "range", "Ansible", "range", "Ansible / `pulumi up`", "goal", "met"]]
-    for name, step in STEPS.items():
+    for name, step in steps.items():
         if name in ours.seconds:
             mine, others = ours.seconds[name], theirs.seconds[step.against or name]
             ratio = statistics.median(others) / statistics.median(mine)
             met = "yes" if ratio >= step.goal else "**no**"
             rows.append([step.title, *_times(mine), *_times(others), f"{ratio:.1f}", f"at least {step.goal:g}", met])
+    return table_of(rows if goals else [row[:-2] for row in rows])
+
+
+_RACK = """## A rack behind a VPN
+
+Measured with `make bench-ansible` as above, but with {hosts} hosts and a round trip of {delay} ms from the
+workstation. Medians of {rounds}:
+
+{ansible}
+The same updates, against a round trip of 0 ms:
+
+{distance}
+- vde's `wirefilter` delays all connections to the hosts. The hosts reach each other and their mirror without a delay,
+  and the BMCs have none.
+- All hosts share the {cores} cores, so part of the delay is hidden while other hosts work.
+- A host's *round trips* are its logins, commands and API requests, and the channels for them. They are sequential on a
+  worker. The busiest host is a manager, which answers for several hosts at once. Polls add some under load.
+
+`pulumi destroy` of five hosts, without a delay:
+
+{destroy}"""
+
+
+def rack_report(
+    far: Measured, near: Measured, theirs: Measured, destroy: Figure, *, hosts: int, delay: int, cores: int
+) -> str:
+    """Write the section of docs/benchmarks.md about the rack.
+
+    :param far, near: `pulumi up` with and without the delay.
+    """
+    rounds = len(far.seconds["first"])
+    return _RACK.format(
+        hosts=hosts,
+        delay=delay,
+        cores=cores,
+        rounds=f"{rounds} rounds" if rounds > 1 else "1 round",
+        ansible=table(far, theirs, RACK_STEPS, goals=False),
+        distance=distance_table(far, near, goals=False),
+        destroy=markdown([destroy], goals=False),
+    )
+
+
+def distance_table(far: Measured, near: Measured, *, goals: bool = True) -> str:
+    """Make a table of each step's time with and without the delay, and its round trips."""
+    rows = [["step", "with delay", "without", "ratio", "round trips: median host", "busiest host", "goal", "met"]]
+    for name, seconds in far.seconds.items():
+        figure, trips = Figure(RACK_STEPS[name].title, seconds, near.seconds[name], 1.25, 2), far.round_trips[name]
+        rows.append(
+            [
+                figure.title,
+                *(_times(each)[0] for each in (figure.measured, figure.against)),
+                f"{figure.ratio:.2f}",
+                str(statistics.median_low(trips)),
+                str(max(trips)),
+                figure.rule(),
+                "yes" if figure.met else "**no**",
+            ]
+        )
     return table_of(rows if goals else [row[:-2] for row in rows])
 
 
@@ -89,7 +149,8 @@ SUMMARY = "`pulumi up` turns five bare hosts into a swarm "
 def summary(benchmarks: str) -> str:
     """Repeat two rows of docs/benchmarks.md as a paragraph of one line."""
     rows = [line.strip("| ").split(" | ") for line in benchmarks.splitlines()]
-    ratios = {row[0]: row[5] for row in rows if len(row) == 6}
+    # Reversed, because the rack's table follows with the same titles.
+    ratios = {row[0]: row[5] for row in reversed(rows) if len(row) == 6}
     first, none = (ratios[STEPS[name].title] for name in ("first", "none"))
     return (
         f"{SUMMARY}{first} times as fast as an Ansible playbook. "

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 
-__all__ = ["MANAGERS", "STEPS", "Cluster", "Step"]
+__all__ = ["MANAGERS", "RACK_STEPS", "STEPS", "Cluster", "Step"]
 
 MANAGERS = ("n1", "n2", "n3")
 
@@ -22,6 +22,15 @@ class Cluster:
     pools: Mapping[str, tuple[str, ...]] = field(default_factory=lambda: {"web": ("n4", "n5"), "app": ()})
     labels: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     log_size: str = "10m"
+
+    @classmethod
+    def of(cls, hosts: int) -> Cluster:
+        """Describe a cluster with that many hosts."""
+        return cls({"web": tuple(f"n{number}" for number in range(len(MANAGERS) + 1, hosts + 1)), "app": ()})
+
+    def grown(self) -> Cluster:
+        """Add the next host as a worker."""
+        return replace(self, pools={**self.pools, "app": (f"n{len(self.hosts) + 1}",)})
 
     @property
     def workers(self) -> tuple[str, ...]:
@@ -60,7 +69,7 @@ STEPS = {
     "first": Step("five bare hosts to a swarm", 2),
     "none": Step("no change: `up`", 15),
     "refresh": Step("no change: `up --refresh`", 8, options=("--refresh",), against="none"),
-    "worker": Step("one more worker", 4, lambda cluster: replace(cluster, pools={**cluster.pools, "app": ("n6",)})),
+    "worker": Step("one more worker", 4, Cluster.grown),
     "label": Step("one label", 15, lambda cluster: replace(cluster, labels={"n4": {"disk": "ssd"}})),
     "daemon": Step(
         "one setting in daemon.json, 6 hosts in batches",
@@ -69,4 +78,9 @@ STEPS = {
         served=True,
     ),
     "remove": Step("a worker removed", 3, lambda cluster: replace(cluster, pools={**cluster.pools, "app": ()})),
+}
+
+RACK_STEPS = {
+    **{name: STEPS[name] for name in ("first", "none", "refresh", "worker", "label")},
+    "first": Step("bare hosts to a swarm", 2),
 }

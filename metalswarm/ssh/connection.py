@@ -29,6 +29,7 @@ from metalswarm.ssh.host_key import (
 )
 from metalswarm.ssh.keys import client_keys
 from metalswarm.ssh.login_shell import Shell, Shells
+from metalswarm.ssh.trace import LOGIN, note_round_trips
 
 __all__ = [
     "JUMP",
@@ -297,6 +298,7 @@ class Connection:
         ],
     ) -> AsyncIterator[tuple[asyncssh.SSHReader[bytes], asyncssh.SSHWriter[bytes]]]:
         with self._use():
+            note_round_trips(self.endpoint.name, 1, "forwarded connection")
             reader, writer = await self._open(opened)
             assert self._shells is not None
             self._shells.note_answer()
@@ -429,7 +431,8 @@ class Connection:
         # First contact: from now on only this key is accepted.
         self.host_key = check.seen
         self._connection = connection
-        self._shells = Shells(connection)
+        self._shells = Shells(connection, endpoint.name)
+        note_round_trips(endpoint.name, LOGIN, "login")
         self._allowed.clear()
         return connection
 

@@ -10,6 +10,8 @@ from collections import deque
 
 import asyncssh
 
+from metalswarm.ssh.trace import note_round_trips
+
 __all__ = ["NotStarted", "Shell", "Shells"]
 
 
@@ -82,8 +84,9 @@ class Shell:
 class Shells:
     """Sessions of one connection. Spare ones open while a command runs, so the next command takes one round trip."""
 
-    def __init__(self, connection: asyncssh.SSHClientConnection) -> None:
+    def __init__(self, connection: asyncssh.SSHClientConnection, host: str) -> None:
         self._connection = connection
+        self._host = host
         self._spare: deque[asyncio.Task[Shell | None]] = deque()
         self._most = _SPARE
         self._answered = time.monotonic()
@@ -106,6 +109,7 @@ class Shells:
 
     async def new(self) -> Shell:
         """Open a session. If the server refuses it, retry for some seconds."""
+        note_round_trips(self._host, 2, "session")
         limit = time.monotonic() + _FULL_SECONDS
         while True:
             try:

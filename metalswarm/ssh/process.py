@@ -17,6 +17,7 @@ import asyncssh
 from metalswarm.settings.access import with_port
 from metalswarm.ssh.connection import Attempt, Connection, describe
 from metalswarm.ssh.login_shell import NotStarted, Shell
+from metalswarm.ssh.trace import note_round_trips
 
 __all__ = [
     "Completed",
@@ -238,7 +239,7 @@ def to_command(connection: Connection, path: Path, command: str) -> Tunnel:
             process = await shell.start(command)
             tail = asyncio.create_task(_tail(process.stderr))
             try:
-                await both_ways(reader, writer, process.stdout, process.stdin)
+                await both_ways(reader, writer, process.stdout, process.stdin, connection.endpoint.name)
                 async with asyncio.timeout(_EXIT_SECONDS):
                     await process.wait_closed()
                     errors = await tail
@@ -263,7 +264,7 @@ def to_socket(connection: Connection, path: Path, socket: str, command: str) -> 
     async def bridge(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
             async with connection.socket(socket) as (far_reader, far_writer):
-                await both_ways(reader, writer, far_reader, far_writer)
+                await both_ways(reader, writer, far_reader, far_writer, connection.endpoint.name)
         except asyncssh.ChannelOpenError:
             await by_command.bridge(reader, writer)
 
@@ -276,7 +277,7 @@ def to_port(connection: Connection, path: Path, address: str, port: int) -> Tunn
     async def bridge(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
             async with connection.stream(address, port) as (far_reader, far_writer):
-                await both_ways(reader, writer, far_reader, far_writer)
+                await both_ways(reader, writer, far_reader, far_writer, connection.endpoint.name)
         except asyncssh.ChannelOpenError as error:
             raise ConnectionError(f"the host cannot connect to {with_port(address, port)}: {error.reason}") from None
 
@@ -288,21 +289,29 @@ async def both_ways(
     near_writer: asyncio.StreamWriter,
     far_reader: asyncssh.SSHReader[bytes],
     far_writer: asyncssh.SSHWriter[bytes],
+    host: str,
 ) -> None:
     """Copy both directions until the far side ends. If only the near side ends, still copy the answer.
 
     The caller closes the near side after it has recorded the far side's error, which the client can then read.
     """
+    asked = False
 
     async def outwards() -> None:
+        nonlocal asked
         with contextlib.suppress(BrokenPipeError, ConnectionResetError):
             while chunk := await near_reader.read(_CHUNK):
+                asked = True
                 far_writer.write(chunk)
                 await far_writer.drain()
             far_writer.write_eof()
 
     async def inwards() -> None:
+        nonlocal asked
         while chunk := await far_reader.read(_CHUNK):
+            if asked:
+                asked = False
+                note_round_trips(host, 1, "request")
             near_writer.write(chunk)
             await near_writer.drain()
 

@@ -22,6 +22,7 @@ from metalswarm.ssh.connection import Attempt, Connection
 from metalswarm.ssh.login_shell import NotStarted
 from metalswarm.ssh.loop import LoopThread
 from metalswarm.ssh.process import OUTPUT_LIMIT, Completed, Overflow, Vanished, command_line, end, execute
+from metalswarm.ssh.trace import note_round_trips
 from metalswarm.wait import Run
 
 __all__ = ["ABSENT", "LOADER", "READ", "REMOVE", "WRITE", "File", "Ssh"]
@@ -317,6 +318,7 @@ class Ssh:
         longest: int = OUTPUT_LIMIT,
     ) -> Completed:
         host = self.access.host
+        note_round_trips(host, 1, shown)
         try:
             done = self._call(
                 execute(self._connection, argv, sudo=self._sudo, stdin=stdin, seconds=timeout, longest=longest)

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from bench.ansible.report import SUMMARY, Measured, report, summary, table, with_summary
+from bench.ansible.report import SUMMARY, Measured, distance_table, rack_report, report, summary, table, with_summary
 from bench.ansible.steps import STEPS, Cluster
+from bench.figures import Figure
 from tools.cache import ROOT
 
 SECONDS = {name: [8.0, 9.0, 30.0] for name in STEPS}
@@ -67,3 +68,24 @@ def test_each_step_changes_what_its_title_says():
         "daemon": (True, 6),
         "remove": (True, 5),
     }
+
+
+FAR = Measured({"first": [100.0], "none": [7.1]}, round_trips={"first": [900, 120, 130, 125], "none": [0, 0]})
+NEAR = Measured({"first": [80.0], "none": [4.0]})
+
+
+def test_the_delay_may_cost_a_quarter_and_two_seconds():
+    first, none = distance_table(FAR, NEAR).splitlines()[2:]
+    assert first == "| bare hosts to a swarm | 100.0 s | 80.0 s | 1.25 | 125 | 900 | at most 1.25 x + 2 s | yes |"
+    assert none.endswith("| **no** |")
+
+
+def test_the_summary_is_about_the_five_hosts_also_when_the_rack_follows():
+    local = report(OURS, THEIRS, cores=2, memory=24, load=0.5)
+    rack = rack_report(FAR, NEAR, THEIRS, Figure("destroy", [9.0], [8.0], 1.5), hosts=20, delay=40, cores=2)
+    assert summary(local + rack) == summary(local)
+
+
+def test_a_larger_cluster_grows_by_its_next_host():
+    assert Cluster.of(5) == Cluster()
+    assert Cluster.of(20).grown().hosts == tuple(f"n{number}" for number in range(1, 22))
