@@ -18,7 +18,14 @@ __all__ = ["app"]
 
 app = typer.Typer()
 
-_LABELS = {"bmc": "BMC", "boot": "boot override", "ssh": "SSH"}
+_LABELS = {
+    "bmc": "BMC",
+    "session": "login",
+    "suites": "ciphers",
+    "boot": "boot override",
+    "ssh": "SSH",
+    "lock": "package lock",
+}
 
 
 @app.command()
@@ -93,3 +100,5 @@ def _print(found: Report, stack: str | None) -> None:
             if finding.next_step and not finding.ignored:
                 step = naming_stack(finding.next_step, stack) if stack else finding.next_step
                 console.print(f"  next: {step}", soft_wrap=True)
+    if not any(host.findings for _, host in hosts):
+        console.print("\nNo problems found.")

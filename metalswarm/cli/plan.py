@@ -171,7 +171,7 @@ def _preview(folder: Path, stack: str) -> Preview:
 
 def _plain(found: Preview) -> Iterator[str]:
     yield from (f"warning: {text}" for text in found.warnings)
-    yield from (f"refused: {text}" for text in found.refusals)
+    yield from (text if text.startswith("configuration refused") else f"refused: {text}" for text in found.refusals)
     yield from found.report.lines
     yield from (f"{one.operation} {one.type} {one.name}" for one in found.others)
     if not (found.refusals or found.report.lines or found.others):

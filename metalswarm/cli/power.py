@@ -42,7 +42,7 @@ _HARD_QUESTION = "Cut the power of {host} without a shutdown?"
 @app.command()
 def power(
     host: Annotated[str, typer.Argument(help="Host in the inventory.")],
-    action: Annotated[Action, typer.Argument(metavar="ACTION", help="status, on, off, cycle or identify.")],
+    action: Annotated[Action, typer.Argument(metavar="action", help="status, on, off, cycle or identify.")],
     yes: Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")] = False,
     force: Annotated[bool, typer.Option("--force", help="Skip the checks of owner, quorum and boot device.")] = False,
     hard: Annotated[bool, typer.Option("--hard", help="With off: cut the power at once, for a hung host.")] = False,

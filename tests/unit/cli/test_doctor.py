@@ -58,7 +58,10 @@ def test_all_well(asked) -> None:
     done = CliRunner().invoke(doctor.app, ["n2", "n10", "--stack", "prod"])
     assert done.exit_code == 0, done.output
     head, first, second, *skipped = done.output.splitlines()
-    assert head.split() == ["host", "BMC", *CHECKS[1:6], "boot", "override", "SSH", "disk", "clock", "lock", "hardware"]
+    assert " ".join(head.split()) == (
+        "host BMC login ciphers privilege firmware power boot override SSH disk clock package lock hardware"
+    )
+    assert skipped[-1] == "No problems found."
     assert (first.split()[0], second.split()[0]) == ("n2", "n10")
     assert skipped[0] == "n2: SSH: untouched: on hold: [RMA]"
     assert (seen["names"], seen["stack"]) == (["n2", "n10"], "prod")
@@ -72,6 +75,7 @@ def test_findings_are_told_with_their_cures_and_by_the_exit_code(asked) -> None:
     ignored = CliRunner().invoke(doctor.app, ["--ignore", "cipher-0"])
     assert ignored.exit_code == 0
     assert "n2: it accepts cipher suite 0 [ignored]" in ignored.output
+    assert "No problems" not in done.output + ignored.output
 
 
 def test_one_document_for_a_machine(asked) -> None:
