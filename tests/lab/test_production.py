@@ -1,9 +1,11 @@
 """Two emulated servers with mirrored disks, an LACP bond, a VLAN and Secure Boot. The tests build on each other."""
 
 import json
+import re
 import shutil
 import subprocess
 import urllib.request
+from ipaddress import ip_address, ip_network
 
 import pytest
 import yaml
@@ -131,7 +133,7 @@ def test_overlays_have_the_mtu_and_one_is_encrypted(stack):
     inside = "docker exec $(docker ps -q --filter name=shop_web)"
     addresses = stack.ssh("n2", f"{inside} ip -o -4 address")
     subnet = json.loads(stack.ssh("n1", "docker network inspect shop_private"))[0]["IPAM"]["Config"][0]["Subnet"]
-    (other,) = [word.split("/")[0] for word in addresses.split() if word.startswith(subnet.rpartition(".")[0] + ".")]
+    (other,) = [one for one in re.findall(r"inet ([\d.]+)", addresses) if ip_address(one) in ip_network(subnet)]
     stack.ssh("n1", f"{inside} ping -c 3 -s 8800 {other}")
     counters = stack.ssh("n1", "ip -s xfrm state | awk '/\\(packets\\)$/ {print $2 + 0}' | sort -n | tail -n 1")
     assert int(counters) >= 3
