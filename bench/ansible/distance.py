@@ -32,7 +32,7 @@ def distance(spec: LabSpec, milliseconds: int) -> Iterator[None]:
     near, far, own = f"{spec.interface}-n", f"{spec.interface}-f", str(spec.mirror_address + 1)
     wire = f"dpipe vde_plug tap://{near} = wirefilter -d {milliseconds / 2} = vde_plug tap://{far}"
     with ExitStack() as undo:
-        process = undo.enter_context(subprocess.Popen(wire.split(), stdin=subprocess.DEVNULL, start_new_session=True))
+        process = undo.enter_context(subprocess.Popen(wire.split(), stdin=subprocess.DEVNULL, process_group=0))
         # The interfaces and their route end with these processes.
         undo.callback(os.killpg, process.pid, signal.SIGKILL)
         wait_for("the wire has both ends", lambda: {near, far} <= {name for _, name in socket.if_nameindex()})

@@ -113,7 +113,7 @@ def ensure_member(ctx: Context, spec: MemberSpec, *, disrupt: Disrupt = at_once)
     secrets = spec.secrets(ctx)
     files = observe_files(ssh)
     refuse_foreign(ssh, files)
-    if not spec.server:
+    if files.raft and not spec.server:
         step_down(ctx, spec, ssh)
         files = observe_files(ssh)
     expect = len(dialable_servers(ctx, spec))

@@ -279,9 +279,6 @@ def tls_context(authority: Authority, *, with_certificate: bool) -> ssl.SSLConte
     return context
 
 
-_EDITED = '[ -e "$1" ] && ! cmp -s "$1" "$2"'
-
-
 def observe_engine(ctx: Context, access: Access) -> EngineStatus:
     """Read the state of a host's engine.
 
@@ -291,17 +288,18 @@ def observe_engine(ctx: Context, access: Access) -> EngineStatus:
     unit = observe_unit(ssh, paths.UNIT)
     if unit.load == "not-found":
         return EngineStatus(installed=False, active=False)
-    certificate, not_after = _certificate_seen(ssh)
-    drained = ssh.read(DRAINED_NOTE) is not None
-    # Without our copy, Metalswarm has not written the file.
-    edited = ssh.run(["sh", "-c", _EDITED, "sh", paths.WRITTEN, paths.DAEMON_JSON], check=False).rc == 0
+    pem, note, written, found = ssh.read_all(
+        f"{TLS_DIRECTORY}/cert.pem", DRAINED_NOTE, paths.WRITTEN, paths.DAEMON_JSON
+    )
+    certificate, not_after = _certificate_seen(pem)
     seen = EngineStatus(
         installed=True,
         active=unit.up,
         certificate=certificate,
         not_after=not_after,
-        drained=drained,
-        edited=edited,
+        drained=note is not None,
+        # Without our copy, Metalswarm has not written the file.
+        edited=written is not None and written != found,
     )
     if not unit.up:
         return seen
@@ -337,8 +335,7 @@ def in_swarm(ssh: Ssh, spec: EngineSpec) -> bool:
     return ssh.read(f"{folder}/docker-state.json") is not None
 
 
-def _certificate_seen(ssh: Ssh) -> tuple[str | None, str | None]:
-    content = ssh.read(f"{TLS_DIRECTORY}/cert.pem")
+def _certificate_seen(content: bytes | None) -> tuple[str | None, str | None]:
     try:
         certificate = x509.load_pem_x509_certificate(content or b"")
     except ValueError:
