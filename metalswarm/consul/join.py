@@ -114,7 +114,7 @@ def ensure_member(ctx: Context, spec: MemberSpec, *, disrupt: Disrupt = at_once)
     files = observe_files(ssh)
     refuse_foreign(ssh, files)
     if files.raft and not spec.server:
-        step_down(ctx, spec, ssh)
+        step_down(ctx, spec)
         files = observe_files(ssh)
     expect = len(dialable_servers(ctx, spec))
     reached = rotate(ctx, spec, ssh, files)

@@ -71,10 +71,8 @@ def remove_member(
         _clear(ctx, ssh)
 
 
-def step_down(ctx: Context, spec: MemberSpec, ssh: Ssh) -> None:
-    """Remove a server from Raft if the host should be a client. Do nothing if it has no Raft data."""
-    if not observe_files(ssh).raft:
-        return
+def step_down(ctx: Context, spec: MemberSpec) -> None:
+    """Remove a server from Raft, because its host should be a client."""
     ctx.run.record(Action(Verb.RESTART_CONSUL, spec.host))
     remove_member(ctx, replace(spec, server=True), destroying_cluster=False)
 

@@ -143,7 +143,8 @@ async def _drain(shell: Shell, line: str, stdin: bytes | None, longest: int) -> 
         return bytes(parts)
 
     try:
-        await shell.start(line)
+        # The empty line proves that the exit status is the command's. Without a reader, the command does not run.
+        await shell.start(f"echo && {line}")
         async with asyncio.TaskGroup() as group:
             group.create_task(feed())
             out = group.create_task(collect(process.stdout))
@@ -158,8 +159,10 @@ async def _drain(shell: Shell, line: str, stdin: bytes | None, longest: int) -> 
         raise Vanished(str(error)) from None
     if process.exit_status is None and process.exit_signal is None:
         raise Vanished("the host closed the channel without an exit status")
+    if not out.result():
+        raise Vanished("the host ended the login shell")
     rc = -1 if process.exit_signal is not None or process.exit_status is None else process.exit_status
-    raw = out.result()
+    raw = out.result()[1:]
     return Completed(rc, raw.decode("utf-8", "replace"), err.result().decode("utf-8", "replace"), raw)
 
 

@@ -43,12 +43,11 @@ exec cat -- "$1"
 """
 
 # Prints of each file its size and a line break, then its content; of a missing one only "-" and a line break.
+# Both come from the open file, because another one may replace it meanwhile.
 _READ_ALL = """
 for path; do
   if [ -e "$path" ] || [ -L "$path" ]; then
-    size=$(stat -Lc %s -- "$path")
-    echo "$size"
-    head -c "$size" -- "$path"
+    { size=$(stat -Lc %s /dev/stdin); echo "$size"; head -c "$size"; } <"$path"
   else
     echo -
   fi

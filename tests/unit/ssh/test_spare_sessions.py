@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from metalswarm.errors import HostError, HostFault
 from metalswarm.ssh import login_shell
 from metalswarm.ssh.pool import SshPool
 from metalswarm.wait import Run
@@ -70,6 +71,13 @@ def test_a_spare_shell_that_was_ended_is_not_used(ssh, own):
     wait_for("sshd has seen their end", lambda: not any(Path(f"/proc/{pid}").exists() for pid in before))
     ssh.check_forwarding(own.port)  # one round trip, in which the news arrives
     assert ssh.run(["echo", "here"]).stdout == "here\n"
+
+
+def test_the_status_of_a_shell_that_ends_before_its_command_is_no_result(ssh, monkeypatch):
+    monkeypatch.setattr(login_shell, "_AWAIT", 'echo "$0" >&2; echo "$0"; read -r line; exit 1')
+    with pytest.raises(HostError, match="ended the login shell") as caught:
+        ssh.run(["test", "-e", "/"], check=False)
+    assert caught.value.fault is HostFault.UNREACHABLE
 
 
 def test_no_shell_outlives_the_connection(own):

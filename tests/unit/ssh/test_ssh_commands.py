@@ -174,3 +174,10 @@ def test_a_lost_connection_ends_no_other_process(sshd: Sshd) -> None:
     script = f'kill() {{ echo "$3"; }}; {_KILL}'
     done = subprocess.run(["sh", "-c", script, "TERM"], stdin=subprocess.DEVNULL, capture_output=True, check=True)
     assert done.stdout == b""
+
+
+def test_several_files_are_read_whole_in_one_command(ssh: Ssh, tmp_path: Path) -> None:
+    contents = {"lines": b"3\n-\n", "empty": b"", "last": b"\xff" * 70_000}
+    for name, content in contents.items():
+        (tmp_path / name).write_bytes(content)
+    assert ssh.read_all(*(str(tmp_path / name) for name in ("missing", *contents))) == [None, *contents.values()]
