@@ -114,7 +114,7 @@ def test_a_service_moves_to_another_interface(stack: LabStack) -> None:
     said = stack.preview().expect().output
     assert "n1 gets dnsmasq, and adds the boot loader to your DHCP server's answers on rack3" in said
     stack.up().expect()
-    assert stack.ssh("n1", f"cd {FOLDER}; ls -d *.*").split() == ["metalswarm.dev.eth0", "metalswarm.dev.rack3"]
+    assert stack.ssh("n1", f"cd {FOLDER}; ls -d *.*/").split() == ["metalswarm.dev.eth0/", "metalswarm.dev.rack3/"]
     assert stack.ssh("n1", "systemctl is-active metalswarm-boot-metalswarm.dev.rack3") == "active"
 
 
