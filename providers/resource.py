@@ -348,14 +348,10 @@ class HostResource(ResourceProvider):
         owner, incarnation = str(seen["owner"]), incarnation_of(seen)
         if process.outlived(owner, str(seen["host"]), incarnation, str(seen.get("host_key") or "")):
             return "was reinstalled already"
-        from metalswarm.machine.fencing import note_if_off
         from metalswarm.machine.lifecycle import find_end
 
-        ctx, access = process.ctx(owner), pinned_access(seen)
-        # In an update, a host that is off may be in a power cycle, and return to a cluster that still exists.
-        if process.leaving(access.host) is DeleteReason.DESTROYED:
-            note_if_off(ctx, access)
-        return find_end(ctx, access, incarnation)
+        destroys = process.leaving(str(seen["host"])) is DeleteReason.DESTROYED
+        return find_end(process.ctx(owner), pinned_access(seen), incarnation, destroys=destroys)
 
     @contextmanager
     def _operation(self, action: str, seen: dict[str, Any]) -> Iterator[None]:

@@ -2,21 +2,16 @@
 
 from __future__ import annotations
 
-from metalswarm.bmc.interface import Power
 from metalswarm.context import Context, FencedHost
 from metalswarm.errors import SILENT, BmcError, HostError, HostFault
 from metalswarm.machine.identity import other_machine
-from metalswarm.machine.observe import own_power
 from metalswarm.machine.power import switch_off
 from metalswarm.settings.access import Access
 from metalswarm.ssh.session import Ssh
 
-__all__ = ["connect_or_fence", "note_if_off", "reach_leaver"]
+__all__ = ["OFF", "connect_or_fence", "reach_leaver"]
 
-_OFF = FencedHost("does not answer; its BMC reports power off", proven=True)
-# Short looks. If they prove nothing, the usual deadlines follow.
-_SSH_SECONDS = 2.0
-_BMC_SECONDS = 5.0
+OFF = FencedHost("does not answer; its BMC reports power off", proven=True)
 
 
 def connect_or_fence(ctx: Context, access: Access) -> Ssh | FencedHost:
@@ -70,20 +65,7 @@ def _fence(ctx: Context, host: str) -> FencedHost:
             switch_off(ctx, host, bmc, soft=False)
     except BmcError as error:
         return FencedHost(f"does not answer, and its power could not be cut: {error.what}", proven=False)
-    return _OFF
-
-
-def note_if_off(ctx: Context, access: Access) -> None:
-    """Count a host as fenced if it does not answer and its own BMC reports power off. Then no step waits for it."""
-    host, facts = access.host, ctx.fleet.facts(access.host)
-    if facts is None or facts.bmc is None or facts.given_up or ctx.is_replaced(host) or ctx.fencing.known(host):
-        return
-    try:
-        ctx.ssh.connect(access, deadline=ctx.run.deadline(_SSH_SECONDS), auth_grace=0)
-    except HostError as error:
-        # The steps that need the host report any other error.
-        if error.fault in SILENT and own_power(ctx, facts.bmc, deadline=ctx.run.deadline(_BMC_SECONDS)) is Power.OFF:
-            ctx.fencing.note(host, _OFF)
+    return OFF
 
 
 def reach_leaver(ctx: Context, access: Access, *, instead: str) -> Ssh | None:

@@ -5,18 +5,19 @@ from __future__ import annotations
 from dataclasses import replace
 
 from metalswarm.advice import unreachable_leaver
-from metalswarm.bmc.interface import BootTarget
+from metalswarm.bmc.interface import BootTarget, Power
 from metalswarm.context import Context, FencedHost
 from metalswarm.errors import SILENT, BmcError, HostError, HostFault
-from metalswarm.host.marker import MarkerState
+from metalswarm.host.marker import Marker, MarkerState
 from metalswarm.host.plan import prove_new_incarnation
 from metalswarm.host.ready import make_ready, release_host
 from metalswarm.host.spec import ReadyResult, ReadySpec
 from metalswarm.machine.boot import boot_again, still_installs
 from metalswarm.machine.boot_device import request_boot
 from metalswarm.machine.console_log import showing_console
+from metalswarm.machine.fencing import OFF
 from metalswarm.machine.install import Installed, await_install, end_install, is_armed, is_dropped
-from metalswarm.machine.observe import is_off, observe_marker, tell_netboot
+from metalswarm.machine.observe import is_off, observe_marker, own_power, tell_netboot
 from metalswarm.machine.plan import MissingMarker
 from metalswarm.machine.power import reach_power
 from metalswarm.machine.records import Entry, HostRecords
@@ -24,6 +25,10 @@ from metalswarm.machine.spec import MachineSpec
 from metalswarm.settings.access import Access, BmcAddress
 
 __all__ = ["begin_incarnation", "end_incarnation", "find_end"]
+
+# Short looks in a destroy. If they prove nothing, the usual deadlines follow.
+_SSH_SECONDS = 2.0
+_BMC_SECONDS = 5.0
 
 
 def begin_incarnation(
@@ -144,18 +149,28 @@ def end_incarnation(
         raise
 
 
-def find_end(ctx: Context, access: Access, incarnation: str) -> str:
+def find_end(ctx: Context, access: Access, incarnation: str, *, destroys: bool = False) -> str:
     """Return how an incarnation ended, if the host's ownership marker proves it. Return an empty string otherwise.
 
     After a killed run, the state still has resources that the run removed. The host may have another incarnation or
     another owner by now, and its new services must stay. The host records say the same, but only on one workstation.
 
     :param access: with the host key of the incarnation.
+    :param destroys: a silent host counts as fenced at once if its own BMC reports power off, so no step waits for it.
+        Not in an update, because a host in a power cycle would return to a cluster that still exists.
     """
     host, facts = access.host, ctx.fleet.facts(access.host)
     if ctx.is_replaced(host) or ctx.fencing.known(host) or (facts is not None and facts.given_up):
         return ""
-    marker = observe_marker(ctx, access)
+    marker: Marker | MissingMarker = MissingMarker.UNREACHABLE
+    if destroys and facts is not None and facts.bmc is not None:
+        marker = observe_marker(ctx, access, deadline=ctx.run.deadline(_SSH_SECONDS))
+        silent = marker is MissingMarker.UNREACHABLE
+        if silent and own_power(ctx, facts.bmc, deadline=ctx.run.deadline(_BMC_SECONDS)) is Power.OFF:
+            ctx.fencing.note(host, OFF)
+            return ""
+    if marker is MissingMarker.UNREACHABLE:
+        marker = observe_marker(ctx, access)
     if marker is MissingMarker.ABSENT:
         # A reinstalled system has another host key.
         marker = observe_marker(ctx, replace(access, host_key=None))

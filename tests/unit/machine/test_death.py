@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -13,7 +12,7 @@ import pytest
 from metalswarm.bmc.interface import Power
 from metalswarm.context import Context, FencedHost, Fencing
 from metalswarm.errors import BmcError, BmcFault, HostError, HostFault
-from metalswarm.machine.fencing import connect_or_fence, note_if_off
+from metalswarm.machine.fencing import connect_or_fence
 from metalswarm.settings.credentials import Credentials
 from metalswarm.wait import Run
 from tests.unit.machine.machine import GUID
@@ -32,7 +31,7 @@ class Metal:
         self.power = Power.ON
         self.asked = 0
 
-    def connect(self, access: Any, *, deadline: Any, auth_grace: float = 6) -> str:
+    def connect(self, access: Any, *, deadline: Any) -> str:
         self.asked += 1
         if self.error:
             raise self.error
@@ -125,26 +124,3 @@ def test_another_machine_at_the_address_of_the_bmc_is_not_switched_off(metal: Me
     death = connect_or_fence(here, here.access("n1"))
     assert "belongs to another machine" in death.how
     assert (death.proven, metal.power) == (False, Power.ON)
-
-
-@pytest.mark.parametrize(
-    ("power", "answers", "bmc_answers", "noted"),
-    [(Power.OFF, False, True, True), (Power.ON, False, True, False), (Power.OFF, True, True, False),
-     (Power.OFF, False, False, False)],
-)  # fmt: skip
-def test_only_a_silent_host_that_its_bmc_calls_off_is_not_waited_for(
-    metal, tmp_path, power, answers, bmc_answers, noted
-):
-    bmc = SimpleNamespace(guid=metal.guid, power=lambda: power)
-    if bmc_answers:
-        metal.open = lambda address, *, deadline: nullcontext(bmc)
-    else:
-        metal.bmc_error = BmcError("no answer", fault=BmcFault.TIMEOUT, host="n1")
-    if answers:
-        metal.error = None
-    here = ctx(metal, tmp_path)
-    note_if_off(here, here.access("n1"))
-    assert (here.fencing.known("n1") is not None) is noted
-    if noted:
-        assert connect_or_fence(here, here.access("n1")).proven
-        assert metal.asked == 1

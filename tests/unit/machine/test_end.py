@@ -16,6 +16,7 @@ from metalswarm.machine.plan import MissingMarker
 from metalswarm.machine.power import release_power
 from metalswarm.settings.spec import OnLeave
 from tests.unit.machine.machine import ACCESS, marker, spec
+from tests.unit.small_fleet import small_fleet
 
 PINNED = replace(ACCESS, host_key="ssh-ed25519 OLD")
 
@@ -57,3 +58,24 @@ def test_the_power_and_boot_device_of_another_owner_are_left_alone(ctx, machine,
     release_power(ctx, spec(), OnLeave.OFF)
     disarm_boot(ctx, spec(), records, installed=1, superseded=False)
     assert (machine.power, machine.device, machine.acts) == (Power.ON, before, [])
+
+
+@pytest.mark.parametrize(
+    ("destroys", "power", "seen", "fenced"),
+    [
+        (True, Power.OFF, MissingMarker.UNREACHABLE, True),
+        (False, Power.OFF, MissingMarker.UNREACHABLE, False),
+        (True, Power.ON, MissingMarker.UNREACHABLE, False),
+        (True, None, MissingMarker.UNREACHABLE, False),
+        (True, Power.OFF, MissingMarker.ABSENT, False),
+    ],
+)
+def test_a_destroy_does_not_wait_for_a_silent_host_that_its_bmc_calls_off(
+    ctx, tmp_path, monkeypatch, destroys, power, seen, fenced
+) -> None:
+    ctx, waits = replace(ctx, fleet=small_fleet(tmp_path)), []
+    monkeypatch.setattr(lifecycle, "observe_marker", lambda ctx, access, deadline=None: waits.append(deadline) or seen)
+    monkeypatch.setattr(lifecycle, "own_power", lambda ctx, bmc, deadline: power)
+    assert find_end(ctx, ACCESS, "g1", destroys=destroys) == ""
+    assert (ctx.fencing.known("n1") is not None) is fenced
+    assert (None in waits) is not fenced, "the usual wait"
