@@ -85,6 +85,7 @@ _DAMAGES = (
         "{data}/server_metadata.json",
         "the server, which was off for longer than server_rejoin_age_max, joins again and gets the current data",
     ),
+    _Damage("consul", r"error reading server metadata", "{data}/server_metadata.json", "the agent writes it again"),
     _Damage("consul", r"configure keyring: ", "{data}/serf", "the agent reads the key from its configuration"),
     _Damage(
         "docker",
@@ -121,7 +122,11 @@ def cure_for(host: str, unit: str, cause: str, data: str) -> str:
         if damage.service == service and re.search(damage.message, cause, re.IGNORECASE):
             path = damage.path.format(data=data)
             stopped = "docker.socket docker" if service == "docker" else service
-            steps = f"systemctl stop {stopped}; mv {path} {path}.damaged; systemctl reset-failed {service}"
+            repair = f"mv {path} {path}.damaged"
+            if path.endswith("/raft"):
+                # An agent that fails at its start may end while it rewrites this file, and cannot read an empty one.
+                repair += f"; find {data} -maxdepth 1 -name server_metadata.json -empty -delete"
+            steps = f"systemctl stop {stopped}; {repair}; systemctl reset-failed {service}"
             cure = f"run {on_host(host, f'{steps}; systemctl start {service}')} ({damage.effect})"
             return f"{cure}. {damage.more}" if damage.more else cure
     return ""

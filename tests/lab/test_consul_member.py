@@ -203,6 +203,8 @@ systemctl start consul
     with pytest.raises(HostError, match="because a file is damaged") as refused:
         ensure_member(formed.ctx, replace(formed.consul(name), known=True))
     assert f"Failed to start Raft: {cause}" in str(refused.value.seen)
+    # As a failing agent sometimes leaves it.
+    ssh.script("systemctl stop consul; truncate --no-create --size 0 /var/lib/consul/server_metadata.json")
     ssh.script(advised(refused.value))
     assert wait_formed(formed.ctx, "blue").voters == ("n1", "n2", "n3")
     ensure_member(formed.ctx, replace(formed.consul(name), known=True))

@@ -139,3 +139,9 @@ def test_cure_of_each_damage(unit: str, line: str, path: str) -> None:
     cure = cure_for("n4", unit, line, "/data")
     command = cure.partition("run `metalswarm ssh n4 '")[2].partition("'`")[0]
     assert (f"mv {path} {path}.damaged" in command) if path else cure == ""
+
+
+def test_an_empty_metadata_file_of_consul_is_set_aside():
+    cause = 'agent: startup error: error="error reading server metadata: unexpected end of JSON input"'
+    cure = cure_for("n3", "consul.service", cause, "/data")
+    assert "mv /data/server_metadata.json /data/server_metadata.json.damaged" in cure
