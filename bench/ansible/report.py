@@ -52,12 +52,11 @@ def report(ours: Measured, theirs: Measured, *, cores: int, memory: int, load: f
 
     :param load: load average before the first round.
     """
-    rounds = len(ours.seconds["first"])
     return _TEXT.format(
         cores=cores,
         memory=memory,
         load=load,
-        rounds=f"{rounds} rounds" if rounds > 1 else "1 round",
+        rounds=_rounds(ours),
         core=CORE,
         table=table(ours, theirs, goals=False),
         ours=f"{ours.failed} of {ours.sent}",
@@ -107,12 +106,11 @@ def rack_report(
 
     :param far, near: `pulumi up` with and without the delay.
     """
-    rounds = len(far.seconds["first"])
     return _RACK.format(
         hosts=hosts,
         delay=delay,
         cores=cores,
-        rounds=f"{rounds} rounds" if rounds > 1 else "1 round",
+        rounds=_rounds(far),
         ansible=table(far, theirs, RACK_STEPS, goals=False),
         distance=distance_table(far, near, goals=False),
         destroy=markdown([destroy], goals=False),
@@ -136,6 +134,11 @@ def distance_table(far: Measured, near: Measured, *, goals: bool = True) -> str:
             ]
         )
     return table_of(rows if goals else [row[:-2] for row in rows])
+
+
+def _rounds(found: Measured) -> str:
+    rounds = len(found.seconds["first"])
+    return f"{rounds} rounds" if rounds > 1 else "1 round"
 
 
 def _times(seconds: Sequence[float]) -> tuple[str, str]:
