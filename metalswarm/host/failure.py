@@ -62,6 +62,7 @@ class _Damage:
     :ivar path: file or folder to set aside; `{data}` is the service's data folder.
     :ivar effect: what happens without it.
     :ivar more: what to do if that effect is not acceptable.
+    :ivar also: another command of the repair, with `{data}` as in `path`.
     """
 
     service: str
@@ -69,10 +70,16 @@ class _Damage:
     path: str
     effect: str
     more: str = ""
+    also: str = ""
 
 
 _DAMAGED = r".*(unexpected end of JSON|invalid character|invalid database|checksum error|version mismatch|file size)"
-_RAFT = ("the other servers of the cluster send its data again", "If no other server runs, restore a backup instead")
+_RAFT = (
+    "the other servers of the cluster send its data again",
+    "If no other server runs, restore a backup instead",
+    # An agent that fails at its start may end while it rewrites this file, and cannot read an empty one.
+    "find {data} -maxdepth 1 -name server_metadata.json -empty -delete",
+)
 # Sources: Consul 1.15.4 and 1.22.7 with damaged files; moby 20.10.24, 26.1 and 29: cmd/dockerd, daemon, volume and
 # libnetwork.
 _DAMAGES = (
@@ -122,10 +129,7 @@ def cure_for(host: str, unit: str, cause: str, data: str) -> str:
         if damage.service == service and re.search(damage.message, cause, re.IGNORECASE):
             path = damage.path.format(data=data)
             stopped = "docker.socket docker" if service == "docker" else service
-            repair = f"mv {path} {path}.damaged"
-            if path.endswith("/raft"):
-                # An agent that fails at its start may end while it rewrites this file, and cannot read an empty one.
-                repair += f"; find {data} -maxdepth 1 -name server_metadata.json -empty -delete"
+            repair = "; ".join(filter(None, (f"mv {path} {path}.damaged", damage.also.format(data=data))))
             steps = f"systemctl stop {stopped}; {repair}; systemctl reset-failed {service}"
             cure = f"run {on_host(host, f'{steps}; systemctl start {service}')} ({damage.effect})"
             return f"{cure}. {damage.more}" if damage.more else cure
