@@ -271,18 +271,9 @@ def open_api(
     :param deadline: end of the time in which requests wait for a leader; without it, they fail at once.
     """
     with ExitStack() as stack:
-        socket = stack.enter_context(ssh.tunnel_port(paths.HTTPS_PORT))
 
         def client(authorities: str) -> httpx.Client:
-            context = ssl.create_default_context(cadata=authorities)
-            return stack.enter_context(
-                httpx.Client(
-                    transport=httpx.HTTPTransport(uds=str(socket), verify=context),
-                    base_url=f"https://localhost:{paths.HTTPS_PORT}",
-                    timeout=call_timeout(),
-                    trust_env=False,
-                )
-            )
+            return stack.enter_context(ssh.borrow((paths.HTTPS_PORT, authorities), lambda: _connect(ssh, authorities)))
 
         def trusting() -> httpx.Client:
             return client(
@@ -293,6 +284,20 @@ def open_api(
         yield ConsulApi(
             ssh.access.host, client(keys.authority), tokens, trusting, cluster=keys.cluster, deadline=deadline
         )
+
+
+@contextmanager
+def _connect(ssh: Ssh, authorities: str) -> Iterator[httpx.Client]:
+    with (
+        ssh.tunnel_port(paths.HTTPS_PORT) as socket,
+        httpx.Client(
+            transport=httpx.HTTPTransport(uds=str(socket), verify=ssl.create_default_context(cadata=authorities)),
+            base_url=f"https://localhost:{paths.HTTPS_PORT}",
+            timeout=call_timeout(),
+            trust_env=False,
+        ) as client,
+    ):
+        yield client
 
 
 def call_timeout() -> httpx.Timeout:

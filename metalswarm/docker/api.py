@@ -5,8 +5,8 @@ from __future__ import annotations
 import contextlib
 import json
 import ssl
-from collections.abc import Iterator, Mapping, Sequence
-from pathlib import Path
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
 from types import TracebackType
 from typing import Any
 
@@ -70,19 +70,17 @@ class DockerApi:
         self._timeout = timeout
         self._stack = contextlib.ExitStack()
         self._client: httpx.Client | None = None
-        self._path = Path()
+        self._tunnel_failure: Callable[[], str | None] = lambda: None
 
     def __enter__(self) -> DockerApi:
-        with contextlib.ExitStack() as stack:
-            self._client = stack.enter_context(self._connect(stack))
-            self._stack = stack.pop_all()
+        self._client, self._tunnel_failure = self._stack.enter_context(self._ssh.borrow(_SOCKET, self._connect))
         return self
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         self._client = None
-        self._stack.close()
+        self._stack.__exit__(kind, error, trace)
 
     def version(self) -> str:
         """Return the engine's version."""
@@ -235,16 +233,19 @@ class DockerApi:
         """Remove an image by its name. Return False if the engine does not have it."""
         return self._remove(f"/images/{name}")
 
-    def _connect(self, stack: contextlib.ExitStack) -> httpx.Client:
-        self._path = stack.enter_context(self._ssh.tunnel_socket(_SOCKET, _DIAL))
-        # Each HTTP connection uses a channel of the SSH connection, so one is enough.
-        transport = httpx.HTTPTransport(
-            uds=str(self._path),
-            limits=httpx.Limits(max_connections=1, max_keepalive_connections=1),
-            # The socket has no TLS. By default, httpx would read all public CA certificates for each client.
-            verify=ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT),
-        )
-        return httpx.Client(transport=transport, base_url="http://docker", timeout=self._timeout)
+    @contextlib.contextmanager
+    def _connect(self) -> Iterator[tuple[httpx.Client, Callable[[], str | None]]]:
+        """Yield a client, and a function that tells why its connection has failed."""
+        with self._ssh.tunnel_socket(_SOCKET, _DIAL) as path:
+            # Each HTTP connection uses a channel of the SSH connection, so one is enough.
+            transport = httpx.HTTPTransport(
+                uds=str(path),
+                limits=httpx.Limits(max_connections=1, max_keepalive_connections=1),
+                # The socket has no TLS. By default, httpx would read all public CA certificates for each client.
+                verify=ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT),
+            )
+            with httpx.Client(transport=transport, base_url="http://docker") as client:
+                yield client, partial(self._ssh.tunnel_failure, path)
 
     def _object(self, method: str, path: str) -> Mapping[str, Any]:
         found = self._call(method, path)
@@ -310,7 +311,7 @@ class DockerApi:
         if self._client is None:
             raise RuntimeError("DockerApi is used outside its with block")
         try:
-            return self._client.request(method, path, **request)
+            return self._client.request(method, path, **{"timeout": self._timeout, **request})
         except httpx.HTTPError as error:
             failure, state = self._failure(), self._state()
             raise EngineSilent(
@@ -337,7 +338,7 @@ class DockerApi:
 
     def _cause(self) -> str:
         """Return the reason why the connection failed, if known."""
-        failure = self._ssh.tunnel_failure(self._path) or ""
+        failure = self._tunnel_failure() or ""
         return "Docker is not installed yet" if "status 127" in failure else failure
 
 

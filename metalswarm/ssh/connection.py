@@ -33,6 +33,7 @@ from metalswarm.ssh.trace import LOGIN, note_round_trips
 
 __all__ = [
     "JUMP",
+    "TUNNEL_SESSIONS",
     "Attempt",
     "Connection",
     "Endpoint",
@@ -141,7 +142,7 @@ _KEEPALIVE_COUNT = 3
 _OPEN_SECONDS = 15.0
 # Below sshd's default MaxSessions of 10, with one left for a person. Tunnels leave some for commands.
 _SESSIONS = 8
-_TUNNEL_SESSIONS = 5
+TUNNEL_SESSIONS = 5
 # An empty set ignores the user's known_hosts. An empty value would mean "the default file".
 _NO_KNOWN_HOSTS: tuple[list[str], list[str], list[str]] = ([], [], [])
 
@@ -194,7 +195,7 @@ class Connection:
         self._attempt: asyncio.Task[asyncssh.SSHClientConnection] | None = None
         self._refused: Attempt | None = None
         self._sessions = asyncio.Semaphore(_SESSIONS)
-        self._tunnel_sessions = asyncio.Semaphore(_TUNNEL_SESSIONS)
+        self._tunnel_sessions = asyncio.Semaphore(TUNNEL_SESSIONS)
         # Targets that sshd allows, or refuses only because nothing listens there.
         self._allowed: set[tuple[str, int]] = set()
         self._urgent_session = asyncio.Semaphore(1)

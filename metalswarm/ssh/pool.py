@@ -12,6 +12,7 @@ from metalswarm.settings.access import Access, Jump, with_port
 from metalswarm.settings.credentials import Credentials, correction
 from metalswarm.ssh.connection import JUMP, Attempt, Connection, Endpoint, Verdict, parse, same_key
 from metalswarm.ssh.gateway import Gateway
+from metalswarm.ssh.idle_clients import IdleClients
 from metalswarm.ssh.loop import LoopThread
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Deadline, Pending, wait_until
@@ -38,6 +39,7 @@ class SshPool:
     def __init__(self, credentials: Credentials) -> None:
         self._credentials = credentials
         self._loop = LoopThread("metalswarm-ssh")
+        self._clients = IdleClients()
         self._guard = threading.Lock()
         self._connections: dict[str, Connection] = {}
         self._jumps: dict[Jump, Connection] = {}
@@ -79,7 +81,7 @@ class SshPool:
                     refusals.since = None
                 refusals.seen = failed.seen
                 return Pending(failed.seen)
-            return Ssh(access, connection, self._loop, run)
+            return Ssh(access, connection, self._loop, run, self._clients)
 
         def fail(late: str, seen: str) -> MetalError:
             if refusals.since is not None:
@@ -115,6 +117,7 @@ class SshPool:
 
     def close(self) -> None:
         """Close every connection and end the background thread. Safe to call twice."""
+        self._clients.close()
         with self._guard:
             connections = [*self._connections.values(), *self._retired, *self._jumps.values()]
             self._connections.clear()

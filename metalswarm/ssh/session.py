@@ -8,8 +8,8 @@ import secrets
 import shlex
 import shutil
 import tempfile
-from collections.abc import Callable, Coroutine, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Coroutine, Hashable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, TypeVar
@@ -19,6 +19,7 @@ from metalswarm.errors import HostError, HostFault
 from metalswarm.settings.access import Access
 from metalswarm.ssh import process as tunnel
 from metalswarm.ssh.connection import Attempt, Connection
+from metalswarm.ssh.idle_clients import IdleClients
 from metalswarm.ssh.login_shell import NotStarted
 from metalswarm.ssh.loop import LoopThread
 from metalswarm.ssh.process import OUTPUT_LIMIT, Completed, Overflow, Vanished, command_line, end, execute
@@ -138,11 +139,14 @@ class Ssh:
     :ivar access: address and login of the host.
     """
 
-    def __init__(self, access: Access, connection: Connection, loop: LoopThread, run: Run) -> None:
+    def __init__(
+        self, access: Access, connection: Connection, loop: LoopThread, run: Run, clients: IdleClients
+    ) -> None:
         self.access = access
         self._connection = connection
         self._loop = loop
         self._run = run
+        self._clients = clients
         self._sudo = access.sudo and access.user != "root"
         self._tunnels: dict[Path, tunnel.Tunnel] = {}
 
@@ -236,6 +240,13 @@ class Ssh:
         """Remove files. Return True if any existed."""
         done = self.script(REMOVE, *paths, timeout=_FILE_SECONDS, check=False)
         return bool(self._checked(done, f"remove {', '.join(paths)}").stdout)
+
+    def borrow(self, key: Hashable, connect: Callable[[], AbstractContextManager[T]]) -> AbstractContextManager[T]:
+        """Use a client that was connected through a tunnel to this host a moment ago, or else connect a new one.
+
+        :param key: the same for clients that can replace each other.
+        """
+        return self._clients.borrow((self._connection, self._sudo, key), connect)
 
     @contextmanager
     def tunnel_command(self, argv: Sequence[str]) -> Iterator[Path]:

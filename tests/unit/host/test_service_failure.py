@@ -83,6 +83,9 @@ def test_a_request_to_a_damaged_engine_names_the_folder_of_its_data(
         def tunnel_socket(self, socket: str, argv: Sequence[str]) -> AbstractContextManager[Path]:
             return nullcontext(tmp_path / "docker.sock")
 
+        def borrow(self, key, connect):
+            return connect()
+
         def tunnel_failure(self, path: Path) -> None:
             return None
 
