@@ -295,8 +295,11 @@ def skew_of(before: float, remote: float, after: float) -> Skew:
     return Skew(remote - (before + after) / 2, (after - before) / 2)
 
 
-def measure_skew(ssh: Ssh, *, clock: Callable[[], float] = time.time) -> Skew:
-    """Measure the skew several times. Keep the result of the fastest exchange, which has the smallest error."""
+def measure_skew(ssh: Ssh, *, allowed: float = 0, clock: Callable[[], float] = time.time) -> Skew:
+    """Measure the skew several times. Keep the result of the fastest exchange, which has the smallest error.
+
+    :param allowed: stop as soon as the skew is certain to be below these seconds.
+    """
     best: Skew | None = None
     for _ in range(_SAMPLES):
         before = clock()
@@ -304,6 +307,8 @@ def measure_skew(ssh: Ssh, *, clock: Callable[[], float] = time.time) -> Skew:
         seen = skew_of(before, remote, clock())
         if best is None or seen.error < best.error:
             best = seen
+        if abs(best.seconds) + best.error < allowed:
+            break
     assert best is not None
     return best
 

@@ -122,7 +122,7 @@ def check_enough(ssh: Ssh, spec: ReadySpec, facts: Facts, deadline: Deadline, *,
     """
 
     def clock() -> bool | Pending:
-        skew = measure_skew(ssh)
+        skew = measure_skew(ssh, allowed=spec.clock_skew)
         lacking = plan.clock_lacks(spec, skew, in_step=not spec.expect.time_sync or in_step(ssh))
         return Pending(lacking) if lacking else True
 

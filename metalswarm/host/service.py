@@ -151,7 +151,10 @@ echo "$removed"
 
 def remove_unit(ssh: Ssh, *names: str, deadline: Deadline) -> bool:
     """Stop, disable and delete units written by :func:`ensure_units`. Return True if any existed."""
-    for name, seen in observe_units(ssh, *names).items():
+    units = observe_units(ssh, *names)
+    if all(seen.load == "not-found" and seen.active == "inactive" for seen in units.values()):
+        return False
+    for name, seen in units.items():
         if seen.active not in ("inactive", "failed"):
             stop(ssh, name, deadline=deadline, disable=False)
     return bool(ssh.script(_REMOVE, UNIT_FOLDER, *names).stdout)

@@ -29,7 +29,7 @@ from metalswarm.swarm.placement import (
 from metalswarm.swarm.replicas import Replicas
 from metalswarm.swarm.services import replace_tasks
 from metalswarm.swarm.spec import DRAINED_LABEL, HOST_LABEL, NodeSpec, SwarmRecord
-from metalswarm.swarm.state import observe_view
+from metalswarm.swarm.state import observe_view, read_node
 from metalswarm.swarm.steady import read_replicas
 from metalswarm.wait import Deadline, Pending, wait_until
 
@@ -63,7 +63,7 @@ class WorkLeft(ClusterError):
 
 def drain(manager: DockerApi, node: str, *, deadline: Deadline, host: str) -> None:
     """Drain a node, and save its previous availability in a node label."""
-    found = observe_view(manager).node(node)
+    found = read_node(manager, node)
     if found is None or found.availability == "drain":
         return
     labels = {**found.labels, DRAINED_LABEL: found.availability}
@@ -75,7 +75,7 @@ def undrain(manager: DockerApi, node: str, *, deadline: Deadline, host: str) -> 
 
     Do not change a node that was drained by hand.
     """
-    found = observe_view(manager).node(node)
+    found = read_node(manager, node)
     if found is None or DRAINED_LABEL not in found.labels:
         return found.availability if found is not None else "gone"
     before = found.labels[DRAINED_LABEL]

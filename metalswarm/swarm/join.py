@@ -24,7 +24,7 @@ from metalswarm.swarm.engine import await_local, initialise, join, join_addresse
 from metalswarm.swarm.gates import before_demotion
 from metalswarm.swarm.images import copy_recorded
 from metalswarm.swarm.managers import ReachableManagers
-from metalswarm.swarm.nodes import ask_role, await_node, prune, set_availability, set_labels
+from metalswarm.swarm.nodes import ask_role, await_node, change, prune
 from metalswarm.swarm.plan import (
     ERROR_LASTS,
     Adopt,
@@ -41,7 +41,7 @@ from metalswarm.swarm.plan import (
     decide_join,
 )
 from metalswarm.swarm.spec import NodeResult, NodeSpec, SwarmRecord, merged_labels
-from metalswarm.swarm.state import Local, Node, OwnEngine, View, observe_view
+from metalswarm.swarm.state import Local, Node, OwnEngine, View, observe_view, read_node
 from metalswarm.swarm.steady import read_steady_globals
 from metalswarm.wait import Deadline, Pending, wait_until
 
@@ -66,7 +66,7 @@ def change_role(own: OwnEngine, manager: DockerApi, node: str, role: Role, *, de
         local = own.look()
         if own.error_seconds >= ERROR_LASTS:
             return False
-        found = observe_view(manager).node(node)
+        found = read_node(manager, node)
         if found is None:
             return Pending(f"not listed by the manager {manager.host}")
         if role is Role.WORKER and found.voter:
@@ -134,7 +134,8 @@ class _Member:
             self._check_name(local)
             if local.state is LocalState.ACTIVE and not self.spec.known:
                 self._record(Verb.JOIN)  # an existing membership becomes one of this stack
-            self.moved = "" if self.spec.stays else observe_move(self.ssh, self.api, self.spec)
+            if local.state is not LocalState.INACTIVE and not self.spec.stays:
+                self.moved = observe_move(self.ssh, self.api, self.spec)
             if self.moved and self._joins_again():
                 stack.enter_context(disrupt(f"its swarm node {self.moved}"))
             deadline = self._deadline(local)
@@ -342,8 +343,8 @@ class _Member:
         # Copying may have taken longer than the rest of the time.
         deadline = self.ctx.run.deadline(self.ctx.fleet.deadlines.swarm)
         labels = merged_labels(node.labels, self.spec.labels, self.host)
-        set_labels(manager, node, labels, deadline=deadline, host=self.host)
-        set_availability(manager, node.id, self.spec.availability, deadline=deadline, host=self.host)
+        wanted = {"Labels": dict(labels), "Availability": self.spec.availability}
+        change(manager, node.id, wanted, deadline=deadline, host=self.host)
         endpoint = ""
         port = self.ctx.run.deadline(self.ctx.fleet.deadlines.engine)
         # A kept engine has our TLS port only if Metalswarm configured it before.

@@ -127,7 +127,7 @@ class ReachableManagers:
         if local.role is not Role.MANAGER:
             self.learn(addresses=local.managers)
             return "is a worker"
-        view = observe_view(api)
+        view = observe_view(api, local.settings)
         return view if any(node.leader for node in view.nodes) else "knows no leader"
 
     def _order(self) -> Iterator[str]:

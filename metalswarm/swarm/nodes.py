@@ -11,19 +11,14 @@ from metalswarm.compose.volumes import VOLUME_LABEL
 from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent, EngineUnready
 from metalswarm.errors import ClusterError
 from metalswarm.swarm.plan import Role
-from metalswarm.swarm.state import Node, View, observe_view
+from metalswarm.swarm.state import Node, View, observe_view, read_node
 from metalswarm.wait import Deadline, Pending, wait_until
 
-__all__ = ["ask_role", "await_node", "change", "demote", "prune", "remove", "rewrite", "set_availability", "set_labels"]
+__all__ = ["ask_role", "await_node", "change", "demote", "prune", "remove", "rewrite", "set_availability"]
 
 
 # Temporary errors: during a leader election the managers refuse every call.
 _PASSING = (EngineSilent, EngineUnready)
-
-
-def set_labels(api: DockerApi, node: Node, labels: Mapping[str, str], *, deadline: Deadline, host: str) -> None:
-    """Replace all labels of the node, except those of volumes."""
-    change(api, node.id, {"Labels": dict(labels)}, deadline=deadline, host=host)
 
 
 def set_availability(api: DockerApi, node: str, availability: str, *, deadline: Deadline, host: str) -> None:
@@ -78,7 +73,7 @@ def await_node(
     """
 
     def probe() -> Node | Pending:
-        found = observe_view(api).node(node)
+        found = read_node(api, node)
         if found is None:
             return Pending(f"not listed by the manager {api.host}")
         lacks = missing(found)
@@ -96,11 +91,11 @@ def await_node(
 
 def remove(api: DockerApi, node: str, *, deadline: Deadline, host: str) -> None:
     """Remove a stopped node from the managers' list. Succeeds if it is not listed."""
-    if observe_view(api).node(node) is None:
+    if read_node(api, node) is None:
         return
 
     def probe() -> bool | Pending:
-        found = observe_view(api).node(node)
+        found = read_node(api, node)
         if found is not None and found.voter:
             return Pending("it is still a voter")
         api.node_remove(node, force=True)
@@ -122,7 +117,7 @@ def prune(api: DockerApi, node: str, *, left: bool = False, deadline: Deadline, 
     :param left: the old engine confirmed that it left. The managers need a few seconds to notice.
     :raises ClusterError: not down in time, so another machine may use this host name.
     """
-    if observe_view(api).node(node) is None:
+    if read_node(api, node) is None:
         return
     found = await_node(
         api,
@@ -140,7 +135,7 @@ def prune(api: DockerApi, node: str, *, left: bool = False, deadline: Deadline, 
 
 
 def change(api: DockerApi, node: str, wanted: Mapping[str, Any], *, deadline: Deadline, host: str) -> None:
-    """Change some fields of a node's spec. Repeat if another client changed the node at the same time."""
+    """Change some fields of a node's spec, but no labels of volumes. Repeat if another client changed the node too."""
 
     def as_wanted(found: Node) -> bool:
         return all(
@@ -183,7 +178,7 @@ def _write(
     host: str,
 ) -> None:
     def probe() -> bool | Pending:
-        found = observe_view(api).node(node)
+        found = read_node(api, node)
         if found is None:
             return Pending("not listed")
         if needless(found):

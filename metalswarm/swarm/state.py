@@ -17,7 +17,7 @@ from metalswarm.swarm.plan import LocalState, Role
 from metalswarm.swarm.spec import HOST_LABEL
 from metalswarm.wait import Run
 
-__all__ = ["Local", "Node", "OwnEngine", "SwarmState", "View", "observe_local", "observe_view"]
+__all__ = ["Local", "Node", "OwnEngine", "SwarmState", "View", "observe_local", "observe_view", "read_node"]
 
 
 @dataclass(frozen=True)
@@ -29,6 +29,7 @@ class Local:
     :ivar role: None if it has none, or while the role changes.
     :ivar error: error message of the engine, or an empty string.
     :ivar managers: addresses of the managers it knows, `ip:port`.
+    :ivar settings: of its swarm; only a manager with a leader reports them.
     """
 
     name: str
@@ -38,6 +39,7 @@ class Local:
     role: Role | None = None
     error: str = ""
     managers: tuple[str, ...] = ()
+    settings: SwarmState | None = field(default=None, compare=False)
 
 
 @dataclass(frozen=True)
@@ -101,7 +103,7 @@ class SwarmState:
 
     @classmethod
     def of(cls, said: Mapping[str, Any]) -> SwarmState:
-        """Parse a manager's `/swarm`. Swarms of old engines have the defaults."""
+        """Parse a manager's `/swarm`, or `Swarm.Cluster` of its `/info`. Swarms of old engines have the defaults."""
         return cls(
             id=str(said["ID"]),
             pools=tuple(str(one) for one in said.get("DefaultAddrPool") or ()),
@@ -171,13 +173,23 @@ def observe_local(ssh: Ssh, api: DockerApi) -> Local:
     return _local(info, certificate=content) if content else local
 
 
-def observe_view(api: DockerApi) -> View:
+def observe_view(api: DockerApi, settings: SwarmState | None = None) -> View:
     """Read the whole swarm from a manager.
 
+    :param settings: if this manager has just reported them.
     :raises EngineRefused: the engine is no manager, or there is no leader.
     """
-    settings = SwarmState.of(api.swarm())
+    settings = settings or SwarmState.of(api.swarm())
     return View(settings.id, tuple(_node(entry) for entry in api.nodes()), settings)
+
+
+def read_node(api: DockerApi, node: str) -> Node | None:
+    """Read one node from a manager, by its ID. None if it is not listed.
+
+    :raises EngineRefused: see :func:`observe_view`.
+    """
+    entry = api.node(node) if node else None
+    return _node(entry) if entry else None
 
 
 def _local(info: Mapping[str, Any], certificate: bytes | None = None) -> Local:
@@ -185,7 +197,8 @@ def _local(info: Mapping[str, Any], certificate: bytes | None = None) -> Local:
     state = LocalState(swarm_state(info))
     if state is LocalState.INACTIVE:
         return Local(str(info["Name"]), state)
-    cluster = (swarm.get("Cluster") or {}).get("ID") or None
+    settings = SwarmState.of(swarm["Cluster"]) if (swarm.get("Cluster") or {}).get("ID") else None
+    cluster = settings.id if settings else None
     role = (Role.MANAGER if swarm.get("ControlAvailable") else Role.WORKER) if state is LocalState.ACTIVE else None
     node = swarm.get("NodeID") or None
     if certificate:
@@ -204,6 +217,7 @@ def _local(info: Mapping[str, Any], certificate: bytes | None = None) -> Local:
         role=role,
         error=str(swarm.get("Error") or ""),
         managers=tuple(str(one["Addr"]) for one in swarm.get("RemoteManagers") or []),
+        settings=settings,
     )
 
 
