@@ -11,7 +11,7 @@ import os
 import sys
 
 from bench.ansible.install import ensure_ansible
-from bench.ansible.report import distance_table, rack_report, report, table, with_summary
+from bench.ansible.report import distance_table, floor_table, rack_report, report, table, with_summary
 from bench.ansible.rounds import Player, bare_hosts, measure_destroy, take_turns
 from bench.ansible.steps import RACK_STEPS, STEPS, Cluster
 from bench.figures import markdown, memory_gib, put_section
@@ -41,7 +41,7 @@ def _local(arguments: argparse.Namespace) -> None:
     if arguments.ours:
         return
     ours, theirs = (player.found for player in players)
-    sys.stdout.write(table(ours, theirs))
+    sys.stdout.write(table(ours, theirs) + floor_table(ours, theirs, cores=_CORES))
     if {*only} == {*STEPS}:
         text, readme = report(ours, theirs, cores=_CORES, memory=memory_gib(), load=load), ROOT / "README.md"
         put_section(_BENCHMARKS, "make bench-ansible", text)
@@ -59,6 +59,7 @@ def _rack(arguments: argparse.Namespace) -> None:
         sys.stdout.write(distance_table(far.found, near.found))
     if theirs:
         sys.stdout.write(table(far.found, theirs.found, RACK_STEPS))
+        sys.stdout.write(floor_table(far.found, theirs.found, RACK_STEPS, cores=_CORES))
     if "destroy" in arguments.only:
         with bare_hosts(len(Cluster().hosts)) as hosts:
             destroy = measure_destroy(hosts, arguments.rounds)

@@ -7,10 +7,21 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from bench.ansible.install import CORE
+from bench.ansible.processor import Used
 from bench.ansible.steps import RACK_STEPS, STEPS, Step
 from bench.figures import Figure, markdown, table_of
 
-__all__ = ["SUMMARY", "Measured", "distance_table", "rack_report", "report", "summary", "table", "with_summary"]
+__all__ = [
+    "SUMMARY",
+    "Measured",
+    "distance_table",
+    "floor_table",
+    "rack_report",
+    "report",
+    "summary",
+    "table",
+    "with_summary",
+]
 
 
 @dataclass
@@ -21,12 +32,16 @@ class Measured:
     :ivar round_trips: of each step in its last round: those of each host of the cluster.
     :ivar sent: requests to the service that runs while engines restart.
     :ivar failed: those that nobody has answered.
+    :ivar used: processor time of each step in each round.
+    :ivar start: seconds of updates of an empty program.
     """
 
     seconds: dict[str, list[float]] = field(default_factory=dict)
     sent: int = 0
     failed: int = 0
     round_trips: dict[str, list[int]] = field(default_factory=dict)
+    used: dict[str, list[Used]] = field(default_factory=dict)
+    start: list[float] = field(default_factory=list)
 
 
 _TEXT = """## Comparison with Ansible
@@ -44,6 +59,12 @@ The three managers are also Consul servers. Medians of {rounds}:
 - Docker restarts in batches: one manager and one host per pool with `pulumi up`, one manager and one worker with
   Ansible. Meanwhile, a client polls a service with a replica in each of two pools. Failed requests: {ours} with
   `pulumi up`, {theirs} with Ansible.
+
+Where the processor time of `pulumi up` goes:
+
+{floor}
+The *floor* is the hosts' processor time divided by the number of cores, plus {start:.1f} s for an update of an empty
+Pulumi program. It leaves out all waits, such as elections and health checks. *Other* is mostly Pulumi and Metalswarm.
 """
 
 
@@ -59,6 +80,8 @@ def report(ours: Measured, theirs: Measured, *, cores: int, memory: int, load: f
         rounds=_rounds(ours),
         core=CORE,
         table=table(ours, theirs, goals=False),
+        floor=floor_table(ours, theirs, cores=cores),
+        start=statistics.median(ours.start),
         ours=f"{ours.failed} of {ours.sent}",
         theirs=f"{theirs.failed} of {theirs.sent}",
     )
@@ -79,12 +102,26 @@ def table(ours: Measured, theirs: Measured, steps: Mapping[str, Step] = STEPS, *
     return table_of(rows if goals else [row[:-2] for row in rows])
 
 
+def floor_table(ours: Measured, theirs: Measured, steps: Mapping[str, Step] = STEPS, *, cores: int) -> str:
+    """Make a table of each step's processor time, and of the time that no faster program could save."""
+    rows = [["step", "hosts", "other", "floor", "Ansible / floor"]]
+    for name, used in ours.used.items():
+        hosts, rest = statistics.median(one.hosts for one in used), statistics.median(one.rest for one in used)
+        floor = hosts / cores + statistics.median(ours.start)
+        ratio = statistics.median(theirs.seconds[steps[name].against or name]) / floor
+        rows.append([steps[name].title, f"{hosts:.1f} s", f"{rest:.1f} s", f"{floor:.1f} s", f"{ratio:.1f}"])
+    return table_of(rows)
+
+
 _RACK = """## A rack behind a VPN
 
 Measured with `make bench-ansible` as above, but with {hosts} hosts and a round trip of {delay} ms from the
 workstation. Medians of {rounds}:
 
 {ansible}
+Their processor time:
+
+{floor}
 The same updates, against a round trip of 0 ms:
 
 {distance}
@@ -112,6 +149,7 @@ def rack_report(
         cores=cores,
         rounds=_rounds(far),
         ansible=table(far, theirs, RACK_STEPS, goals=False),
+        floor=floor_table(far, theirs, RACK_STEPS, cores=cores),
         distance=distance_table(far, near, goals=False),
         destroy=markdown([destroy], goals=False),
     )

@@ -11,7 +11,8 @@ from pathlib import Path
 from bench.ansible.distance import distance
 from bench.ansible.hosts import SPEC, BareHosts, check
 from bench.ansible.install import Ansible
-from bench.ansible.ours import Ours
+from bench.ansible.ours import Ours, measure_start
+from bench.ansible.processor import read_used
 from bench.ansible.report import Measured
 from bench.ansible.service import served
 from bench.ansible.steps import Cluster, Step
@@ -61,6 +62,7 @@ def take_turns(
             wire = nullcontext() if player.delay is None else distance(lab.spec, player.delay)
             with wire, _folder() as folder:
                 if player.ansible is None:
+                    player.found.start += measure_start(folder.with_name("empty"))
                     _play(lab, Ours(lab, folder), steps, only, player)
                 else:
                     with closing(Theirs(lab, folder, player.ansible)) as tool:
@@ -102,7 +104,9 @@ def _play(lab: Lab, tool: Ours | Theirs, steps: Mapping[str, Step], wanted: Coll
         if name != "first" and applied != before:
             tool.apply(before)
         with served(lab, before) if step.served else nullcontext() as requests:
+            used = read_used(lab.spec)
             seconds = tool.apply(cluster, step)
+            found.used.setdefault(name, []).append(read_used(lab.spec) - used)
         applied = cluster
         check(lab, cluster, tool)
         found.seconds.setdefault(name, []).append(seconds)

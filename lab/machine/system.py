@@ -13,7 +13,15 @@ from lab.machine.disk import MachineDisk
 from lab.network import BRIDGE
 from lab.spec import HostSpec, LabSpec
 
-__all__ = ["REBOOT_STATUS", "boot_command", "end_everything", "ensure_cgroups", "remove_cgroups", "start_system"]
+__all__ = [
+    "REBOOT_STATUS",
+    "boot_command",
+    "cgroups_of",
+    "end_everything",
+    "ensure_cgroups",
+    "remove_cgroups",
+    "start_system",
+]
 
 REBOOT_STATUS = 133
 """Exit status of systemd-nspawn --keep-unit after a reboot inside (EXIT_FORCE_RESTART)."""
@@ -129,6 +137,11 @@ def ensure_cgroups(lab: str, machine: str) -> list[Path]:
             _fill_cpuset(child)
         groups.append(group)
     return groups
+
+
+def cgroups_of(lab: str, machine: str) -> list[Path]:
+    """List the groups that hold the system of a machine, one in each hierarchy."""
+    return [hierarchy / lab / machine for hierarchy in _hierarchies()]
 
 
 def remove_cgroups(lab: str, machine: str | None = None) -> bool:

@@ -2,13 +2,26 @@
 
 from __future__ import annotations
 
-from bench.ansible.report import SUMMARY, Measured, distance_table, rack_report, report, summary, table, with_summary
+from bench.ansible.processor import Used
+from bench.ansible.report import (
+    SUMMARY,
+    Measured,
+    distance_table,
+    floor_table,
+    rack_report,
+    report,
+    summary,
+    table,
+    with_summary,
+)
 from bench.ansible.steps import STEPS, Cluster
 from bench.figures import Figure
 from tools.cache import ROOT
 
 SECONDS = {name: [8.0, 9.0, 30.0] for name in STEPS}
-OURS = Measured({**SECONDS, "first": [10.0, 40.0, 20.0], "none": [2.0], "refresh": [4.0]}, sent=300, failed=2)
+OURS = Measured(
+    {**SECONDS, "first": [10.0, 40.0, 20.0], "none": [2.0], "refresh": [4.0]}, sent=300, failed=2, start=[1.0]
+)
 THEIRS = Measured({**SECONDS, "first": [50.0, 30.0, 50.0], "none": [31.0]}, sent=900)
 
 
@@ -26,6 +39,14 @@ def test_a_refresh_is_compared_with_the_playbook_without_changes():
 
 def test_steps_that_were_not_measured_are_left_out():
     assert len(table(Measured({"label": [1.0]}), Measured({"label": [9.0]})).splitlines()) == 3
+
+
+def test_the_floor_is_the_share_of_the_hosts_and_the_start_of_pulumi():
+    ours = Measured(used={"first": [Used(130, 20) - Used(100, 11)], "refresh": [Used(3, 4)]}, start=[1.0, 9.0, 0.5])
+    assert floor_table(ours, THEIRS, cores=2).splitlines()[2:] == [
+        "| five bare hosts to a swarm | 30.0 s | 9.0 s | 16.0 s | 3.1 |",
+        "| no change: `up --refresh` | 3.0 s | 4.0 s | 2.5 s | 12.4 |",
+    ]
 
 
 def test_the_report_counts_failed_requests():
