@@ -265,6 +265,11 @@ class Connection:
             finally:
                 shell.process.close()
 
+    def note_answer(self) -> None:
+        """Note that the host has just answered, so that the next command can use a spare session."""
+        assert self._shells is not None
+        self._shells.note_answer()
+
     @property
     def _room(self) -> int:
         return max(0, _SESSIONS - self._shells_in_use)
@@ -301,8 +306,7 @@ class Connection:
         with self._use():
             note_round_trips(self.endpoint.name, 1, "forwarded connection")
             reader, writer = await self._open(opened)
-            assert self._shells is not None
-            self._shells.note_answer()
+            self.note_answer()
             try:
                 yield reader, writer
             finally:

@@ -127,7 +127,7 @@ class Gateway:
             with contextlib.closing(writer):
                 if not connected.done():
                     connected.set_result(None)
-                    await both_ways(near_reader, near_writer, reader, writer, self._connection.endpoint.name)
+                    await both_ways(near_reader, near_writer, reader, writer, self._connection)
         except Exception as error:
             # Afterwards, the user of the socket sees its end.
             if not connected.done():

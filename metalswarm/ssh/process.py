@@ -242,7 +242,7 @@ def to_command(connection: Connection, path: Path, command: str) -> Tunnel:
             process = await shell.start(command)
             tail = asyncio.create_task(_tail(process.stderr))
             try:
-                await both_ways(reader, writer, process.stdout, process.stdin, connection.endpoint.name)
+                await both_ways(reader, writer, process.stdout, process.stdin, connection)
                 async with asyncio.timeout(_EXIT_SECONDS):
                     await process.wait_closed()
                     errors = await tail
@@ -267,7 +267,7 @@ def to_socket(connection: Connection, path: Path, socket: str, command: str) -> 
     async def bridge(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
             async with connection.socket(socket) as (far_reader, far_writer):
-                await both_ways(reader, writer, far_reader, far_writer, connection.endpoint.name)
+                await both_ways(reader, writer, far_reader, far_writer, connection)
         except asyncssh.ChannelOpenError:
             await by_command.bridge(reader, writer)
 
@@ -280,7 +280,7 @@ def to_port(connection: Connection, path: Path, address: str, port: int) -> Tunn
     async def bridge(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
             async with connection.stream(address, port) as (far_reader, far_writer):
-                await both_ways(reader, writer, far_reader, far_writer, connection.endpoint.name)
+                await both_ways(reader, writer, far_reader, far_writer, connection)
         except asyncssh.ChannelOpenError as error:
             raise ConnectionError(f"the host cannot connect to {with_port(address, port)}: {error.reason}") from None
 
@@ -292,7 +292,7 @@ async def both_ways(
     near_writer: asyncio.StreamWriter,
     far_reader: asyncssh.SSHReader[bytes],
     far_writer: asyncssh.SSHWriter[bytes],
-    host: str,
+    connection: Connection,
 ) -> None:
     """Copy both directions until the far side ends. If only the near side ends, still copy the answer.
 
@@ -314,7 +314,8 @@ async def both_ways(
         while chunk := await far_reader.read(_CHUNK):
             if asked:
                 asked = False
-                note_round_trips(host, 1, "request")
+                note_round_trips(connection.endpoint.name, 1, "request")
+                connection.note_answer()
             near_writer.write(chunk)
             await near_writer.drain()
 

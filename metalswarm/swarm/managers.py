@@ -119,7 +119,7 @@ class ReachableManagers:
             yield name, local
 
     def _view(self, ssh: Ssh, api: DockerApi, swarm: str | None) -> View | str:
-        local = observe_local(ssh, api)
+        local = observe_local(ssh, api, confirm_manager=False)
         if local.state is not LocalState.ACTIVE:
             return f"its engine is {local.state}"
         if swarm is not None and local.swarm != swarm:
@@ -128,6 +128,12 @@ class ReachableManagers:
             self.learn(addresses=local.managers)
             return "is a worker"
         view = observe_view(api, local.settings)
+        own = view.node(local.node)
+        # A manager gets a worker's certificate only after the leader has noted its demotion.
+        is_demoted = own is None or own.spec.get("Role") != Role.MANAGER
+        if is_demoted and observe_local(ssh, api).role is not Role.MANAGER:
+            self.learn(addresses=local.managers)
+            return "is a worker"
         return view if any(node.leader for node in view.nodes) else "knows no leader"
 
     def _order(self) -> Iterator[str]:

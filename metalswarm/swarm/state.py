@@ -157,17 +157,18 @@ class View:
         return tuple(node for node in self.nodes if node.is_of(host))
 
 
-def observe_local(ssh: Ssh, api: DockerApi) -> Local:
+def observe_local(ssh: Ssh, api: DockerApi, *, confirm_manager: bool = True) -> Local:
     """Read the swarm state of an engine, and its node certificate.
 
     For workers, and for engines in error or still joining, only the certificate has the swarm's ID.
 
+    :param confirm_manager: False skips the certificate of a manager with a leader. It may have been demoted just now.
     :raises EngineSilent: the engine does not answer.
     Source: swarmkit, ca/certificates.go: common name is the node's id, organisation the cluster's, unit the role.
     """
     info = api.info()
     local = _local(info)
-    if local.state is LocalState.INACTIVE:
+    if local.state is LocalState.INACTIVE or (not confirm_manager and local.role is Role.MANAGER and local.settings):
         return local
     content = ssh.read(f"{info.get('DockerRootDir', '/var/lib/docker')}/swarm/certificates/swarm-node.crt")
     return _local(info, certificate=content) if content else local

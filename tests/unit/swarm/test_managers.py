@@ -1,0 +1,61 @@
+"""What a look at a manager asks, and when it counts as one."""
+
+from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
+
+import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from cryptography.hazmat.primitives.serialization import Encoding
+
+from metalswarm.swarm.managers import ReachableManagers
+from tests.unit.small_fleet import small_fleet
+
+SWARM = {"ID": "s1", "DataPathPort": 4790}
+
+
+def certificate(role):
+    key, now = Ed25519PrivateKey.generate(), datetime.now(UTC)
+    name = x509.Name.from_rfc4514_string(f"CN=id1,OU=swarm-{role},O=s1")
+    made = x509.CertificateBuilder(name, name, key.public_key(), 1, now, now + timedelta(1))
+    return made.sign(key, None).public_bytes(Encoding.PEM)
+
+
+def look(tmp_path, *, wanted="manager", certified="manager", cluster=SWARM, swarm="s1"):
+    """Return the view or the reason against it, and the questions."""
+    asked = []
+
+    def answers(name, value):
+        return lambda *_: asked.append(name) or value
+
+    own = {"LocalNodeState": "active", "ControlAvailable": True, "NodeID": "id1", "Cluster": cluster}
+    node = {"ID": "id1", "Spec": {"Role": wanted}, "ManagerStatus": {"Leader": True}, "Version": {"Index": 1}}
+    api = SimpleNamespace(
+        info=answers("info", {"Name": "n1", "Swarm": own}),
+        swarm=answers("swarm", SWARM),
+        nodes=answers("nodes", [node]),
+    )
+    ssh = SimpleNamespace(read=answers("certificate", certificate(certified)))
+    return ReachableManagers(SimpleNamespace(fleet=small_fleet(tmp_path)), "blue")._view(ssh, api, swarm), asked
+
+
+def test_a_steady_manager_gets_two_questions(tmp_path):
+    view, asked = look(tmp_path)
+    assert (view.swarm, view.settings.data_path_port, asked) == ("s1", 4790, ["info", "nodes"])
+
+
+def test_a_demoted_manager_counts_until_it_has_the_certificate_of_a_worker(tmp_path):
+    assert look(tmp_path, wanted="worker")[0].swarm == "s1"
+    assert look(tmp_path, wanted="worker", certified="worker")[0] == "is a worker"
+
+
+@pytest.mark.parametrize("cluster", [SWARM, {"ID": ""}, None])
+def test_a_manager_of_another_swarm_is_not_asked_for_nodes(tmp_path, cluster):
+    found, asked = look(tmp_path, cluster=cluster, swarm="s2")
+    assert found == "is in another swarm (s1)"
+    assert "nodes" not in asked
+
+
+def test_a_manager_that_had_no_leader_is_asked_for_its_swarm(tmp_path):
+    view, asked = look(tmp_path, cluster={"ID": ""})
+    assert (view.swarm, asked) == ("s1", ["info", "certificate", "swarm", "nodes"])
