@@ -9,6 +9,7 @@ from __future__ import annotations
 import ssl
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from typing import Any
 
 import httpx
@@ -18,6 +19,7 @@ from metalswarm.consul import spec as paths
 from metalswarm.consul.keys import AgentKeys
 from metalswarm.errors import ClusterError
 from metalswarm.ssh.session import Ssh
+from metalswarm.ssh.tunnel_client import TunnelClient
 from metalswarm.wait import Deadline, Pending, Run, wait_until
 
 __all__ = [
@@ -26,7 +28,6 @@ __all__ = [
     "ConsulRefused",
     "ConsulSilent",
     "awaits_leader",
-    "call_timeout",
     "open_api",
 ]
 
@@ -273,7 +274,7 @@ def open_api(
     with ExitStack() as stack:
 
         def client(authorities: str) -> httpx.Client:
-            return stack.enter_context(ssh.borrow((paths.HTTPS_PORT, authorities), lambda: _connect(ssh, authorities)))
+            return stack.enter_context(ssh.borrow((paths.HTTPS_PORT, authorities), partial(_connect, ssh, authorities)))
 
         def trusting() -> httpx.Client:
             return client(
@@ -287,18 +288,10 @@ def open_api(
 
 
 @contextmanager
-def _connect(ssh: Ssh, authorities: str) -> Iterator[httpx.Client]:
+def _connect(ssh: Ssh, authorities: str) -> Iterator[TunnelClient]:
+    tls = ssl.create_default_context(cadata=authorities)
     with (
         ssh.tunnel_port(paths.HTTPS_PORT) as socket,
-        httpx.Client(
-            transport=httpx.HTTPTransport(uds=str(socket), verify=ssl.create_default_context(cadata=authorities)),
-            base_url=f"https://localhost:{paths.HTTPS_PORT}",
-            timeout=call_timeout(),
-            trust_env=False,
-        ) as client,
+        TunnelClient(ssh, socket, base_url=f"https://localhost:{paths.HTTPS_PORT}", tls=tls) as client,
     ):
         yield client
-
-
-def call_timeout() -> httpx.Timeout:
-    return httpx.Timeout(_SECONDS, connect=_CONNECT_SECONDS)

@@ -5,8 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import ssl
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from functools import partial
+from collections.abc import Iterator, Mapping, Sequence
 from types import TracebackType
 from typing import Any
 
@@ -21,6 +20,7 @@ from metalswarm.host.failure import Failure, find_failure
 from metalswarm.host.service import observe_unit
 from metalswarm.settings.spec import DATA_ROOT
 from metalswarm.ssh.session import Ssh
+from metalswarm.ssh.tunnel_client import TunnelClient
 
 __all__ = ["DockerApi", "EngineRefused", "EngineSilent", "EngineUnready"]
 
@@ -69,11 +69,10 @@ class DockerApi:
         self._ssh = ssh
         self._timeout = timeout
         self._stack = contextlib.ExitStack()
-        self._client: httpx.Client | None = None
-        self._tunnel_failure: Callable[[], str | None] = lambda: None
+        self._client: TunnelClient | None = None
 
     def __enter__(self) -> DockerApi:
-        self._client, self._tunnel_failure = self._stack.enter_context(self._ssh.borrow(_SOCKET, self._connect))
+        self._client = self._stack.enter_context(self._ssh.borrow(_SOCKET, self._connect))
         return self
 
     def __exit__(
@@ -234,18 +233,14 @@ class DockerApi:
         return self._remove(f"/images/{name}")
 
     @contextlib.contextmanager
-    def _connect(self) -> Iterator[tuple[httpx.Client, Callable[[], str | None]]]:
-        """Yield a client, and a function that tells why its connection has failed."""
-        with self._ssh.tunnel_socket(_SOCKET, _DIAL) as path:
-            # Each HTTP connection uses a channel of the SSH connection, so one is enough.
-            transport = httpx.HTTPTransport(
-                uds=str(path),
-                limits=httpx.Limits(max_connections=1, max_keepalive_connections=1),
-                # The socket has no TLS. By default, httpx would read all public CA certificates for each client.
-                verify=ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT),
-            )
-            with httpx.Client(transport=transport, base_url="http://docker") as client:
-                yield client, partial(self._ssh.tunnel_failure, path)
+    def _connect(self) -> Iterator[TunnelClient]:
+        # The socket has no TLS. By default, httpx would read all public CA certificates for each client.
+        unused = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        with (
+            self._ssh.tunnel_socket(_SOCKET, _DIAL) as path,
+            TunnelClient(self._ssh, path, base_url="http://docker", tls=unused) as client,
+        ):
+            yield client
 
     def _object(self, method: str, path: str) -> Mapping[str, Any]:
         found = self._call(method, path)
@@ -338,7 +333,7 @@ class DockerApi:
 
     def _cause(self) -> str:
         """Return the reason why the connection failed, if known."""
-        failure = self._tunnel_failure() or ""
+        failure = (self._client.failure if self._client else None) or ""
         return "Docker is not installed yet" if "status 127" in failure else failure
 
 

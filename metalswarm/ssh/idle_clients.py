@@ -2,28 +2,39 @@
 
 from __future__ import annotations
 
+import bisect
 import threading
 import time
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass
-from typing import TypeVar, cast
+from typing import Protocol, TypeVar, cast
 
 from metalswarm.ssh.connection import TUNNEL_SESSIONS
 
-__all__ = ["IdleClients"]
+__all__ = ["IdleClients", "Reusable"]
 
-T = TypeVar("T")
-
-# Later, a new client shows whether the SSH connection is lost, while that can still be replaced before a request.
+# Seconds after a client's last answer. Later, a new client shows whether the SSH connection is lost, while that can
+# still be replaced before a request.
 _IDLE_SECONDS = 1.0
+
+
+class Reusable(Protocol):
+    """Client that can be kept."""
+
+    @property
+    def answered(self) -> float | None:
+        """Monotonic time of its last answer; None if it must not be used again."""
+
+
+T = TypeVar("T", bound=Reusable)
 
 
 @dataclass(eq=False)
 class _Client:
     key: Hashable
-    value: object
+    value: Reusable
     stack: ExitStack
     expires: float = 0.0
 
@@ -67,7 +78,7 @@ class IdleClients:
                 self._idle.remove(client)
             return client
 
-    def _connect(self, key: Hashable, connect: Callable[[], AbstractContextManager[object]]) -> _Client:
+    def _connect(self, key: Hashable, connect: Callable[[], AbstractContextManager[Reusable]]) -> _Client:
         stack = ExitStack()
         client = _Client(key, stack.enter_context(connect()), stack)
         with self._changed:
@@ -75,12 +86,14 @@ class IdleClients:
         return client
 
     def _keep(self, client: _Client) -> bool:
+        answered = client.value.answered
         with self._changed:
             # With more clients, one of them may be waiting for this client's SSH session.
-            if self._is_closed or self._open[client.key] > TUNNEL_SESSIONS:
+            if answered is None or self._is_closed or self._open[client.key] > TUNNEL_SESSIONS:
                 return False
-            client.expires = time.monotonic() + _IDLE_SECONDS
-            self._idle.append(client)
+            client.expires = answered + _IDLE_SECONDS
+            bisect.insort(self._idle, client, key=lambda one: one.expires)
+            self._changed.notify()
             if self._closer is None:
                 self._closer = threading.Thread(target=self._close_expired, name="metalswarm-idle", daemon=True)
                 self._closer.start()

@@ -19,7 +19,7 @@ from metalswarm.errors import HostError, HostFault
 from metalswarm.settings.access import Access
 from metalswarm.ssh import process as tunnel
 from metalswarm.ssh.connection import Attempt, Connection
-from metalswarm.ssh.idle_clients import IdleClients
+from metalswarm.ssh.idle_clients import IdleClients, Reusable
 from metalswarm.ssh.login_shell import NotStarted
 from metalswarm.ssh.loop import LoopThread
 from metalswarm.ssh.process import OUTPUT_LIMIT, Completed, Overflow, Vanished, command_line, end, execute
@@ -105,6 +105,7 @@ done
 
 
 T = TypeVar("T")
+R = TypeVar("R", bound=Reusable)
 
 # Messages in the C locale, which every command uses.
 _DISK_FAULTS = (
@@ -241,7 +242,7 @@ class Ssh:
         done = self.script(REMOVE, *paths, timeout=_FILE_SECONDS, check=False)
         return bool(self._checked(done, f"remove {', '.join(paths)}").stdout)
 
-    def borrow(self, key: Hashable, connect: Callable[[], AbstractContextManager[T]]) -> AbstractContextManager[T]:
+    def borrow(self, key: Hashable, connect: Callable[[], AbstractContextManager[R]]) -> AbstractContextManager[R]:
         """Use a client that was connected through a tunnel to this host a moment ago, or else connect a new one.
 
         :param key: the same for clients that can replace each other.

@@ -6,15 +6,17 @@ import socketserver
 import sys
 import tempfile
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from http.server import BaseHTTPRequestHandler
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from metalswarm.docker import api as docker
-from metalswarm.docker.api import DockerApi
+from metalswarm.docker.api import DockerApi, EngineSilent
 from metalswarm.ssh import idle_clients
 from metalswarm.ssh.connection import TUNNEL_SESSIONS
 from metalswarm.ssh.idle_clients import IdleClients
@@ -39,14 +41,14 @@ class Clients:
         return self.idle.borrow(key, self._connect)
 
     def use(self, key="n1"):
-        with self.borrow(key) as number:
-            return number
+        with self.borrow(key) as client:
+            return client.number
 
     @contextmanager
     def _connect(self):
         self.made += 1
         number = self.made
-        yield number
+        yield SimpleNamespace(number=number, answered=time.monotonic())
         self.closed.append(number)
 
 
@@ -62,7 +64,7 @@ def clients():
 def test_a_client_has_one_user_at_a_time_and_serves_only_its_key(clients):
     assert [clients.use(), clients.use(), clients.use("n2")] == [1, 1, 2]
     with clients.borrow() as outer:
-        assert (outer, clients.use()) == (1, 3)
+        assert (outer.number, clients.use()) == (1, 3)
 
 
 @pytest.mark.usefixtures("_patient")
@@ -70,6 +72,13 @@ def test_a_client_that_has_failed_is_closed(clients):
     with pytest.raises(OSError, match="lost"), clients.borrow():
         raise OSError("lost")
     assert (clients.closed, clients.use()) == ([1], 2)
+
+
+@pytest.mark.usefixtures("_patient")
+def test_the_time_counts_from_the_last_answer(clients):
+    with clients.borrow() as client:
+        client.answered -= 601
+    assert clients.use() == 2
 
 
 def test_an_idle_client_is_closed_without_another_call(clients):
@@ -102,7 +111,16 @@ class Engine(BaseHTTPRequestHandler):
         super().setup()
         self.server.connections.append(self.connection)
 
+    def do_POST(self):
+        self.do_GET()
+
     def do_GET(self):
+        self.server.requests += 1
+        if self.server.faults:
+            self.close_connection = True
+            if self.server.faults.pop() == "hang":
+                self.rfile.read()
+            return
         body = json.dumps({"Version": self.server.connections.index(self.connection)}).encode()
         self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
 
@@ -110,6 +128,7 @@ class Engine(BaseHTTPRequestHandler):
 @contextmanager
 def serving(server):
     server.daemon_threads, server.connections = True, []
+    server.requests, server.faults = 0, []
     with server:
         threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.05}, daemon=True).start()
         yield server
@@ -125,7 +144,10 @@ def engine(monkeypatch):
 
 
 @pytest.fixture
-def pool(own, _patient):
+def pool(own, _patient, monkeypatch):
+    # They would ask the systemd of this machine.
+    monkeypatch.setattr(DockerApi, "_failure", lambda self: None)
+    monkeypatch.setattr(DockerApi, "_state", lambda self: "")
     with SshPool(own.credentials()) as pool:
         yield pool
 
@@ -148,6 +170,37 @@ def test_an_engine_that_has_restarted_is_asked_on_a_new_connection(pool, own, en
     engine.connections[0].shutdown(socket.SHUT_RDWR)
     pool.connect(own.access(), deadline=Run().deadline(60)).run(["true"])  # in place of the restart's command
     assert ask(pool, own) == 1
+
+
+@pytest.mark.root
+def test_a_read_is_repeated_once_if_the_kept_connection_closes(pool, own, engine):
+    ask(pool, own)
+    engine.faults = ["close"]
+    assert (ask(pool, own), ask(pool, own)) == (1, 2)
+    engine.faults = ["close"] * 3
+    with pytest.raises(EngineSilent):
+        ask(pool, own)
+    assert engine.faults == ["close"]
+
+
+@pytest.mark.root
+def test_a_write_is_never_repeated(pool, own, engine):
+    ask(pool, own)
+    engine.faults = ["close"]
+    with pytest.raises(EngineSilent), DockerApi(pool.connect(own.access(), deadline=Run().deadline(60))) as api:
+        api.swarm_leave(force=False)
+    assert engine.requests == 2
+
+
+@pytest.mark.root
+def test_a_client_is_not_kept_after_a_timeout_that_its_user_has_handled(pool, own, engine):
+    with DockerApi(pool.connect(own.access(), deadline=Run().deadline(60))) as api:
+        api.version()
+        engine.faults = ["hang"]
+        with pytest.raises(EngineSilent, match="ReadTimeout"):
+            api.request("GET", "/version", timeout=0.2)
+        last = int(api.version())
+    assert ask(pool, own) > last
 
 
 @pytest.mark.root
