@@ -17,16 +17,19 @@ _STAGES = {
 }
 _DONE = re.compile(r"/metalswarm:(\w+) (\S+) (created|updated|deleted)\b")
 _SHOWN_SECTIONS = ("Resources:", "Duration:")
+# After a destroy, Pulumi counts the resources of the program as unchanged, and advises to remove the stack.
+_MISLEADING = re.compile(r"unchanged|\bstack\b")
 
 
 def shorten(lines: Iterable[str]) -> Iterator[str]:
     """Yield one line for each host and stage, then Pulumi's result."""
     seen = set()
-    updating = result = False
+    updating = destroying = result = False
     for line in lines:
         updating = updating or line.startswith(("Updating", "Destroying"))
+        destroying = destroying or line.startswith("Destroying")
         result = result or (updating and line.startswith(_SHOWN_SECTIONS))
-        if result and line.strip():
+        if result and line.strip() and not (destroying and _MISLEADING.search(line)):
             yield line.rstrip()
         elif (done := _DONE.search(line)) and done[1] in _STAGES and done[0] not in seen:
             seen.add(done[0])

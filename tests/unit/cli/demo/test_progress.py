@@ -31,3 +31,9 @@ def test_the_demo_shows_each_finished_stage_once_and_the_result():
         "    + 60 created",
         "Duration: 48s",
     ]
+
+
+def test_the_end_of_a_destroy_names_only_what_was_deleted():
+    result = ["Resources:", "    - 66 deleted", "Duration: 43s"]
+    advice = "If you want to remove the stack completely, run `pulumi stack rm dev`."
+    assert list(shorten(["Destroying (dev):", *result[:2], "    60 unchanged", result[2], advice])) == result
