@@ -1,4 +1,4 @@
-"""Benchmark of the downtime of a service whose volume moves, on a lab of its own (`python -m bench.volumes`)."""
+"""Benchmark of the downtime of a service whose volume moves, on a lab of its own (`make bench-volumes`)."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.engine.project import CHECKOUT
 from tests.lab.database import DATA, Database, database_stack, placed
 from tools.pulumi import pulumi
 
-COMMAND = "python -m bench.volumes"
+COMMAND = "make bench-volumes"
 TURNS = 3
 
 SPEC = LabSpec(

@@ -1,7 +1,14 @@
 """Benchmark of `pulumi up` against an Ansible playbook, on the same virtual servers in turn (`make bench-ansible`).
 
-`python -m bench.ansible --part local --rounds 1 --only first,label --ours` runs a few steps. Only a complete part is
-written into the documents. `.metalswarm/bench-traces` has the time of each round trip.
+Parts, with the minutes of one round on two cores:
+  local    five hosts on this machine (7)
+  rack     20 hosts at 40 ms and at 0 ms (20); installs vde's packages, and adds routing rules while it runs
+  destroy  `pulumi destroy` with a host that is off (2)
+
+It needs root and an idle machine. A part that runs all its steps rewrites its section of docs/benchmarks.md, and
+`local` also the figures in README.md. `.metalswarm/bench-traces` has the time of each round trip. A quick run:
+
+  python -m bench.ansible --part local --rounds 1 --only first,label --ours
 """
 
 from __future__ import annotations
@@ -11,7 +18,7 @@ import os
 import sys
 
 from bench.ansible.install import ensure_ansible
-from bench.ansible.report import distance_table, floor_table, rack_report, report, table, with_summary
+from bench.ansible.report import destroy_report, distance_table, floor_table, rack_report, report, table, with_summary
 from bench.ansible.rounds import Player, bare_hosts, measure_destroy, take_turns
 from bench.ansible.steps import RACK_STEPS, STEPS, Cluster
 from bench.figures import markdown, memory_gib, put_section
@@ -25,16 +32,13 @@ _CORES = os.cpu_count() or 1
 
 def main() -> int:
     arguments = _arguments()
-    for name, part in _PARTS.items():
-        if arguments.part in (None, name):
-            part(arguments)
+    for name, (part, steps) in _PARTS.items():
+        if arguments.part in (None, name) and (only := [step for step in arguments.only if step in steps]):
+            part(arguments, only)
     return 0
 
 
-def _local(arguments: argparse.Namespace) -> None:
-    only, load = [name for name in arguments.only if name in STEPS], os.getloadavg()[0]
-    if not only:
-        return
+def _local(arguments: argparse.Namespace, only: list[str]) -> None:
     players = [Player()] if arguments.ours else [Player(), Player(ensure_ansible())]
     with bare_hosts(len(Cluster().hosts)) as hosts:
         take_turns(hosts, players, STEPS, only=only, rounds=arguments.rounds)
@@ -43,43 +47,49 @@ def _local(arguments: argparse.Namespace) -> None:
     ours, theirs = (player.found for player in players)
     sys.stdout.write(table(ours, theirs) + floor_table(ours, theirs, cores=_CORES))
     if {*only} == {*STEPS}:
-        text, readme = report(ours, theirs, cores=_CORES, memory=memory_gib(), load=load), ROOT / "README.md"
+        text, readme = report(ours, theirs, cores=_CORES, memory=memory_gib()), ROOT / "README.md"
         put_section(_BENCHMARKS, "make bench-ansible", text)
         readme.write_text(with_summary(readme.read_text(encoding="utf-8"), text), encoding="utf-8")
 
 
-def _rack(arguments: argparse.Namespace) -> None:
-    only, destroy = [name for name in arguments.only if name in RACK_STEPS], None
+def _rack(arguments: argparse.Namespace, only: list[str]) -> None:
     far, near = Player(delay=DELAY), Player(delay=0)
-    theirs = None if arguments.ours or not only else Player(ensure_ansible(), DELAY)
-    if only:
-        with bare_hosts(RACK) as hosts:
-            players = [far, near, theirs] if theirs else [far, near]
-            take_turns(hosts, players, RACK_STEPS, only=only, rounds=arguments.rounds)
-        sys.stdout.write(distance_table(far.found, near.found))
-    if theirs:
-        sys.stdout.write(table(far.found, theirs.found, RACK_STEPS))
-        sys.stdout.write(floor_table(far.found, theirs.found, RACK_STEPS, cores=_CORES))
-    if "destroy" in arguments.only:
-        with bare_hosts(len(Cluster().hosts)) as hosts:
-            destroy = measure_destroy(hosts, arguments.rounds)
-        sys.stdout.write(markdown([destroy]))
-    if theirs and destroy and {*only} == {*RACK_STEPS}:
-        text = rack_report(far.found, near.found, theirs.found, destroy, hosts=RACK, delay=DELAY, cores=_CORES)
+    players = [far, near] if arguments.ours else [far, near, Player(ensure_ansible(), DELAY)]
+    with bare_hosts(RACK) as hosts:
+        take_turns(hosts, players, RACK_STEPS, only=only, rounds=arguments.rounds)
+    sys.stdout.write(distance_table(far.found, near.found))
+    if arguments.ours:
+        return
+    ours, theirs = far.found, players[-1].found
+    sys.stdout.write(table(ours, theirs, RACK_STEPS) + floor_table(ours, theirs, RACK_STEPS, cores=_CORES))
+    if {*only} == {*RACK_STEPS}:
+        text = rack_report(ours, near.found, theirs, hosts=RACK, delay=DELAY, cores=_CORES)
         put_section(_BENCHMARKS, "make bench-ansible, rack", text)
 
 
-_PARTS = {"local": _local, "rack": _rack}
+def _destroy(arguments: argparse.Namespace, only: list[str]) -> None:
+    with bare_hosts(len(Cluster().hosts)) as hosts:
+        figure = measure_destroy(hosts, arguments.rounds)
+    sys.stdout.write(markdown([figure]))
+    put_section(_BENCHMARKS, "make bench-ansible, destroy", destroy_report(figure))
+
+
+_PARTS = {"local": (_local, [*STEPS]), "rack": (_rack, [*RACK_STEPS]), "destroy": (_destroy, ["destroy"])}
 _NAMES = (*STEPS, "destroy")
 
 
 def _arguments() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="python -m bench.ansible", description=__doc__)
-    parser.add_argument("--part", choices=_PARTS, help="default: both")
+    parser = argparse.ArgumentParser(
+        prog="python -m bench.ansible", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("--part", choices=_PARTS, help="default: all")
     parser.add_argument("--rounds", type=int, default=ROUNDS, help=f"default: {ROUNDS}")
     parser.add_argument("--only", type=_steps, default=_NAMES, help=f"some of {','.join(_NAMES)}; default: all")
     parser.add_argument("--ours", action="store_true", help="leave Ansible out")
-    return parser.parse_args()
+    arguments = parser.parse_args()
+    if arguments.part and {*arguments.only}.isdisjoint(steps := _PARTS[arguments.part][1]):
+        parser.error(f"--only {','.join(arguments.only)}: the part {arguments.part} has {','.join(steps)}")
+    return arguments
 
 
 def _steps(text: str) -> tuple[str, ...]:

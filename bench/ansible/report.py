@@ -14,6 +14,7 @@ from bench.figures import Figure, markdown, table_of
 __all__ = [
     "SUMMARY",
     "Measured",
+    "destroy_report",
     "distance_table",
     "floor_table",
     "rack_report",
@@ -46,9 +47,9 @@ class Measured:
 
 _TEXT = """## Comparison with Ansible
 
-Measured with `make bench-ansible`, on {cores} cores with {memory} GiB of memory and a load of {load:.1f}. `pulumi up`
-and a playbook for {core} take turns building the same swarm on the same six virtual servers.
-The three managers are also Consul servers. Medians of {rounds}:
+Measured with `make bench-ansible`, on {cores} cores with {memory} GiB of memory. `pulumi up` and a
+[playbook](../bench/ansible/playbook) for {core}, with pipelining and 50 forks, take turns building
+the same swarm on the same six virtual servers. The three managers are also Consul servers. Medians of {rounds}:
 
 {table}
 - The hosts share the cores with the tool, which favours the tool that does less on the hosts.
@@ -60,24 +61,19 @@ The three managers are also Consul servers. Medians of {rounds}:
   Ansible. Meanwhile, a client polls a service with a replica in each of two pools. Failed requests: {ours} with
   `pulumi up`, {theirs} with Ansible.
 
-Where the processor time of `pulumi up` goes:
+The *floor* is the time that `pulumi up` would need if Metalswarm took no time and never waited: the hosts' processor
+time divided by the number of cores, plus {start:.1f} s for an update of an empty Pulumi program. So the last column is
+the best ratio for the same work on the hosts. Pulumi and Metalswarm use most of the other processor time.
 
-{floor}
-The *floor* is the hosts' processor time divided by the number of cores, plus {start:.1f} s for an update of an empty
-Pulumi program. It leaves out all waits, such as elections and health checks. *Other* is mostly Pulumi and Metalswarm.
-"""
+{floor}"""
 
 
-def report(ours: Measured, theirs: Measured, *, cores: int, memory: int, load: float) -> str:
-    """Write the section of docs/benchmarks.md.
-
-    :param load: load average before the first round.
-    """
+def report(ours: Measured, theirs: Measured, *, cores: int, memory: int) -> str:
+    """Write the section of docs/benchmarks.md."""
     return _TEXT.format(
         cores=cores,
         memory=memory,
-        load=load,
-        rounds=_rounds(ours),
+        rounds=_rounds(ours.seconds["first"]),
         core=CORE,
         table=table(ours, theirs, goals=False),
         floor=floor_table(ours, theirs, cores=cores),
@@ -104,7 +100,7 @@ def table(ours: Measured, theirs: Measured, steps: Mapping[str, Step] = STEPS, *
 
 def floor_table(ours: Measured, theirs: Measured, steps: Mapping[str, Step] = STEPS, *, cores: int) -> str:
     """Make a table of each step's processor time, and of the time that no faster program could save."""
-    rows = [["step", "hosts", "other", "floor", "Ansible / floor"]]
+    rows = [["step of `pulumi up`", "processor time on hosts", "other processor time", "floor", "Ansible / floor"]]
     for name, used in ours.used.items():
         hosts, rest = statistics.median(one.hosts for one in used), statistics.median(one.rest for one in used)
         floor = hosts / cores + statistics.median(ours.start)
@@ -119,26 +115,32 @@ Measured with `make bench-ansible` as above, but with {hosts} hosts and a round 
 workstation. Medians of {rounds}:
 
 {ansible}
-Their processor time:
+The floor, as defined above:
 
 {floor}
 The same updates, against a round trip of 0 ms:
 
 {distance}
-- vde's `wirefilter` delays all connections to the hosts. The hosts reach each other and their mirror without a delay,
-  and the BMCs have none.
+- The program `wirefilter` delays all connections from the workstation to the hosts. There is no delay to the BMCs,
+  between the hosts, or to their mirror.
 - All hosts share the {cores} cores, so part of the delay is hidden while other hosts work.
-- A host's *round trips* are its logins, commands and API requests, and the channels for them. They are sequential on a
-  worker. The busiest host is a manager, which answers for several hosts at once. Polls add some under load.
+- A *round trip* is each time that Metalswarm waits for an answer over SSH, counted in the last round. A worker's round
+  trips follow one another, so each adds {delay} ms to its update. A manager answers for several hosts at once.
+"""
 
-`pulumi destroy` of five hosts, without a delay:
+_DESTROY = """## Destroy with a host that is off
 
-{destroy}"""
+Measured with `make bench-ansible`, with five hosts and no delay. One worker has lost its power. Medians of {rounds}:
+
+{table}"""
 
 
-def rack_report(
-    far: Measured, near: Measured, theirs: Measured, destroy: Figure, *, hosts: int, delay: int, cores: int
-) -> str:
+def destroy_report(destroy: Figure) -> str:
+    """Write the section of docs/benchmarks.md about `pulumi destroy`."""
+    return _DESTROY.format(rounds=_rounds(destroy.measured), table=markdown([destroy], goals=False))
+
+
+def rack_report(far: Measured, near: Measured, theirs: Measured, *, hosts: int, delay: int, cores: int) -> str:
     """Write the section of docs/benchmarks.md about the rack.
 
     :param far, near: `pulumi up` with and without the delay.
@@ -147,11 +149,10 @@ def rack_report(
         hosts=hosts,
         delay=delay,
         cores=cores,
-        rounds=_rounds(far),
+        rounds=_rounds(far.seconds["first"]),
         ansible=table(far, theirs, RACK_STEPS, goals=False),
         floor=floor_table(far, theirs, RACK_STEPS, cores=cores),
         distance=distance_table(far, near, goals=False),
-        destroy=markdown([destroy], goals=False),
     )
 
 
@@ -174,9 +175,8 @@ def distance_table(far: Measured, near: Measured, *, goals: bool = True) -> str:
     return table_of(rows if goals else [row[:-2] for row in rows])
 
 
-def _rounds(found: Measured) -> str:
-    rounds = len(found.seconds["first"])
-    return f"{rounds} rounds" if rounds > 1 else "1 round"
+def _rounds(seconds: Sequence[float]) -> str:
+    return f"{len(seconds)} rounds" if len(seconds) > 1 else "1 round"
 
 
 def _times(seconds: Sequence[float]) -> tuple[str, str]:

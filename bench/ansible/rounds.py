@@ -83,7 +83,7 @@ def measure_destroy(hosts: BareHosts, rounds: int) -> Figure:
             seconds[is_off].append(tool.destroy())
             _keep_trace(tool, "destroy-off" if is_off else "destroy")
         say(f"pulumi destroy, with {'one host' if is_off else 'no host'} off: {seconds[is_off][-1]:.1f} s")
-    return Figure("with one host that is off, against without", seconds[True], seconds[False], 1.5)
+    return Figure("`pulumi destroy` with that worker, against all hosts running", seconds[True], seconds[False], 1.5)
 
 
 @contextmanager

@@ -15,7 +15,6 @@ from bench.ansible.report import (
     with_summary,
 )
 from bench.ansible.steps import STEPS, Cluster
-from bench.figures import Figure
 from tools.cache import ROOT
 
 SECONDS = {name: [8.0, 9.0, 30.0] for name in STEPS}
@@ -50,16 +49,16 @@ def test_the_floor_is_the_share_of_the_hosts_and_the_start_of_pulumi():
 
 
 def test_the_report_counts_failed_requests():
-    text = " ".join(report(OURS, THEIRS, cores=2, memory=24, load=0.5).split())
+    text = " ".join(report(OURS, THEIRS, cores=2, memory=24).split())
     assert "Failed requests: 2 of 300 with `pulumi up`, 0 of 900 with Ansible." in text
 
 
 def test_the_report_has_no_goals():
-    assert "| 20.0 s | 10.0-40.0 s | 50.0 s | 30.0-50.0 s | 2.5 |\n" in report(OURS, THEIRS, cores=2, memory=24, load=0)
+    assert "| 20.0 s | 10.0-40.0 s | 50.0 s | 30.0-50.0 s | 2.5 |\n" in report(OURS, THEIRS, cores=2, memory=24)
 
 
 def test_the_readme_gets_one_summary():
-    benchmarks = report(OURS, THEIRS, cores=2, memory=24, load=0.5)
+    benchmarks = report(OURS, THEIRS, cores=2, memory=24)
     told = summary(benchmarks)
     assert "2.5 times as fast as an Ansible playbook" in told
     assert "15.5 times as fast" in told
@@ -102,8 +101,8 @@ def test_the_delay_may_cost_a_quarter_and_two_seconds():
 
 
 def test_the_summary_is_about_the_five_hosts_also_when_the_rack_follows():
-    local = report(OURS, THEIRS, cores=2, memory=24, load=0.5)
-    rack = rack_report(FAR, NEAR, THEIRS, Figure("destroy", [9.0], [8.0], 1.5), hosts=20, delay=40, cores=2)
+    local = report(OURS, THEIRS, cores=2, memory=24)
+    rack = rack_report(FAR, NEAR, THEIRS, hosts=20, delay=40, cores=2)
     assert summary(local + rack) == summary(local)
 
 
