@@ -63,7 +63,8 @@ the same swarm on the same six virtual servers. The three managers are also Cons
 
 The *floor* is the time that `pulumi up` would need if Metalswarm took no time and never waited: the hosts' processor
 time divided by the number of cores, plus {start:.1f} s for an update of an empty Pulumi program. So the last column is
-the best ratio for the same work on the hosts. Pulumi and Metalswarm use most of the other processor time.
+the best ratio for the same work on the hosts. That work includes what their services do meanwhile, so the floor of a
+short step is too high. Pulumi and Metalswarm use most of the other processor time.
 
 {floor}"""
 
@@ -112,7 +113,7 @@ def floor_table(ours: Measured, theirs: Measured, steps: Mapping[str, Step] = ST
 _RACK = """## A rack behind a VPN
 
 Measured with `make bench-ansible` as above, but with {hosts} hosts and a round trip of {delay} ms from the
-workstation. Medians of {rounds}:
+workstation. Results of {rounds}:
 
 {ansible}
 The floor, as defined above:
