@@ -48,7 +48,7 @@ class Measured:
 _TEXT = """## Comparison with Ansible
 
 Measured with `make bench-ansible`, on {cores} cores with {memory} GiB of memory. `pulumi up` and a
-[playbook](../bench/ansible/playbook) for {core}, with pipelining and 50 forks, take turns building
+playbook (`bench/ansible/playbook`) for {core}, with pipelining and 50 forks, take turns building
 the same swarm on the same six virtual servers. The three managers are also Consul servers. Medians of {rounds}:
 
 {table}
