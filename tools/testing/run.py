@@ -85,7 +85,7 @@ class Run:
             environment = {**check.environment, "PYTEST_ADDOPTS": ""}
             job = Job(name, check.command, seconds=check.seconds, environment=environment, inherits=self._locks)
             # The end of a time budget must not hide a job that hangs.
-            job.timeout = 120 + 4 * check.seconds if until else _TIMEOUT
+            job.timeout = 120 + 4 * check.seconds if until else max(_TIMEOUT, 3 * check.seconds)
             self._rows(job).unlink(missing_ok=True)
             self._rows(job).with_suffix(".size").write_text("0")
             if "pytest" in job.command:

@@ -140,6 +140,12 @@ def test_a_job_that_hangs_fails(run, monkeypatch):
     assert run.results["hangs"].failed
 
 
+def test_a_job_that_is_known_to_be_long_gets_more_than_the_usual_time(run, monkeypatch):
+    monkeypatch.setattr("tools.testing.run._TIMEOUT", 0)
+    run.check([shell("long", "exec sleep 1", seconds=3000)], lanes=1)
+    assert run.results["long"].complete
+
+
 def test_a_second_run_in_one_checkout_is_refused(tmp_path, monkeypatch):
     monkeypatch.setattr(commands, "_RESULTS", tmp_path)
     with os.fdopen(commands._lock(), "w"), pytest.raises(ToolError, match="tests still run"):
