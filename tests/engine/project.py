@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import shutil
+import signal
 import subprocess
 import sys
 import time
@@ -245,6 +247,14 @@ class Project:
             launcher.write_text(f'#!/bin/sh\nexec {sys.executable} -u -m pulumi.dynamic "$@"\n')
             launcher.chmod(0o755)
         return folder
+
+    def end_processes(self) -> None:
+        """Kill what the commands of this project have left running. A plain program outlives a killed engine."""
+        mark = f"PULUMI_HOME={self.folder / 'home'}".encode()
+        for process in Path("/proc").glob("[0-9]*"):
+            with contextlib.suppress(OSError):  # it has ended, or it belongs to another user
+                if mark in (process / "environ").read_bytes().split(b"\0"):
+                    os.kill(int(process.name), signal.SIGKILL)
 
     def remove(self) -> None:
         shutil.rmtree(self.folder, ignore_errors=True)

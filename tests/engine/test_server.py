@@ -110,6 +110,7 @@ def running(probe: Project) -> Iterator[list[subprocess.Popen[str]]]:
     yield started
     for engine in started:
         engine.kill()
+        probe.end_processes()
         engine.communicate()
 
 

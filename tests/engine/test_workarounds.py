@@ -93,6 +93,7 @@ def test_an_update_does_not_end_after_a_failed_deletion(stack: Project) -> None:
             engine.send_signal(signal.SIGINT)
         finally:
             engine.kill()
+            stack.end_processes()
 
 
 def test_a_failed_dependency_ends_the_program_with_a_traceback(stack: Project) -> None:
