@@ -35,6 +35,7 @@ class Job:
     :ivar after: jobs that must succeed before this one starts.
     :ivar seconds: usual length on 2 cores, for the estimate of the time left.
     :ivar builds: it fills all processors; such jobs wait for each other.
+    :ivar alone: it starts when no other job runs, and later jobs wait for its end.
     :ivar timeout: seconds after which the job is stopped, and fails.
     :ivar inherits: file descriptors that stay open in the command.
     :ivar cut_short: it was stopped because the time of the whole run was over.
@@ -49,6 +50,7 @@ class Job:
     after: Sequence[Job] = ()
     seconds: float = 10
     builds: bool = False
+    alone: bool = False
     environment: Mapping[str, str] = field(default_factory=dict)
     timeout: float = math.inf
     inherits: Sequence[int] = ()
@@ -179,6 +181,8 @@ def run_jobs(
                 fits = until is None or time.monotonic() + job.seconds < until
                 free = len(running) < lanes and not orders
                 if free and fits and not job.started and all(needed.code == 0 for needed in job.after):
+                    if running and (job.alone or running[0].alone):
+                        break
                     job.start(job.log(logs), events)
                     running.append(job)
             if not running:
@@ -217,7 +221,8 @@ def seconds_left(jobs: Sequence[Job], lanes: int) -> float:
         return job.seconds_left(now) + max(map(path, job.after), default=0)
 
     builds = sum(job.seconds_left(now) for job in jobs if job.builds)
-    return max(builds, *map(path, jobs), sum(job.seconds_left(now) for job in jobs) / lanes)
+    shared = sum(job.seconds_left(now) / (1 if job.alone else lanes) for job in jobs)
+    return max(builds, *map(path, jobs), shared)
 
 
 class _Screen:

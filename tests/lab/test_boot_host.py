@@ -72,7 +72,7 @@ def test_a_broken_image_leaves_the_old_system(stack: LabStack) -> None:
         told = stack.metalswarm("status", "n2", "--stack", "dev").stdout
         assert "not installed" in told
         assert "has a wrong digest" in told
-        stack.lab.host("n2").wait_for_ssh(seconds=240)
+        stack.lab.host("n2").wait_for_ssh(seconds=600)
         assert stack.ssh("n2", "cat /root/file") == "precious"
     finally:
         stack.ssh("n1", f"cp /root/good {image}")

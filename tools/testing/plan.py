@@ -8,16 +8,16 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-__all__ = ["Group", "groups_of", "in_order", "is_too_long"]
+__all__ = ["PRODUCTION", "Group", "groups_of", "in_order", "is_too_long"]
 
 _LONGEST = 600
 """Seconds that a job should take at most, because an interrupted job starts over."""
-# Its two emulated servers need longer than that for their installation alone.
-_UNLIMITED = "lab/production (long)"
+PRODUCTION = "lab/production (long)"
+"""Job whose two emulated servers fill both processors, and need longer than that for their installation alone."""
 
 
 def is_too_long(job: str, seconds: float) -> bool:
-    return seconds > _LONGEST and job != _UNLIMITED
+    return seconds > _LONGEST and job != PRODUCTION
 
 
 @dataclass(frozen=True)

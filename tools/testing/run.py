@@ -8,6 +8,7 @@ from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
 from tools.jobs import Job, run_jobs
+from tools.testing.plan import PRODUCTION
 from tools.testing.results import Result
 
 __all__ = ["Check", "Run", "read_results"]
@@ -84,6 +85,7 @@ class Run:
             # Options of the user's shell could deselect tests.
             environment = {**check.environment, "PYTEST_ADDOPTS": ""}
             job = Job(name, check.command, seconds=check.seconds, environment=environment, inherits=self._locks)
+            job.alone = check.name == PRODUCTION
             # The end of a time budget must not hide a job that hangs.
             job.timeout = 120 + 4 * check.seconds if until else max(_TIMEOUT, 3 * check.seconds)
             self._rows(job).unlink(missing_ok=True)

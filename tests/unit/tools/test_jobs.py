@@ -97,6 +97,14 @@ def test_builds_take_turns_so_their_times_left_add_up() -> None:
     assert seconds_left(jobs, lanes=8) == 150
 
 
+def test_nothing_runs_beside_a_job_that_needs_the_machine(tmp_path: Path) -> None:
+    before, alone, after = jobs = [shell("before", "true"), shell("alone", "true", alone=True), shell("after", "true")]
+    assert seconds_left(jobs, lanes=2) == 20
+    assert run_jobs(jobs, tmp_path) == 0
+    assert before.started + before.length <= alone.started
+    assert alone.started + alone.length <= after.started
+
+
 def test_the_time_left_is_never_negative() -> None:
     assert Job("build", [], seconds=10, started=1000).seconds_left(1030) == 1
 
