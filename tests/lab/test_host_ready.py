@@ -286,7 +286,7 @@ def test_a_run_that_dies_leaves_it_to_the_next_one_and_a_cancelled_one_ends_it(
     assert observe_job(ssh, LONG.unit).state is JobState.RUNNING
 
     def end_when_found(line: str) -> None:
-        if "continues" in line:
+        if "continuing from an earlier run" in line:
             ssh.run(["pkill", "-f", "[s]leep 600"])  # its end, a failure to the script
 
     with open_context(lab, Run(progress=end_when_found)) as other, pytest.raises(HostError, match="the load is on"):
