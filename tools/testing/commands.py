@@ -8,13 +8,14 @@ import json
 import os
 import time
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
 from tools.cache import CACHE, ROOT, SHARED, ToolError, say, usable
 from tools.gobuild import COMPILER_FLAGS
 from tools.jobs import Job, run_jobs
 from tools.prepare import LOGS, PYTHON, preparation, tool
 from tools.testing.checkout import changed_files, commit_day, fingerprint
-from tools.testing.plan import Group, groups_of, in_order
+from tools.testing.plan import PRODUCTION, Group, groups_of, in_order
 from tools.testing.results import Result, is_success, summary
 from tools.testing.run import Check, Run, read_results
 
@@ -176,7 +177,8 @@ def _unit(name: str, suite: str) -> Check:
 
 
 def _of_group(group: Group) -> Check:
-    return _check(group.name, [*_PYTEST, f"--suite={group.suite}", f"--job={group.job}", group.path], group.size)
+    command = [*_PYTEST, f"--suite={group.suite}", f"--job={group.job}", group.path]
+    return replace(_check(group.name, command, group.size), alone=group.name == PRODUCTION)
 
 
 def _check(name: str, command: Sequence[str], size: int = 1) -> Check:

@@ -8,7 +8,6 @@ from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
 from tools.jobs import Job, run_jobs
-from tools.testing.plan import PRODUCTION
 from tools.testing.results import Result
 
 __all__ = ["Check", "Run", "read_results"]
@@ -22,6 +21,7 @@ class Check:
 
     :ivar seconds: its usual length.
     :ivar size: number of tests, if known.
+    :ivar alone: no other check runs at the same time.
     """
 
     name: str
@@ -29,6 +29,7 @@ class Check:
     seconds: float
     size: int = 1
     environment: Mapping[str, str] = field(default_factory=dict)
+    alone: bool = False
 
 
 def read_results(file: Path) -> dict[str, Result]:
@@ -85,7 +86,7 @@ class Run:
             # Options of the user's shell could deselect tests.
             environment = {**check.environment, "PYTEST_ADDOPTS": ""}
             job = Job(name, check.command, seconds=check.seconds, environment=environment, inherits=self._locks)
-            job.alone = check.name == PRODUCTION
+            job.alone = check.alone
             # The end of a time budget must not hide a job that hangs.
             job.timeout = 120 + 4 * check.seconds if until else max(_TIMEOUT, 3 * check.seconds)
             self._rows(job).unlink(missing_ok=True)

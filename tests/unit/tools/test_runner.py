@@ -13,7 +13,7 @@ import pytest
 from tools.cache import ROOT, ToolError
 from tools.testing import commands
 from tools.testing.checkout import fingerprint
-from tools.testing.plan import groups_of
+from tools.testing.plan import Group, groups_of
 from tools.testing.results import is_success, summary
 from tools.testing.run import Check, Run, read_results
 
@@ -144,6 +144,14 @@ def test_a_job_that_is_known_to_be_long_gets_more_than_the_usual_time(run, monke
     monkeypatch.setattr("tools.testing.run._TIMEOUT", 0)
     run.check([shell("long", "exec sleep 1", seconds=3000)], lanes=1)
     assert run.results["long"].complete
+
+
+def test_only_the_production_test_runs_alone(run, monkeypatch):
+    jobs = []
+    monkeypatch.setattr("tools.testing.run.run_jobs", lambda given, *_, **__: jobs.extend(given))
+    groups = [Group("long", f"lab/{name}", f"tests/lab/test_{name}.py") for name in ("production", "netboot")]
+    run.check([commands._of_group(group) for group in groups], lanes=2)
+    assert [job.alone for job in jobs] == [True, False]
 
 
 def test_a_second_run_in_one_checkout_is_refused(tmp_path, monkeypatch):
