@@ -1,4 +1,4 @@
-"""A provider server that is killed by itself: the run ends and says so, and the next one goes on there."""
+"""A provider server or a program that is killed by itself: the run ends and says so, and the next one goes on there."""
 
 from __future__ import annotations
 
@@ -61,6 +61,51 @@ def test_a_killed_provider_server_ends_the_run(chain) -> None:
         assert [entry["incarnation"] for entry in done if "act" in entry] == [incarnation] * 3
     outcome, done = chain.up_with(wanted)
     assert (set(outcome.expect().changes), done) == ({"same"}, [])
+
+
+WAITING = """
+from metalswarm.runtime.provider.process import process
+from metalswarm.wait import Run
+
+
+def wait_for_others(verb):
+    if os.environ.get("HANG") == verb:
+        LOG.with_name("waits").touch()
+        Run(cancel=process.session.cancel_event()).pause(120)
+
+
+class BaseLink("""
+
+
+@pytest.mark.parametrize("verb", ["act", "undo"])
+def test_a_killed_program_ends_operations_that_wait(chain, tmp_path, verb) -> None:
+    parts = PARTS.replace("class BaseLink(", WAITING)
+    parts = parts.replace(f"        note({verb}=", f'        wait_for_others("{verb}")\n        note({verb}=')
+    pid, temporary = tmp_path / "program", tmp_path / "temporary"
+    temporary.mkdir()
+    chain.environment |= {"PULUMI_CONTINUE_ON_ERROR": "true", "TMPDIR": str(temporary)}
+    chain.write(f"import os\nopen({str(pid)!r}, 'w').write(str(os.getpid()))\n{SETTLING}", modules={"parts.py": parts})
+    chain.up_with({"n1": HOST})[0].expect()
+
+    wanted = {"n1": {"incarnation": "g2", "size": 1}}
+    chain.config({"hosts": json.dumps(wanted)})
+    chain.environment["HANG"] = verb
+    engine = chain.start("up", "--yes", "--skip-preview", "--stack", "dev")
+    try:
+        wait_for("the operation waits", chain.log.with_name("waits").exists)
+        os.kill(int(pid.read_text()), signal.SIGKILL)
+        output, _ = engine.communicate(timeout=60)
+    finally:
+        engine.kill()
+        del chain.environment["HANG"]
+    assert engine.returncode
+    assert output.partition("Diagnostics:")[2].count("the program ended too early") == 1, output
+    assert "Traceback" not in output
+
+    outcome, done = chain.up_with(wanted)
+    outcome.expect()
+    assert [entry["incarnation"] for entry in done if "act" in entry] == ["g2"] * 3
+    assert not list(temporary.glob("metalswarm-*"))
 
 
 def killed(chain, verb: str, with_signal: signal.Signals) -> str:

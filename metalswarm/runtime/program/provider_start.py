@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import os
+import tempfile
+from pathlib import Path
 from typing import Any
 
 from pulumi.runtime import is_dry_run
@@ -11,16 +14,26 @@ from pulumi.runtime.settings import get_monitor
 
 from metalswarm.runtime.server import LOAD
 
-__all__ = ["start_provider"]
+__all__ = ["program_lock", "start_provider"]
 
+# By monitor, because the Automation API runs several programs in one process.
+_locks: dict[object, Path] = {}
 # gRPC cancels a request that nobody refers to.
 _requests: list[Any] = []
 
 
 def start_provider() -> None:
-    """Call the provider, so that the engine starts it. Do nothing in a process that is no program of Pulumi."""
+    """Call the provider once, so that the engine starts it. Do nothing in a process that is no program of Pulumi."""
+    program_lock()
+
+
+def program_lock() -> Path:
+    """Return the file that this program locks while it waits for its resources. The first call tells the provider."""
     monitor = get_monitor()
-    if isinstance(monitor, ResourceMonitorStub):
-        request = ResourceInvokeRequest(tok=LOAD)
-        request.args.update({"clients": not is_dry_run()})
-        _requests.append(monitor.Invoke.future(request))
+    if monitor not in _locks:
+        _locks[monitor] = Path(tempfile.gettempdir(), f"metalswarm-program-{os.urandom(16).hex()}.lock")
+        if isinstance(monitor, ResourceMonitorStub):
+            request = ResourceInvokeRequest(tok=LOAD)
+            request.args.update({"clients": not is_dry_run(), "lock": str(_locks[monitor])})
+            _requests.append(monitor.Invoke.future(request))
+    return _locks[monitor]

@@ -12,8 +12,9 @@ from pulumi.runtime.settings import SETTINGS, get_root_resource
 from pulumi.runtime.stack import Stack
 
 from metalswarm.runtime.program.exiting import exit_cleanly
+from metalswarm.runtime.program.provider_start import program_lock
 from metalswarm.runtime.program.registration import Skipped
-from metalswarm.runtime.provider.presence import has_died
+from metalswarm.runtime.provider.presence import has_died, holding
 from metalswarm.runtime.provider.stall import note_path, read_note
 from metalswarm.runtime.server import SUMMARY
 from metalswarm.settings.data_folder import DataFolder
@@ -45,17 +46,18 @@ async def settle(owner: str) -> None:
     rpcs: list[asyncio.Future[Any]] = []
     stalled: dict[str, str] | None = None
     died = False
-    await asyncio.sleep(0)  # a registration enters the list when its task first runs
-    while manager.rpcs and not (stalled or died):
-        begun, manager.rpcs = [asyncio.ensure_future(rpc) for rpc in manager.rpcs], []
-        rpcs += begun
-        # One future for all of them. To wait for thousands again each second takes a tenth of the program's time.
-        every = asyncio.gather(*begun, return_exceptions=True)
-        while not (every.done() or stalled or died):
-            before = _count_done(begun)
-            await asyncio.wait([every], timeout=_LOOK_SECONDS)
-            stalled = provider.stalled()
-            died = provider.died(answered=_count_done(begun) > before)
+    with holding(program_lock()):
+        await asyncio.sleep(0)  # a registration enters the list when its task first runs
+        while manager.rpcs and not (stalled or died):
+            begun, manager.rpcs = [asyncio.ensure_future(rpc) for rpc in manager.rpcs], []
+            rpcs += begun
+            # One future for all. To wait for thousands again each second takes a tenth of the program's time.
+            every = asyncio.gather(*begun, return_exceptions=True)
+            while not (every.done() or stalled or died):
+                before = _count_done(begun)
+                await asyncio.wait([every], timeout=_LOOK_SECONDS)
+                stalled = provider.stalled()
+                died = provider.died(answered=_count_done(begun) > before)
     errors = [error for rpc in rpcs if rpc.done() and (error := rpc.exception())]
     failed = {urn for error in errors if isinstance(error, Skipped) for urn in error.failed}
     stopped = dict(map(_host_and_link, failed))

@@ -1,8 +1,11 @@
-"""A lock file by which the program notices that the provider process has died.
+"""Lock files by which the program and the provider process each notice that the other has died.
 
 The engine (3.259) never answers a registration whose provider died while it deleted the old resource. See
 `stall` for failed deletions. The provider therefore holds a lock until it ends; the kernel releases the lock
 in any case.
+
+If the program dies, the engine starts no new operations, but does not cancel the running ones. Those that wait for
+other hosts would wait until their deadlines. So the program holds a lock while it waits for its resources.
 """
 
 from __future__ import annotations
@@ -10,22 +13,62 @@ from __future__ import annotations
 import fcntl
 import os
 import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import IO
 
 from metalswarm.local_files import is_locked
 from metalswarm.runtime.provider.session import Session
 
-__all__ = ["Presence", "has_died"]
+__all__ = ["Presence", "follow_program", "has_died", "holding"]
+
+_LOOK_SECONDS = 0.5
+_PROGRAM_DIED = (
+    "the program ended too early: it was killed, or this machine ran out of memory. Running operations are cancelled\n"
+    "  next: run the same command again; it continues"
+)
 
 
 def has_died(path: Path) -> bool:
-    """Return True if a provider process made changes in this run and has ended without being asked to."""
-    return path.exists() and not is_locked(path)
+    """Return True if a process has locked the file, and has ended without deleting it."""
+    # The process may create or delete the file between two of these checks.
+    return path.exists() and not is_locked(path) and path.exists()
+
+
+@contextmanager
+def holding(path: Path) -> Iterator[None]:
+    """Hold the lock of a new file while the block runs, then delete the file."""
+    with _create_locked(path):
+        try:
+            yield
+        finally:
+            path.unlink(missing_ok=True)
+
+
+def follow_program(session: Session, path: Path) -> None:
+    """Cancel the operations of this process, as Ctrl-C does, if the program dies while it holds the lock of `path`."""
+
+    def watch() -> None:
+        while not session.cancel_event().wait(_LOOK_SECONDS):
+            if has_died(path):
+                session.warn(_PROGRAM_DIED)
+                session.cancel_event().set()
+
+    session.at_exit(lambda: path.unlink(missing_ok=True), first=True)
+    threading.Thread(target=watch, name="program-watch", daemon=True).start()
+
+
+def _create_locked(path: Path) -> IO[bytes]:
+    fresh = path.with_suffix(f".{os.getpid()}")
+    held = fresh.open("wb")
+    fcntl.flock(held, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    fresh.replace(path)  # the file is locked before it is visible
+    return held
 
 
 class Presence:
-    """The lock, held from the first change until this process ends. The next program deletes the file."""
+    """The provider's lock, held from the first change until this process ends. The next program deletes the file."""
 
     def __init__(self, session: Session) -> None:
         self._session = session
@@ -38,10 +81,6 @@ class Presence:
             if self._held is not None:
                 return
             path.parent.mkdir(parents=True, exist_ok=True)
-            fresh = path.with_suffix(f".{os.getpid()}")
-            held = fresh.open("wb")
-            fcntl.flock(held, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            fresh.replace(path)  # the file is locked before it is visible
-            self._held = held
+            self._held = _create_locked(path)
             session = self._session
             session.at_exit(lambda: path.unlink(missing_ok=True) if session.is_stopped() else None, first=True)

@@ -7,7 +7,9 @@ DESTROY = "pulumi-python:index:destroy"
 """Token of the function that tells the program if this run is `pulumi destroy`."""
 
 LOAD = "pulumi-python:index:load"
-"""Token of the function that imports the modules for a look at the living clusters, if `clients` is true."""
+"""Token of the function that a program calls first. It watches the program's `lock`, and imports the modules for a look
+at the living clusters if `clients` is true.
+"""
 
 SETTINGS = "pulumi-python:index:settings"
 """Token of the function that takes the `fleet` document of a program that has its settings in Python."""

@@ -18,6 +18,7 @@ import grpc
 
 from metalswarm.compat.classes import accept_former_names
 from metalswarm.runtime.provider.destroying import look_at_clusters
+from metalswarm.runtime.provider.presence import follow_program
 from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.provider.stack_state import read_built
 from metalswarm.runtime.server import CONTENTS, DESTROY, LOAD, SETTINGS, SUMMARY
@@ -57,6 +58,7 @@ def _contents(given: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _load(given: Mapping[str, Any]) -> dict[str, Any]:
+    follow_program(process.session, Path(given["lock"]))
     if given["clients"]:
         process.load_clients("metalswarm.swarm.contents")
     return {}

@@ -6,7 +6,7 @@ import pytest
 from pulumi.runtime import mocks, settings
 from pulumi.runtime.proto import provider_pb2, resource_pb2_grpc
 
-from metalswarm.runtime.program.provider_start import start_provider
+from metalswarm.runtime.program.provider_start import program_lock, start_provider
 from metalswarm.runtime.server import LOAD
 
 
@@ -43,7 +43,7 @@ def engine(configured):
 def test_the_program_starts_the_provider_without_waiting_for_it(configured, engine, preview):
     configured.dry_run = preview
     start_provider()
-    assert engine.get(timeout=10) == (LOAD, {"clients": not preview})
+    assert engine.get(timeout=10) == (LOAD, {"clients": not preview, "lock": str(program_lock())})
 
 
 def test_the_mocks_of_a_users_test_see_no_more_calls(configured):
