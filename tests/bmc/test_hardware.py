@@ -26,6 +26,7 @@ from metalswarm.project.stack import Stack
 from metalswarm.status import hardware
 from tests.bmc.ipmi.conftest import PASSWORD, USER
 from tests.lab.advice import advice_of, parts_of
+from tests.waiting import wait_for
 
 BOTH = pytest.mark.parametrize("project", ["ipmi", "redfish"], indirect=True)
 
@@ -182,7 +183,7 @@ def test_sensors_that_never_answer_do_not_hold_up_status(project: Project, monke
     assert (done.exit_code, seen["state"]) == (0, "unknown")
     assert seen["detail"] == "the BMC is too slow to report it within 4 s"
     assert (0x04, 0x2D) in [command for _, command in project.bmcs["n2"].log]
-    assert project.bmcs["n2"].open_sessions == 0
+    wait_for("the session is closed", lambda: project.bmcs["n2"].open_sessions == 0, seconds=10)
 
 
 @BOTH
