@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 
 from lab.api import Lab
+from metalswarm.errors import MetalError
 from tests.engine.project import Outcome
 from tests.lab.cluster_state import SwarmClient, Wanted, asking, counting, differences, wanted_clusters
 from tests.lab.labs import small_lab
@@ -193,7 +194,7 @@ def wait_for_nothing_stale(stack: LabStack, cluster: Wanted) -> None:
 
     try:
         wait_for(f"{cluster.name} is as wanted", clean, seconds=120)
-    except AssertionError as late:
+    except MetalError as late:
         told = [_agents(stack, host) for host in sorted(cluster.members) if any(host in line for line in seen)]
         raise AssertionError("\n".join([str(late), *seen, *told])) from None
 
