@@ -55,7 +55,8 @@ _CA, _CERTIFICATE = f"{paths.TLS_FOLDER}/ca.pem", f"{paths.TLS_FOLDER}/cert.pem"
 _AT_ONCE = 16
 # Three phases, each with one repetition.
 _ROUNDS = 6
-_ALIVE = 1
+# serf's states `alive` and `leaving`. An agent may list a member that has left and joined again as leaving for good.
+_RUNNING = (1, 2)
 
 
 @dataclass(frozen=True)
@@ -233,7 +234,7 @@ class _Rotation:
 
 
 def _alive(api: ConsulApi) -> set[str]:
-    return {str(member["Name"]) for member in api.get("agent/members") or [] if member["Status"] == _ALIVE}
+    return {str(member["Name"]) for member in api.get("agent/members") or [] if member["Status"] in _RUNNING}
 
 
 def _await_health(api: ConsulApi, spec: MemberSpec, deadline: Deadline) -> None:

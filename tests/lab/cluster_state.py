@@ -123,7 +123,10 @@ def _repeating(acts: list[Callable[[], None]]) -> Iterator[None]:
         raise broken[0]
 
 
-ALIVE, LEFT = 1, 3
+RUNNING, LEFT = (1, 2), 3
+"""States in Consul's gossip. Like autopilot, count `leaving` (2) as running: an agent may keep that state for a member
+that has left and joined again (hashicorp/serf#662).
+"""
 """serf's states of a member."""
 
 
@@ -201,8 +204,8 @@ def _consul(stack: LabStack, wanted: Wanted) -> Iterator[str]:
         token=secrets.management_token,
     )
     yield from _compare("Consul's catalogue", [node["Node"] for node in catalogue], wanted.members)
-    yield from _compare("Consul's gossip, alive", [m["Name"] for m in gossip if m["Status"] == ALIVE], wanted.members)
-    failed = [m["Name"] for m in gossip if m["Status"] not in (ALIVE, LEFT)]
+    yield from _compare("Consul's gossip, alive", [m["Name"] for m in gossip if m["Status"] in RUNNING], wanted.members)
+    failed = [m["Name"] for m in gossip if m["Status"] not in (*RUNNING, LEFT)]
     yield from _compare("Consul's gossip, neither alive nor gone", failed, ())
     if not health["Healthy"]:
         yield "Consul's autopilot is not healthy"

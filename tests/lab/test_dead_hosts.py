@@ -7,6 +7,7 @@ import pytest
 from lab.bmc.client import PowerAct
 from tests.engine.project import Outcome
 from tests.lab import snapshot
+from tests.lab.cluster_state import RUNNING
 from tests.lab.stack import LabStack, warnings
 from tests.waiting import wait_for
 
@@ -28,7 +29,7 @@ def everywhere(stack: LabStack) -> dict[str, list[str]]:
     return {
         "swarm": sorted(node["Description"]["Hostname"] for node in nodes),
         "managers": sorted(node["Description"]["Hostname"] for node in nodes if node.get("ManagerStatus")),
-        "gossip": sorted(one["Name"] for one in stack.consul("/v1/agent/members") if one["Status"] == 1),
+        "gossip": sorted(one["Name"] for one in stack.consul("/v1/agent/members") if one["Status"] in RUNNING),
         "catalogue": sorted(one["Node"] for one in stack.consul("/v1/catalog/nodes")),
         "raft": sorted(one["Node"] for one in stack.consul("/v1/operator/raft/configuration")["Servers"]),
         "controller": sorted(one["name"] for one in stack.stackengine("/api/nodes")),

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.lab import snapshot
-from tests.lab.cluster_state import differences, wanted_clusters
+from tests.lab.cluster_state import RUNNING, differences, wanted_clusters
 from tests.lab.running_up import RunningUp, resume, unlock
 from tests.lab.stack import LabStack
 from tests.waiting import wait_for
@@ -38,7 +38,7 @@ def node_state(stack: LabStack, host: str) -> str:
 
 
 def members(stack: LabStack) -> set[str]:
-    return {member["Name"] for member in stack.consul("/v1/agent/members") if member["Status"] == 1}
+    return {member["Name"] for member in stack.consul("/v1/agent/members") if member["Status"] in RUNNING}
 
 
 def kill_in_join(stack: LabStack, running: list[RunningUp], role: str) -> None:

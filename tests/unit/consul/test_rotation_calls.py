@@ -7,6 +7,7 @@ import pytest
 
 from metalswarm.consul.api import ConsulApi, ConsulRefused, ConsulSilent
 from metalswarm.consul.keys import AgentKeys
+from metalswarm.consul.rotate import _alive
 from metalswarm.consul.secrets import is_stale
 from metalswarm.pki.authority import generations_in, trusted
 from metalswarm.settings.spec import Identity
@@ -80,3 +81,11 @@ def test_a_keyring_file_is_stale_unless_it_has_the_one_key() -> None:
     assert is_stale(b'["old"]', "new")
     assert is_stale(b'["new", "old"]', "new")
     assert is_stale(b"broken", "new")
+
+
+def test_a_member_that_gossip_lists_as_leaving_gets_the_new_authority_too() -> None:
+    states = {"alive": 1, "leaving": 2, "left": 3, "failed": 4}
+    members = [{"Name": name, "Status": number} for name, number in states.items()]
+    transport = httpx.MockTransport(lambda request: httpx.Response(200, json=members))
+    api = ConsulApi("n1", httpx.Client(transport=transport, base_url="https://localhost"), ("new",))
+    assert _alive(api) == {"alive", "leaving"}
