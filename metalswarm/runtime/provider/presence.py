@@ -50,10 +50,12 @@ def follow_program(session: Session, path: Path) -> None:
     """Cancel the operations of this process, as Ctrl-C does, if the program dies while it holds the lock of `path`."""
 
     def watch() -> None:
-        while not session.cancel_event().wait(_LOOK_SECONDS):
-            if has_died(path):
+        cancelled = session.cancel_event()
+        while not cancelled.wait(_LOOK_SECONDS):
+            # After Ctrl-C, the program may end just before the engine cancels this process.
+            if has_died(path) and not cancelled.wait(_LOOK_SECONDS):
                 session.warn(_PROGRAM_DIED)
-                session.cancel_event().set()
+                cancelled.set()
 
     session.at_exit(lambda: path.unlink(missing_ok=True), first=True)
     threading.Thread(target=watch, name="program-watch", daemon=True).start()
