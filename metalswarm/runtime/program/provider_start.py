@@ -17,7 +17,7 @@ from metalswarm.runtime.server import LOAD
 __all__ = ["program_lock", "start_provider"]
 
 # By monitor, because the Automation API runs several programs in one process.
-_locks: dict[object, Path] = {}
+_locks: dict[ResourceMonitorStub, Path] = {}
 # gRPC cancels a request that nobody refers to.
 _requests: list[Any] = []
 
@@ -30,10 +30,12 @@ def start_provider() -> None:
 def program_lock() -> Path:
     """Return the file that this program locks while it waits for its resources. The first call tells the provider."""
     monitor = get_monitor()
+    fresh = Path(tempfile.gettempdir(), f"metalswarm-program-{os.urandom(16).hex()}.lock")
+    if not isinstance(monitor, ResourceMonitorStub):
+        return fresh
     if monitor not in _locks:
-        _locks[monitor] = Path(tempfile.gettempdir(), f"metalswarm-program-{os.urandom(16).hex()}.lock")
-        if isinstance(monitor, ResourceMonitorStub):
-            request = ResourceInvokeRequest(tok=LOAD)
-            request.args.update({"clients": not is_dry_run(), "lock": str(_locks[monitor])})
-            _requests.append(monitor.Invoke.future(request))
+        _locks[monitor] = fresh
+        request = ResourceInvokeRequest(tok=LOAD)
+        request.args.update({"clients": not is_dry_run(), "lock": str(fresh)})
+        _requests.append(monitor.Invoke.future(request))
     return _locks[monitor]
