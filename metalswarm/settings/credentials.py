@@ -13,10 +13,8 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 from metalswarm.errors import SettingsError
-from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import Fleet
 from metalswarm.settings.ssh_login import SshLogin, has_passphrase
-from metalswarm.settings.yaml_files import read_yaml
 
 __all__ = ["SEED_BYTES", "BmcLogin", "Credentials", "correction", "secret_names", "setup_commands"]
 
@@ -286,6 +284,10 @@ class Credentials:
 
 def _nearest_project() -> str:
     """Return the name of the Pulumi project in or above the current directory; empty without one."""
+    # They load pydantic, which the provider process of a preview does not need.
+    from metalswarm.settings.problems import Problems
+    from metalswarm.settings.yaml_files import read_yaml
+
     files = (folder / "Pulumi.yaml" for folder in (Path.cwd(), *Path.cwd().parents))
     file = next((file for file in files if file.is_file()), None)
     return str((read_yaml(file, file.name, Problems()) or {}).get("name", "")) if file else ""

@@ -10,7 +10,7 @@ from typing import Any
 from pulumi.runtime import is_dry_run
 from pulumi.runtime.proto.resource_pb2 import ResourceInvokeRequest
 from pulumi.runtime.proto.resource_pb2_grpc import ResourceMonitorStub
-from pulumi.runtime.settings import get_monitor
+from pulumi.runtime.settings import get_monitor, get_project, get_stack
 
 from metalswarm.runtime.server import LOAD
 
@@ -36,6 +36,6 @@ def program_lock() -> Path:
     if monitor not in _locks:
         _locks[monitor] = fresh
         request = ResourceInvokeRequest(tok=LOAD)
-        request.args.update({"clients": not is_dry_run(), "lock": str(fresh)})
+        request.args.update({"owner": f"{get_project()}/{get_stack()}", "preview": is_dry_run(), "lock": str(fresh)})
         _requests.append(monitor.Invoke.future(request))
     return _locks[monitor]

@@ -7,8 +7,8 @@ DESTROY = "pulumi-python:index:destroy"
 """Token of the function that tells the program if this run is `pulumi destroy`."""
 
 LOAD = "pulumi-python:index:load"
-"""Token of the function that a program calls first. It watches the program's `lock`, and imports the modules for a look
-at the living clusters if `clients` is true.
+"""Token of the function that a program calls first. It watches the program's `lock`. While the program starts, it reads
+the state of `owner` for the summary of a `preview`, or else imports the modules for a look at the living clusters.
 """
 
 SETTINGS = "pulumi-python:index:settings"

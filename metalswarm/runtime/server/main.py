@@ -11,12 +11,15 @@ import runpy
 import sys
 from collections.abc import Mapping, Sequence
 from concurrent.futures import Executor, ThreadPoolExecutor
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 import grpc
 
 from metalswarm.compat.classes import accept_former_names
+from metalswarm.errors import SettingsError
+from metalswarm.runtime.command.saved_state import read_state
 from metalswarm.runtime.provider.destroying import look_at_clusters
 from metalswarm.runtime.provider.presence import follow_program
 from metalswarm.runtime.provider.process import process
@@ -59,7 +62,10 @@ def _contents(given: Mapping[str, Any]) -> dict[str, Any]:
 
 def _load(given: Mapping[str, Any]) -> dict[str, Any]:
     follow_program(process.session, Path(given["lock"]))
-    if given["clients"]:
+    if given["preview"]:
+        with suppress(SettingsError):  # the summary reports it
+            read_state(str(given["owner"]))
+    else:
         process.load_clients("metalswarm.swarm.contents")
     return {}
 

@@ -46,5 +46,9 @@ def test_what_the_program_reads_its_settings_with_loads_no_client() -> None:
     assert loaded(["metalswarm.settings.load", "metalswarm.cluster.diff", "metalswarm.errors"], CLIENTS) == []
 
 
+def test_the_secrets_that_a_preview_compares_are_read_without_pydantic() -> None:
+    assert loaded(["metalswarm.settings.credentials", "metalswarm.pki.authority"], ("pydantic",)) == []
+
+
 def test_the_list_would_find_one() -> None:
     assert loaded(["metalswarm.context", "metalswarm.ssh.pool"], CLIENTS) == ["asyncssh", "cryptography"]

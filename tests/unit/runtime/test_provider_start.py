@@ -43,7 +43,8 @@ def engine(configured):
 def test_the_program_starts_the_provider_without_waiting_for_it(configured, engine, preview):
     configured.dry_run = preview
     start_provider()
-    assert engine.get(timeout=10) == (LOAD, {"clients": not preview, "lock": str(program_lock())})
+    owner = f"{configured.project}/{configured.stack}"
+    assert engine.get(timeout=10) == (LOAD, {"owner": owner, "preview": preview, "lock": str(program_lock())})
 
 
 def test_the_mocks_of_a_users_test_see_no_more_calls(configured):
