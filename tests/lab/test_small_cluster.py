@@ -115,6 +115,7 @@ def test_a_generation_is_installed_once(stack: LabStack) -> None:
     assert stack.ssh("n3", "cat /root/file /etc/machine-id").split() == ["precious", installed]
 
 
+@pytest.mark.job("leaving")
 def test_a_renamed_cluster_restarts_nothing_and_the_only_manager_hands_over(stack: LabStack) -> None:
     def engines() -> list[str]:
         return [stack.ssh(host, "systemctl show --value --property MainPID docker consul") for host in ("n1", "n2")]
@@ -137,6 +138,7 @@ def test_a_renamed_cluster_restarts_nothing_and_the_only_manager_hands_over(stac
         assert roles == {name: "manager" if name == manager else "worker" for name in ("n1", "n2", "n3")}
 
 
+@pytest.mark.job("leaving")
 def test_workers_that_leave_keep_their_system_or_are_reinstalled(stack: LabStack) -> None:
     leavers = ["n2", "n3"]
     before = {host: stack.ssh(host, "cat /etc/machine-id") for host in leavers}
@@ -154,6 +156,7 @@ def test_workers_that_leave_keep_their_system_or_are_reinstalled(stack: LabStack
     assert set(stack.up().expect().changes) == {"same"}
 
 
+@pytest.mark.job("leaving")
 def test_an_engine_without_a_cluster_comes_and_goes(stack: LabStack) -> None:
     stack.fleet["pools"]["plain"] = {"purpose": "docker", "hosts": [], "generation": 1, "on_destroy": "off"}
     stack.move("n3", "plain")
@@ -171,6 +174,7 @@ def test_an_engine_without_a_cluster_comes_and_goes(stack: LabStack) -> None:
     assert set(stack.up().expect().changes) == {"same"}
 
 
+@pytest.mark.job("leaving")
 def test_a_cluster_is_deleted_on_purpose_after_a_backup(stack: LabStack) -> None:
     stack.fleet["clusters"] = {}
     stack.fleet["pools"]["core"] = {"purpose": "ready", "hosts": ["n1"], "generation": 1, "on_destroy": "off"}
