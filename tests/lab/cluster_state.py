@@ -127,7 +127,6 @@ RUNNING, LEFT = (1, 2), 3
 """States in Consul's gossip. Like autopilot, count `leaving` (2) as running: an agent may keep that state for a member
 that has left and joined again (hashicorp/serf#662).
 """
-"""serf's states of a member."""
 
 
 @dataclass(frozen=True)
