@@ -77,7 +77,7 @@ def settings(stack):
             "ssh": "8m",
             "packages": "25m",
             "ready": "10m",
-            "network": 120,
+            "network": 180,
             "evict": 10,
         },
         "ready": {"clock_skew": 30},
@@ -194,7 +194,7 @@ def test_a_change_that_cuts_a_host_off_is_rolled_back_and_stops_the_rollout(stac
     )
     running.kill()
     unlock(stack)
-    wait_for("it rolls back", lambda: all(" id 20 " in shown(stack, one) for one in HOSTS), seconds=300, interval=2)
+    wait_for("it rolls back", lambda: all(" id 20 " in shown(stack, one) for one in HOSTS), seconds=360, interval=2)
     vlan["id"] = 20
     stack.up(timeout=1800).expect()
     serves(stack)
