@@ -190,7 +190,7 @@ def rejoin(ctx: Context, cluster: str, host: str, *, founder: str) -> None:
     if local.node is not None:
         manager = ctx.ssh.connect(ctx.access(founder), deadline=ctx.run.deadline(limits.ssh))
         with DockerApi(manager) as asked:
-            prune(asked, local.node, left=True, deadline=ctx.run.deadline(limits.evict), host=host)
+            prune(asked, local.node, left=True, deadline=ctx.run.deadline(limits.down), host=host)
     spec = node_spec(ctx, cluster, host)
     record = ReachedRecord(
         ctx,

@@ -79,3 +79,11 @@ class Deadlines(Setting):
         # An error says which setting to increase.
         for each in fields(self):
             object.__setattr__(self, each.name, Limit(getattr(self, each.name), f"deadlines.{each.name}"))
+
+    @property
+    def down(self) -> float:
+        """Return the time for a cluster to report a dead host as down: `evict`, but at least 60 s.
+
+        If the host was the leader of its swarm, an election comes first. Swarm then waits six heartbeats, up to 33 s.
+        """
+        return max(self.evict, 60)

@@ -377,11 +377,11 @@ def _cause(manager: DockerApi, service: str) -> str:
 def await_failed(ctx: Context, record: SwarmRecord | None, host: str) -> None:
     """Wait until Consul also reports the host as down. Used for a dead manager whose power could not be switched off.
 
-    :raises ClusterError: not within the deadline `evict`.
+    :raises ClusterError: not within :attr:`Deadlines.down`.
     """
     if record is None:
         return
-    deadline = ctx.run.deadline(ctx.fleet.deadlines.evict)
+    deadline = ctx.run.deadline(ctx.fleet.deadlines.down)
 
     def probe() -> bool | Pending:
         return record.checks(host).get(SERF_CHECK) != "passing" or Pending("Consul reports it as alive (passing)")

@@ -361,8 +361,7 @@ class _Member:
     def _prune(
         self, manager: DockerApi, nodes: tuple[str, ...], deadline: Deadline, *, left: str | None = None
     ) -> None:
-        # The managers report a silent node as down within 30 s, also after a leader election.
-        limit = deadline.within(self.ctx.fleet.deadlines.evict)
+        limit = deadline.within(self.ctx.fleet.deadlines.down)
         for node in nodes:
             prune(manager, node, left=node == left, deadline=limit, host=self.host)
 

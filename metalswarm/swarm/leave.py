@@ -23,7 +23,7 @@ from metalswarm.swarm.drain import await_failed, await_parting, take_work
 from metalswarm.swarm.engine import leave
 from metalswarm.swarm.gates import before_demotion
 from metalswarm.swarm.managers import ReachableManagers
-from metalswarm.swarm.nodes import await_node, demote, remove
+from metalswarm.swarm.nodes import await_down, demote, remove
 from metalswarm.swarm.plan import BirthRecord, LeaveAct, LeaveState, LeaveStep, ListedNode, LocalState, Role, plan_leave
 from metalswarm.swarm.services import end_all
 from metalswarm.swarm.spec import NodeSpec, SwarmRecord
@@ -287,18 +287,16 @@ class _Leaver:
                 await_failed(self.ctx, self.record, self.host)
                 self.failed = True
             elif step.act is LeaveAct.AWAIT_DOWN:
-                await_node(
+                await_down(
                     manager,
                     node,
-                    f"node {node} is down",
-                    lambda seen: None if seen.down else f"it is {seen.state} at {seen.address}",
-                    deadline=run.deadline(limits.evict),
+                    deadline=run.deadline(limits.down),
                     host=self.host,
                     next_step="switch the host off, because the swarm still reaches it. If another machine has its "
                     f"host name, rename that machine. {by_bmc(self.host, console=False, power='off')}",
                 )
             else:
-                remove(manager, node, deadline=run.deadline(limits.evict), host=self.host)
+                remove(manager, node, deadline=run.deadline(limits.down), host=self.host)
 
     def _await_worker(self, api: DockerApi | None, *, deadline: Deadline) -> None:
         assert api is not None

@@ -14,7 +14,7 @@ from metalswarm.swarm.plan import Role
 from metalswarm.swarm.state import Node, View, observe_view, read_node
 from metalswarm.wait import Deadline, Pending, wait_until
 
-__all__ = ["ask_role", "await_node", "change", "demote", "prune", "remove", "rewrite", "set_availability"]
+__all__ = ["ask_role", "await_down", "await_node", "change", "demote", "prune", "remove", "rewrite", "set_availability"]
 
 
 # Temporary errors: during a leader election the managers refuse every call.
@@ -89,6 +89,29 @@ def await_node(
     )
 
 
+def await_down(api: DockerApi, node: str, *, deadline: Deadline, host: str, next_step: str) -> None:
+    """Wait until the managers report a node as down, or no longer list it.
+
+    :param next_step: advice if the node still answers them at the deadline.
+    """
+    alive = False
+
+    def probe() -> bool | Pending:
+        nonlocal alive
+        alive = False
+        found = read_node(api, node)
+        if found is None or found.down:
+            return True
+        alive = found.ready
+        return Pending(f"it is {found.state} at {found.address}")
+
+    def fail(late: str, seen: str) -> ClusterError:
+        again = "run the same command again: after each leader election, Swarm takes up to 33 s to report a dead node"
+        return ClusterError(late, seen=f"{node}: {seen}", next_step=next_step if alive else again)
+
+    wait_until(f"node {node} is down", probe, deadline=deadline, fail=fail, host=host, passing=_PASSING)
+
+
 def remove(api: DockerApi, node: str, *, deadline: Deadline, host: str) -> None:
     """Remove a stopped node from the managers' list. Succeeds if it is not listed."""
     if read_node(api, node) is None:
@@ -117,17 +140,17 @@ def prune(api: DockerApi, node: str, *, left: bool = False, deadline: Deadline, 
     :param left: the old engine confirmed that it left. The managers need a few seconds to notice.
     :raises ClusterError: not down in time, so another machine may use this host name.
     """
-    if read_node(api, node) is None:
+    if not left:
+        await_down(
+            api,
+            node,
+            deadline=deadline,
+            host=host,
+            next_step=f"rename the other machine with the host name {host}, at the address above: names must be unique",
+        )
+    found = read_node(api, node)
+    if found is None:
         return
-    found = await_node(
-        api,
-        node,
-        f"old node {node} is down",
-        lambda found: None if left or found.down else f"it is {found.state} at {found.address}",
-        deadline=deadline,
-        host=host,
-        next_step=f"rename the other machine with the host name {host}, at the address above: names must be unique",
-    )
     # A node without a vote can be removed, not demoted (swarmkit, manager/controlapi/node.go).
     if found.voter:
         demote(api, observe_view(api), node, deadline=deadline, host=host)

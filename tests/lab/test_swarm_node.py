@@ -295,6 +295,26 @@ def test_a_manager_reinstalled_behind_our_back_leaves_no_ghost(rack: Rack, recor
     assert sorted(listed(rack, parts.stays).values()) == ["Ready Leader", "Ready Reachable", "Ready Reachable"]
 
 
+@pytest.mark.parametrize("evicted", [True, False], ids=["evicted", "reinstalled"])
+def test_a_dead_leader_is_replaced_also_with_a_short_deadline_for_eviction(rack, record, born, evicted):
+    (dead,) = (name for name, state in listed(rack).items() if state == "Ready Leader")
+    stays = next(name for name in HOSTS if name != dead)
+    before = rack.docker(dead, "info", "--format", "{{.Swarm.NodeID}}").strip()
+    lines = []
+    fleet = replace(rack.ctx.fleet, deadlines=replace(rack.ctx.fleet.deadlines, evict=5, swarm=120))
+    hasty = replace(rack.ctx, fleet=fleet, run=Run(progress=lines.append))
+    rack.lab.host(dead).kill()
+    rack.ctx.ssh.forget(dead)
+    if evicted:
+        remove_node(hasty, rack.node_spec(dead), record, dead=True)
+        assert set(listed(rack, stays)) == set(HOSTS) - {dead}
+        assert any(f"node {before} is down (it is unknown" in line for line in lines), lines
+    reinstall(rack.lab, dead)
+    rack.engine(dead)
+    assert ensure_node(hasty, rack.node_spec(dead), record).node != before
+    assert sorted(listed(rack, stays).values()) == ["Ready Leader", "Ready Reachable", "Ready Reachable"]
+
+
 def test_a_cluster_ends_without_drain_and_without_record(
     rack: Rack, record: MemoryRecord, born: list[NodeResult]
 ) -> None:
