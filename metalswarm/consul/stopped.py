@@ -18,7 +18,7 @@ _LOOK_SECONDS = 8.0
 
 
 def start_stopped(ctx: Context, ssh: Ssh) -> bool:
-    """Start the host's agent if it is installed, stopped, and not about to start. Return True if it was started.
+    """Start the host's agent if it is configured, stopped, and not about to start. Return True if it was started.
 
     Metalswarm itself disables an agent that it stops for good.
 
@@ -26,6 +26,9 @@ def start_stopped(ctx: Context, ssh: Ssh) -> bool:
     """
     seen = observe_unit(ssh, paths.UNIT)
     if not seen.enabled or seen.active not in ("inactive", "failed") or seen.job:
+        return False
+    # A new server is enabled before its turn to join. Without a configuration, systemd skips its start.
+    if ssh.read(paths.CONFIG) is None:
         return False
     ctx.run.progress(f"{ssh.access.host}: Consul was stopped, starting it")
     start(ssh, paths.UNIT, deadline=ctx.run.deadline(ctx.fleet.deadlines.consul), data=paths.DATA)

@@ -19,6 +19,7 @@ from metalswarm.consul.formed import wait_formed
 from metalswarm.consul.join import ensure_member
 from metalswarm.consul.leave import remove_member
 from metalswarm.consul.state import observe_member, read_voters
+from metalswarm.consul.stopped import start_stopped
 from metalswarm.errors import ClusterError, HostError, PlanRefused
 from metalswarm.rollout.health import NodeHealth
 from metalswarm.stackengine.node import ensure_manager_node, remove_manager_node
@@ -85,6 +86,19 @@ def test_a_second_look_restarts_nothing_and_the_birth_settings_are_gone(formed: 
         config = json.loads(formed.ssh(name).read("/etc/consul.d/metalswarm.json") or b"")
         assert "bootstrap_expect" not in config
         assert list(config["acl"]["tokens"]) == ["agent"]
+
+
+def test_a_stopped_agent_is_started_only_when_it_has_its_configuration(formed):
+    ssh, config = formed.ssh("n4"), "/etc/consul.d/metalswarm.json"
+    ssh.run(["systemctl", "stop", "consul.service"])
+    ssh.run(["mv", config, "/root/config"])
+    try:
+        assert not start_stopped(formed.ctx, ssh)
+    finally:
+        ssh.run(["mv", "/root/config", config])
+    assert start_stopped(formed.ctx, ssh)
+    assert ssh.run(["systemctl", "is-active", "consul.service"]).stdout.strip() == "active"
+    ensure_member(formed.ctx, formed.consul("n4"))
 
 
 def test_secrets_show_in_no_process_list_and_in_no_file_for_others(formed: Members) -> None:

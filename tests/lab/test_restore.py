@@ -34,6 +34,8 @@ def test_a_cluster_comes_back_from_its_backups(stack: LabStack) -> None:
         stack.inventory["hosts"][name]["blank"] = True
     stack.project.run("stack", "rm", "--force", "--preserve-config", "--yes", "dev").expect()
     stack.project.run("stack", "init", "dev").expect()
+    for name in HOSTS:
+        (stack.project.folder / ".metalswarm/ledger/metalswarm.dev" / f"{name}.json").unlink()
     wanted = copy.deepcopy(stack.fleet)
     for pool in ("core", "web"):
         wanted["pools"][pool]["generation"] = 2
@@ -50,7 +52,10 @@ def test_a_cluster_comes_back_from_its_backups(stack: LabStack) -> None:
     assert [config["Spec"]["Name"] for config in stack.docker("/configs", host=host)] == ["page"]
 
     stack.fleet = wanted
-    stack.up("--refresh").expect()
+    outcome = stack.up("--refresh").expect()
+    # Two old Consul servers that boot would elect a leader, and take over the restored one.
+    for name in set(HOSTS) - {host}:
+        assert f"{name}: is off and declared blank" in outcome.output
     assert [config["Spec"]["Name"] for config in stack.docker("/configs")] == ["page"]
 
     def whole() -> bool:
