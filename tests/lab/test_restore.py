@@ -53,7 +53,7 @@ def test_a_cluster_comes_back_from_its_backups(stack: LabStack) -> None:
 
     stack.fleet = wanted
     outcome = stack.up("--refresh").expect()
-    # Two old Consul servers that boot would elect a leader, and take over the restored one.
+    # Old Consul servers that boot can become voters. The restored one loses its quorum when they are erased.
     for name in set(HOSTS) - {host}:
         assert f"{name}: is off and declared blank" in outcome.output
     assert [config["Spec"]["Name"] for config in stack.docker("/configs")] == ["page"]
