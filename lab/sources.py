@@ -6,13 +6,15 @@ import os
 import re
 import subprocess
 from dataclasses import dataclass
+from pathlib import Path
+from tempfile import TemporaryDirectory
 
+from lab.process import namespaced, output
 from lab.spec import System
 
-__all__ = ["DebianSource", "choose_source", "machine_source"]
+__all__ = ["DebianSource", "choose_source", "default_source", "machine_source"]
 
 # Ubuntu's apt neither lists Debian's archives nor trusts their keys; the lab installs the package with the keys.
-_ARCHIVES = "http://deb.debian.org/debian"
 _KEYS = "[signed-by=/usr/share/keyrings/debian-archive-keyring.gpg]"
 
 
@@ -56,7 +58,7 @@ def choose_source(targets: str, system: System) -> DebianSource | None:
 
 
 def machine_source(system: System) -> DebianSource:
-    """Return the archives that this machine's apt uses; Debian's own if it uses none, as on Ubuntu."""
+    """Return the archives that this machine's apt uses; mmdebstrap's default if it uses none, as on Ubuntu."""
     listing = subprocess.run(
         ["apt-get", "indextargets", "--format", "$(SITE)|$(RELEASE)|$(COMPONENT)", "Created-By: Packages"],
         check=True,
@@ -64,10 +66,17 @@ def machine_source(system: System) -> DebianSource:
         text=True,
         env={**os.environ, "LC_ALL": "C"},
     ).stdout
-    return choose_source(listing, system) or _published_source(system)
+    return choose_source(listing, system) or default_source(system)
 
 
-def _published_source(system: System) -> DebianSource:
-    updates = {_ARCHIVES: f"{system.suite}-updates", f"{_ARCHIVES}-security": f"{system.suite}-security"}
-    lines = tuple(f"deb {_KEYS} {uri} {suite} main" for uri, suite in updates.items())
-    return DebianSource(_ARCHIVES, system.suite, lines, _KEYS)
+def default_source(system: System) -> DebianSource:
+    """Return the archives that mmdebstrap uses if it is given none. It contacts none of them for this.
+
+    :raises LabError: mmdebstrap failed.
+    """
+    with TemporaryDirectory(prefix="metalswarm-") as directory:
+        root = Path(directory, "root")
+        output(namespaced(["mmdebstrap", "--variant=custom", "--skip=update", system.suite, str(root)]))
+        listed = (root / "etc/apt/sources.list").read_text()
+    (base, _), *updates = re.findall(r"^deb (?:\[.*\] )?(\S+) (\S+) main$", listed, re.MULTILINE)
+    return DebianSource(base, system.suite, tuple(f"deb {_KEYS} {uri} {suite} main" for uri, suite in updates), _KEYS)

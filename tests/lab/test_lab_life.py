@@ -17,7 +17,8 @@ from typer.testing import CliRunner, Result
 from lab.api import Lab, Part
 from lab.bmc.client import PowerAct
 from lab.mirror import mirror_answers
-from lab.spec import LabError, LabSpec
+from lab.sources import default_source
+from lab.spec import LabError, LabSpec, System
 from metalswarm.cli.lab import app
 from tests.lab.labs import free_slot, ssh, traces
 
@@ -211,3 +212,10 @@ def test_no_password_in_process_lists(lab: Lab) -> None:
     assert lab.bmc_login.password.encode() not in listing
     assert (lab.spec.bmc_login.stat().st_mode & 0o077) == 0
     assert all((host.spec.bmc_directory / "lan.conf").stat().st_mode & 0o077 == 0 for host in lab.hosts)
+
+
+@pytest.mark.parametrize("system", System)
+def test_a_machine_without_debian_sources_gets_those_of_mmdebstrap(system: System) -> None:
+    lines = [line.split() for line in default_source(system).lines.splitlines()]
+    assert [suite for *_, suite, _ in lines] == [system.suite + kind for kind in ("", "-updates", "-security")]
+    assert all(keys.startswith("[signed-by=") and uri.startswith("http") for _, keys, uri, *_ in lines)
