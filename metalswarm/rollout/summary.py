@@ -283,7 +283,7 @@ class _Summary:
             yield Line(f"{names_in_short(hosts)}: the container manager is removed")
 
     def _taken_engines(self) -> Iterator[Line]:
-        """Name the hosts whose engine may run containers already, and gets new certificates."""
+        """Name the hosts that get an engine. One may run containers already, and gets new certificates."""
         made = {
             one.host
             for one in self._changes
@@ -292,9 +292,12 @@ class _Summary:
         made -= {*self._reinstalled(), *(change.host for change in self._changes if change.power)}
         made -= unfinished_hosts(self._changes, self._installed)
         wanted = (spec for name, spec in self._new.hosts.items() if name in made and spec.purpose.has_docker)
-        if hosts := sorted(spec.name for spec in wanted if spec.engine is not EngineRule.KEEP):
-            text = f"{names_in_short(hosts)}: Docker Engine restarts, if it runs already"
-            yield Line(text, may=on_hosts(hosts, Verb.STOP_ENGINE, Verb.RESTART_ENGINE))
+        managed = {spec.name for spec in wanted if spec.engine is not EngineRule.KEEP}
+        had = {name for name, spec in self._old.hosts.items() if spec.purpose.has_docker}
+        for hosts, what in ((managed - had, "is installed, or restarts"), (managed & had, "restarts,")):
+            if hosts:
+                text = f"{names_in_short(sorted(hosts))}: Docker Engine {what} if it runs already"
+                yield Line(text, may=on_hosts(sorted(hosts), Verb.STOP_ENGINE, Verb.RESTART_ENGINE))
 
     def _rest(self) -> Iterator[Line]:
         new = self._name(name for name in self._new.hosts if name not in self._old.hosts and name not in self._named)

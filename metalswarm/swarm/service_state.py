@@ -10,6 +10,7 @@ from enum import Enum
 from typing import Any
 
 from metalswarm.cluster.preview import names_in_short
+from metalswarm.compose.volumes import VOLUME_LABEL, bound_volumes
 from metalswarm.swarm.listing import service_of, sortable
 from metalswarm.swarm.placement import UNPLACED, NodeCandidate, Service, Task, cause_of, fits, has_exited, place_of
 
@@ -51,6 +52,7 @@ class ServiceState:
     :ivar cause: that reason in Swarm's words; empty if Swarm gives none.
     :ivar running: number of tasks that run or have done their work.
     :ivar wanted: number of tasks that the service should have.
+    :ivar awaited: host that has the service's data and takes no tasks; empty if that is not the cause.
     """
 
     phase: Phase
@@ -58,8 +60,11 @@ class ServiceState:
     cause: str = ""
     running: int = 0
     wanted: int = 0
+    awaited: str = ""
 
     def __str__(self) -> str:
+        if self.awaited:
+            return f"{self.problem}: waits for {self.awaited}, which has its data"
         return f"{self.problem}: {self.cause}" if self.cause else self.problem
 
 
@@ -138,10 +143,20 @@ def examine_service(
 
     :param missing: see :func:`state_of`. An update leaves them out, because it does not wait for dead hosts.
     """
+    service = service_of(entry)
     if is_job(entry):
-        return _job_state(entry, latest_run(entry, tasks), nodes)
-    update = entry.get("UpdateStatus") or {}
-    return state_of(service_of(entry), update, tasks, nodes, since=changed_at(entry), missing=missing)
+        state = _job_state(entry, latest_run(entry, tasks), nodes)
+    else:
+        update = entry.get("UpdateStatus") or {}
+        state = state_of(service, update, tasks, nodes, since=changed_at(entry), missing=missing)
+    return replace(state, awaited=_closed_home(service, nodes)) if "no suitable node" in state.cause else state
+
+
+def _closed_home(service: Service, nodes: Sequence[NodeCandidate]) -> str:
+    """Return the host to which a volume binds the service, if its node takes no tasks; else an empty string."""
+    labels = {f"{VOLUME_LABEL}{volume}" for volume in bound_volumes(service.constraints)}
+    homes = [node for node in nodes if labels & node.labels.keys()]
+    return homes[0].host if homes and not any(node.open for node in homes) else ""
 
 
 def is_job(entry: Mapping[str, Any]) -> bool:

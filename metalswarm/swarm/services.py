@@ -124,7 +124,7 @@ class _Watch:
         return frozenset(task for task in self.tasks if task.created >= self.since and has_exited(task))
 
     def give_up(self) -> None:
-        self.state = ServiceState(Phase.FAILS, self.state.problem, self.state.cause)
+        self.state = replace(self.state, phase=Phase.FAILS)
 
 
 class _Watches:

@@ -11,6 +11,8 @@ import pulumi
 from pulumi.runtime.settings import SETTINGS, get_root_resource
 from pulumi.runtime.stack import Stack
 
+from metalswarm.runtime.command.cli_process import find_cli
+from metalswarm.runtime.command.selected import for_stack
 from metalswarm.runtime.program.exiting import exit_cleanly
 from metalswarm.runtime.program.provider_start import program_lock
 from metalswarm.runtime.program.registration import Skipped
@@ -29,6 +31,8 @@ _DIED = (
     "the provider process ended too early: it was killed, or this machine ran out of memory\n"
     "  next: run the same command again; it continues"
 )
+# Pulumi cuts progress messages to the width that its other columns leave, but shows the preview's summary in full.
+_WATCH = "To follow each host, run `metalswarm status --watch` in a second terminal."
 
 
 async def settle(owner: str) -> None:
@@ -94,8 +98,10 @@ async def settle(owner: str) -> None:
 async def _summarise(owner: str) -> None:
     """Show the summary of the preview below all resources."""
     answer = await pulumi.runtime.invoke_async(SUMMARY, {"owner": owner})
-    if answer["lines"]:
-        pulumi.log.info("\n".join(answer["lines"]))
+    if lines := list(answer["lines"]):
+        if (cli := find_cli()) and cli.command in ("up", "update"):
+            lines.append(for_stack(_WATCH, pulumi.get_stack()))
+        pulumi.log.info("\n".join(lines))
 
 
 def _host_and_link(urn: str) -> tuple[str, str]:

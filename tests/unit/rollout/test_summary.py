@@ -167,3 +167,12 @@ def test_the_summary_names_the_hosts_that_the_engine_changes_and_no_others(tmp_p
     quiet = re.compile(r"setting |.* not reinstalled by generation")
     acting = [line for line in found.lines if not quiet.match(line)]
     assert set(re.findall(r"\bn\d\b", " ".join(acting))) == found.hosts, found.lines
+
+
+def test_a_new_host_gets_its_engine_installed(tmp_path, monkeypatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    as_they_are = {name: {"generation": 0} for name in ("core", "web")}
+    lines = preview_of(None, small_fleet(tmp_path, patched(three_managers(), {"pools": as_they_are}))).lines
+    assert [line for line in lines if "Docker Engine" in line] == [
+        "n1, n2, n3, n4: Docker Engine is installed, or restarts if it runs already"
+    ]

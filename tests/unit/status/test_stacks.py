@@ -180,3 +180,21 @@ def test_what_a_machine_reads() -> None:
     (one,) = found["services"]
     assert (one["name"], one["running"], one["wanted"]) == ("shop_web", 0, 1)
     assert one["error"].endswith("No such image: shop:1")
+
+
+@pytest.mark.parametrize(
+    ("is_open", "error", "shown"),
+    [
+        (False, "no suitable node (1 node not available for new tasks)", "waits for n4, which has its data"),
+        (True, "no suitable node (insufficient resources on 1 node)", "no suitable node (insufficient resources"),
+    ],
+)
+def test_a_bound_service_names_the_host_that_it_waits_for(is_open: bool, error: str, shown: str) -> None:
+    entry = service("shop_db")
+    entry["Spec"]["TaskTemplate"]["Placement"] = {"Constraints": ["node.labels.metalswarm.volume.shop_data == here"]}
+    nodes = [replace(NODES[0], open=is_open, labels={"metalswarm.volume.shop_data": "here"}), NODES[1]]
+    seen = SwarmServices([entry], {"id-shop_db": [task_of(task("shop_db", "pending", error))]}, nodes)
+    (stack,) = compare_stacks("blue", ["shop"], seen, {})
+    (problem,) = stack.problems()
+    assert problem.what.startswith(f"service shop_db in blue: 0 of 1 tasks run: {shown}")
+    assert problem.next_step.startswith("bring n4 back") is not is_open
