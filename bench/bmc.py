@@ -309,7 +309,7 @@ def _ansible(rack: Rack, bmcs: Sequence[Target]) -> AnsibleFigures:
     return AnsibleFigures(
         title,
         (
-            Sweep("ours, on what Ansible was measured on", len(asked), at_once, *mine),
+            Sweep("ours, in the same run as Ansible", len(asked), at_once, *mine),
             Sweep(f"Ansible ({title})", len(asked), at_once, *others),
         ),
     )

@@ -23,6 +23,7 @@ __all__ = [
     "memory_gib",
     "plot",
     "put_section",
+    "range_of",
     "report",
     "rules",
     "say",
@@ -82,7 +83,7 @@ def markdown(figures: Sequence[Figure], *, goals: bool = True) -> str:
     """
     rows = [["measurement", "median", "range", "baseline", "range", "ratio", "rule", "met"]]
     for figure in figures:
-        times = [cell(seconds) for seconds in (figure.measured, figure.against) for cell in (_median, _range)]
+        times = [cell(seconds) for seconds in (figure.measured, figure.against) for cell in (_median, range_of)]
         rows.append([figure.title, *times, f"{figure.ratio:.2f}", figure.rule(), "yes" if figure.met else "**no**"])
     return table_of(rows if goals else [row[:-2] for row in rows])
 
@@ -97,8 +98,9 @@ def _median(seconds: Sequence[float]) -> str:
     return f"{statistics.median(seconds):.1f} s"
 
 
-def _range(seconds: Sequence[float]) -> str:
-    return f"{min(seconds):.1f}-{max(seconds):.1f} s"
+def range_of(seconds: Sequence[float], digits: int = 1) -> str:
+    """Return the shortest and the longest time. A single round has no range."""
+    return f"{min(seconds):.{digits}f}-{max(seconds):.{digits}f} s" if len(seconds) > 1 else "-"
 
 
 def put_section(path: Path, command: str, text: str) -> None:
@@ -296,7 +298,7 @@ def verdicts(run: Measured) -> str:
 
 
 def _sweep(sweep: Sweep, ours: Sweep) -> str:
-    spread = f"{min(sweep.seconds):.2f}-{max(sweep.seconds):.2f} s"
+    spread = range_of(sweep.seconds, 2)
     ratio = "1" if sweep is ours else f"{sweep.median / ours.median:.1f} x"
     return (
         f"| {sweep.client} | {sweep.bmcs} | {sweep.at_once} | {len(sweep.seconds)} | {sweep.median:.2f} s | {spread} "

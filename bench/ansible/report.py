@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from bench.ansible.install import CORE
 from bench.ansible.processor import Used
 from bench.ansible.steps import RACK_STEPS, STEPS, Step
-from bench.figures import Figure, markdown, table_of
+from bench.figures import Figure, markdown, range_of, table_of
 
 __all__ = [
     "SUMMARY",
@@ -181,7 +181,7 @@ def _rounds(seconds: Sequence[float]) -> str:
 
 
 def _times(seconds: Sequence[float]) -> tuple[str, str]:
-    return f"{statistics.median(seconds):.1f} s", f"{min(seconds):.1f}-{max(seconds):.1f} s"
+    return f"{statistics.median(seconds):.1f} s", range_of(seconds)
 
 
 SUMMARY = "`pulumi up` turns five bare hosts into a swarm "
@@ -193,10 +193,11 @@ def summary(benchmarks: str) -> str:
     rows = [line.strip("| ").split(" | ") for line in benchmarks.splitlines()]
     # Reversed, because the rack's table follows with the same titles.
     ratios = {row[0]: row[5] for row in reversed(rows) if len(row) == 6}
-    first, none = (ratios[STEPS[name].title] for name in ("first", "none"))
+    # Without `--refresh`, an update contacts hardly a host, while the playbook checks all of them.
+    first, refresh = (ratios[STEPS[name].title] for name in ("first", "refresh"))
     return (
         f"{SUMMARY}{first} times as fast as an Ansible playbook. "
-        f"Without changes, `pulumi up` ends {none} times as fast: [Benchmarks](docs/benchmarks.md)."
+        f"`pulumi up --refresh` checks all hosts {refresh} times as fast: [Benchmarks](docs/benchmarks.md)."
     )
 
 

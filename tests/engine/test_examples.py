@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import shutil
 import subprocess
 import sys
@@ -9,11 +10,13 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+import yaml
 
 from tests.engine.project import CHECKOUT, Project
 from tests.engine.test_docker_provider import Manager
 from tests.engine.test_docker_provider import manager as manager  # the fixture
 from tests.engine.test_docker_provider import stack as stack  # the fixture
+from tests.unit.docs.markdown import Document
 
 pytestmark = pytest.mark.engine
 
@@ -48,6 +51,15 @@ def test_a_copy_with_servers_has_a_preview_after_init(tmp_path: Path, pulumi_bin
     project.run("config", "set", "--secret", "key", "licence-4711").expect()
     shown = project.preview().expect().output
     assert [line for line in lines if line not in shown] == [], shown
+
+
+def test_the_program_of_the_readme_needs_only_consul(tmp_path: Path, pulumi_bin: Path) -> None:
+    blocks = Document(CHECKOUT / "README.md", (CHECKOUT / "README.md").read_text(encoding="utf-8")).blocks
+    (program,) = [block.text for block in blocks if block.language == "python"]
+    (shown,) = [yaml.safe_load(block.text) for block in blocks if block.text.startswith("# Pulumi.prod.yaml")]
+    project = Project(tmp_path, pulumi_bin).create(program)
+    project.config({"metalswarm:fleet": json.dumps({"consul": shown["config"]["metalswarm:fleet"]["consul"]})})
+    assert "blue: n4, n5 join as worker" in project.preview().expect().output
 
 
 def test_the_unit_test_of_a_copy_passes(tmp_path: Path, pulumi_bin: Path) -> None:

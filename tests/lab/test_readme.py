@@ -10,7 +10,6 @@ import yaml
 from tests.engine.project import CHECKOUT
 from tests.lab.labs import small_lab
 from tests.lab.stack import LabStack
-from tests.unit.docs.edits import apply
 from tests.unit.docs.markdown import Document
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
@@ -19,16 +18,18 @@ COVERS = ("README.md", "Pulumi.dev.yaml", "components")
 
 def test_the_edit_does_what_is_shown(pulumi_bin: Path, tmp_path: Path) -> None:
     readme = Document(CHECKOUT / "README.md", (CHECKOUT / "README.md").read_text(encoding="utf-8"))
-    edit, shown, *_ = [block.text for block in readme.blocks if block.language in ("diff", "text")]
-    edited = yaml.safe_load(apply((CHECKOUT / "Pulumi.dev.yaml").read_text(encoding="utf-8"), edit))
+    (shown,) = [block.text for block in readme.blocks if block.text.startswith("$ metalswarm scale ")]
+    scale, first, *expected = [line for line in shown.splitlines() if line and line != "..."]
     with small_lab(hosts=6) as lab:
         stack = LabStack(tmp_path / "project", pulumi_bin, lab)
         stack.add_demo_services()
         stack.up().expect()
+        scaled = stack.metalswarm(*scale.split()[2:], "--stack", "dev")
+        assert scaled.returncode == 0, scaled.stderr
+        edited = yaml.safe_load((stack.project.folder / "Pulumi.dev.yaml").read_text(encoding="utf-8"))
         stack.fleet["pools"] = edited["config"]["metalswarm:fleet"]["pools"]
         preview = stack.preview().expect()
-        first, *expected = [line for line in shown.splitlines() if line and line != "..."]
-        assert first.startswith("$ ")
+        assert first == "$ pulumi preview"
         assert len(expected) > 3
         printed = [line.rstrip() for line in preview.output.splitlines()]
         assert [line for line in expected if line not in printed] == [], preview.output

@@ -33,7 +33,7 @@ def test_a_step_is_judged_by_the_ratio_of_medians():
 
 
 def test_a_refresh_is_compared_with_the_playbook_without_changes():
-    assert "| 4.0 s | 4.0-4.0 s | 31.0 s | 31.0-31.0 s | 7.8 | at least 8 | **no** |" in table(OURS, THEIRS)
+    assert "| 4.0 s | - | 31.0 s | - | 7.8 | at least 8 | **no** |" in table(OURS, THEIRS)
 
 
 def test_steps_that_were_not_measured_are_left_out():
@@ -61,7 +61,7 @@ def test_the_readme_gets_one_summary():
     benchmarks = report(OURS, THEIRS, cores=2, memory=24)
     told = summary(benchmarks)
     assert "2.5 times as fast as an Ansible playbook" in told
-    assert "15.5 times as fast" in told
+    assert "`pulumi up --refresh` checks all hosts 7.8 times as fast" in told
     first = with_summary("# Readme\n\nHello.\n\n## Try it\n", benchmarks.replace("| 2.5 |", "| 1.1 |"))
     assert with_summary(first, benchmarks) == f"# Readme\n\nHello.\n\n{told}\n\n## Try it\n"
 

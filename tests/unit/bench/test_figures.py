@@ -32,7 +32,7 @@ def test_a_figure_is_judged_by_medians_against_factor_and_allowance():
 
 def test_a_missed_figure_is_shown_as_missed():
     text = markdown([Figure("a", [1.0], [1.0], 1.5), Figure("b", [2.0], [1.0], 1.5, 0.25)])
-    assert "| a | 1.0 s | 1.0-1.0 s | 1.0 s | 1.0-1.0 s | 1.00 | at most 1.5 x | yes |" in text
+    assert "| a | 1.0 s | - | 1.0 s | - | 1.00 | at most 1.5 x | yes |" in text
     assert "| 2.00 | at most 1.5 x + 0.25 s | **no** |" in text
 
 
@@ -111,7 +111,7 @@ def test_the_tables():
 
 def test_the_manual_gets_measurements_without_goals():
     figure = Figure("a", [2.0], [1.0], 1.5)
-    assert markdown([figure], goals=False).endswith("| a | 2.0 s | 2.0-2.0 s | 1.0 s | 1.0-1.0 s | 2.00 |\n")
+    assert markdown([figure], goals=False).endswith("| a | 2.0 s | - | 1.0 s | - | 2.00 |\n")
     assert "| met |" not in report(RUN, subnets=10, plot="x.svg")
 
 

@@ -1,4 +1,4 @@
-"""The README's edits of the dev stack, carried out on its text as a person would."""
+"""The edits in the guides, carried out on the text of a file as a person would."""
 
 from __future__ import annotations
 

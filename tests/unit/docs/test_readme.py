@@ -12,24 +12,29 @@ from typer.testing import CliRunner
 from metalswarm.cli.init import app as init
 from metalswarm.consul import spec as paths
 from metalswarm.docker.spec import TLS_PORT
+from metalswarm.settings.checks import CONSUL
 from metalswarm.settings.load import load_fleet
-from metalswarm.settings.spec import Fleet, SwarmSpec
+from metalswarm.settings.spec import SwarmSpec
 from metalswarm.status.report import LAYERS
-from tests.unit.docs.edits import apply
 from tests.unit.docs.markdown import CHECKOUT, Document, documents
 
 README = Document(CHECKOUT / "README.md", (CHECKOUT / "README.md").read_text(encoding="utf-8"))
-STACK = (CHECKOUT / "Pulumi.dev.yaml").read_text(encoding="utf-8")
+FILES = {block.text.split()[1]: block.text for block in README.blocks if block.language == "yaml"}
 
 
-def fleet_of(text: str) -> Fleet:
-    document = yaml.safe_load(text)["config"]["metalswarm:fleet"]
-    return load_fleet(document, root=CHECKOUT, owner="metalswarm/dev")
+def write_configuration(root: Path) -> dict:
+    for name, text in {**FILES, "stacks/shop.yml": "services: {web: {image: nginx}}"}.items():
+        (root / name).parent.mkdir(exist_ok=True)
+        (root / name).write_text(text, encoding="utf-8")
+    return yaml.safe_load(FILES["Pulumi.prod.yaml"])["config"]["metalswarm:fleet"]
 
 
-def test_the_edit_fits_the_dev_stack_and_is_valid() -> None:
-    (edit,) = [block.text for block in README.blocks if block.language == "diff"]
-    assert fleet_of(apply(STACK, edit)) != fleet_of(STACK)
+def test_the_configuration_is_whole_and_needs_no_bmc(tmp_path: Path) -> None:
+    document = write_configuration(tmp_path)
+    fleet = load_fleet(document, root=tmp_path, owner="servers/prod")
+    assert list(fleet.clusters["blue"].hosts) == ["n1", "n2", "n3"]
+    assert not any(host.bmc for host in fleet.hosts.values())
+    assert document["consul"] == CONSUL
 
 
 def test_the_first_settings_are_written_as_shown(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -38,7 +43,11 @@ def test_the_first_settings_are_written_as_shown(tmp_path: Path, monkeypatch: py
     (command, shown) = re.findall(r"^\$ metalswarm init (.*)\n((?:.*\n)*?)```", README.text, re.MULTILINE)[0]
     written, ends = CliRunner().invoke(init, command.split()).output, shown.removeprefix("...\n")
     assert written.endswith(ends)
-    assert all(line.startswith("wrote ") for line in written.removesuffix(ends).splitlines())
+    *files, managers = written.removesuffix(ends).strip().splitlines()
+    assert all(line.startswith("wrote ") for line in files)
+    assert managers == "blue: managers n1, n2, n3"
+    inventory = yaml.safe_load((tmp_path / "inventory" / "prod.yaml").read_text(encoding="utf-8"))
+    assert inventory["hosts"] == yaml.safe_load(FILES["inventory/prod.yaml"])["hosts"]
 
 
 def test_no_document_depends_on_a_git_tag() -> None:
