@@ -42,7 +42,7 @@ def adopt(
     stack: Annotated[str, typer.Option(help="Name of the new stack.")] = "prod",
     cluster: Annotated[str, typer.Option(help="Name of the cluster; default: its old name, or 'main'.")] = "",
     key: Annotated[Path, typer.Option(help="SSH private key for all hosts.")] = Path("~/.ssh/id_ed25519"),
-    profile: Annotated[str, typer.Option(help="Name of that key in the settings.")] = "default",
+    profile: Annotated[str, typer.Option(help="Name of that key in the configuration.")] = "default",
     jump: Annotated[str, typer.Option(help="Jump host: ssh://[user@]host[:port]")] = "",
     jump_host_key: Annotated[str, typer.Option(help="Its host key, as ssh-keyscan prints it: 'type base64'.")] = "",
     known: Annotated[
@@ -50,7 +50,7 @@ def adopt(
     ] = None,
     consul_url: Annotated[str, typer.Option(help="Download URL of Consul, if Metalswarm installed it.")] = "",
     manager_url: Annotated[str, typer.Option(help="Download URL of its container manager, if any.")] = "",
-    root: Annotated[Path, typer.Option(help="The project's folder.")] = Path(),
+    root: Annotated[Path, typer.Option(help="The project's directory.")] = Path(),
 ) -> None:
     """Observe a running swarm, write inventory and stack file, and list the next steps. Changes nothing on any host."""
     for option, name in (("--stack", stack), ("--cluster", cluster or "main"), ("--profile", profile)):

@@ -14,8 +14,8 @@ app = typer.Typer()
 
 @app.command()
 def backup(
-    cluster: Annotated[str, typer.Argument(help="Name of the cluster in the settings.")],
-    to: Annotated[Path | None, typer.Option(help="Folder for the files; default: the one in the settings.")] = None,
+    cluster: Annotated[str, typer.Argument(help="Name of the cluster in the configuration.")],
+    to: Annotated[Path | None, typer.Option(help="Directory for the files; default: the configured one.")] = None,
     stack: Annotated[str | None, typer.Option(help="Stack; default: the selected one.")] = None,
 ) -> None:
     """Write a snapshot of Consul and the raft directory of the leading manager, both encrypted."""

@@ -42,7 +42,7 @@ def password(
         bool, typer.Option("--again", help="Try passwords again that failed before. The BMC may lock the account.")
     ] = False,
     forget: Annotated[
-        bool, typer.Option("--forget", help="Delete records of password changes, if the settings are right.")
+        bool, typer.Option("--forget", help="Delete records of password changes, if the inventory is right.")
     ] = False,
     as_json: Annotated[bool, typer.Option("--json", help="With --status: one JSON document.")] = False,
     stack: Annotated[str | None, typer.Option(help="Stack; default: the selected one.")] = None,

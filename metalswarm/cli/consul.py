@@ -26,7 +26,7 @@ app = typer.Typer()
 
 @app.command()
 def consul(
-    cluster: Annotated[str, typer.Argument(help="Name of the cluster in the settings.")],
+    cluster: Annotated[str, typer.Argument(help="Name of the cluster in the configuration.")],
     policy: Annotated[str, typer.Option(help="Policy of the token; global-management gives all rights.")] = USER_POLICY,
     stack: Annotated[str | None, typer.Option(help="Stack; default: the selected one.")] = None,
 ) -> None:

@@ -40,7 +40,7 @@ def heal_command(
 ) -> None:
     """Replace dead hosts by free servers, and enlarge pools that are too small for their services.
 
-    Only the settings files are edited. `pulumi up` then carries it out. Exit code 1 means that no edit heals a fault.
+    Only the configuration is edited. `pulumi up` then carries it out. Exit code 1 means that no edit heals a fault.
     """
     repository = Repository.of_run(os.environ) if pull_request else None
     if repository and (waiting := repository.open_pull(_BRANCH)):

@@ -55,7 +55,7 @@ def init(
             "--from",
             metavar="FILE",
             help="List of servers: CSV or workbook, instackenv.json, or from Ansible, MAAS, NetBox, k0sctl. "
-            "For a stack with settings, it adds the new ones to the inventory.",
+            "For a configured stack, it adds the new ones to the inventory.",
         ),
     ] = None,
     column: Annotated[
@@ -77,7 +77,7 @@ def init(
 ) -> None:
     """Write a valid stack file for the hosts, and their inventory, and list the next steps. Contacts no server.
 
-    In a folder without a Pulumi project, it creates one. In another one, it adds what Metalswarm needs.
+    In a directory without a Pulumi project, it creates one. In another one, it adds what Metalswarm needs.
     """
     check_name("--stack", stack)
     if (column or resolve) and not source:

@@ -13,7 +13,7 @@ app = typer.Typer()
 
 @app.command()
 def recover(
-    cluster: Annotated[str, typer.Argument(help="Name of the cluster in the settings.")],
+    cluster: Annotated[str, typer.Argument(help="Name of the cluster in the configuration.")],
     dead: Annotated[
         list[str] | None, typer.Option(help="A host that is off for good, if its BMC cannot confirm it; repeatable.")
     ] = None,

@@ -23,7 +23,7 @@ def report(
     output: Annotated[
         Path | None,
         typer.Option(
-            "--output", "-o", dir_okay=False, help="File to write; default: STACK.html, in CI below the data folder."
+            "--output", "-o", dir_okay=False, help="File to write; default: STACK.html, in CI below the data directory."
         ),
     ] = None,
     stack: Annotated[str | None, typer.Option(help="Stack; default: the selected one.")] = None,

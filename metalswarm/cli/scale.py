@@ -24,13 +24,13 @@ app = typer.Typer()
 
 @app.command(context_settings={"ignore_unknown_options": True})  # else -1 would be an option
 def scale(
-    pool: Annotated[str, typer.Argument(help="A pool of the settings.")],
+    pool: Annotated[str, typer.Argument(help="A pool of the configuration.")],
     size: Annotated[str, typer.Argument(help="Number of its hosts, as in 8, or a difference, as in +1 and -2.")],
     cpus: Annotated[int, typer.Option(min=0, help="Least number of processors of a new host.")] = 0,
     memory: Annotated[str, typer.Option(help="Least memory of a new host, as in 64GiB.")] = "",
     stack: Annotated[str | None, typer.Option(help="Stack; default: the selected one.")] = None,
 ) -> None:
-    """Change the number of hosts of a pool in the settings files. `pulumi up` then carries it out.
+    """Change the number of hosts of a pool in the configuration. `pulumi up` then carries it out.
 
     New hosts come from pools with the purpose free. They meet the requirements of the pool, are in different racks if
     possible, and keep their systems if possible. Servers with failing hardware are avoided. Hosts that leave go

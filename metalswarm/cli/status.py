@@ -49,7 +49,7 @@ def status(
     ] = False,
 ) -> None:
     """Ask hosts, BMCs, Consul, the swarm and the container manager. Exit code 1 means that a host or a service differs
-    from the settings.
+    from the configuration.
     """
     if prometheus and (as_json or watch):
         raise InputError([f"--prometheus: conflicts with {'--json' if as_json else '--watch'}; allowed: one of them"])
@@ -57,7 +57,7 @@ def status(
         from metalswarm.cli.watch import watch_update
 
         if not watch_update(stack):
-            typer.echo("no update runs on this machine, or with its data folder", err=True)
+            typer.echo("no update runs on this machine, or with its data directory", err=True)
     last, found = observe_stack(stack, hosts or [], patient=prometheus)
     if prometheus:
         from metalswarm.status.prometheus import format_metrics

@@ -32,7 +32,7 @@ def validate(
     files: Annotated[list[Path], typer.Argument(help="stack files, included files or inventory files")],
     root: Annotated[
         Path | None,
-        typer.Option(exists=True, file_okay=False, help="project folder; default: that of a stack file"),
+        typer.Option(exists=True, file_okay=False, help="project directory; default: that of a stack file"),
     ] = None,
 ) -> None:
     checked, claims = validate_files(files, root=root)
