@@ -21,6 +21,7 @@ from pulumi.runtime.mocks import MockMonitor
 from metalswarm.cluster.parallel import needed_operations
 from metalswarm.components.fleet import SWARM, BuiltFleet, Waits, build_fleet
 from metalswarm.components.program import read_settings, register, stack_settings
+from metalswarm.components.secrecy import argument_secrecy, kept_secret, stack_file_secrecy
 from metalswarm.errors import MetalError, PlanRefused, SettingsError
 from metalswarm.providers.swarm_ready import SwarmReady
 from metalswarm.runtime.command.selected import for_stack
@@ -30,6 +31,7 @@ from metalswarm.runtime.program.settle import drop_pending
 from metalswarm.runtime.server import SETTINGS
 from metalswarm.settings.in_code import COMPONENT_TYPE, gives_hosts, whole_document
 from metalswarm.settings.in_components import Declared, Kind, components_document
+from metalswarm.settings.secrecy import Secrecy
 from metalswarm.settings.spec import Fleet
 
 __all__ = ["Component"]
@@ -95,6 +97,10 @@ class Component(pulumi.ComponentResource):
         """
         return replace(self._given, arguments=await _known(self._given.name, self._given.arguments))
 
+    async def _secrecy(self) -> Secrecy:
+        """Return the secrets among the arguments that become settings. Call :meth:`_declared` first."""
+        return await argument_secrecy(self._given.arguments)
+
     def _later(self, read: Callable[[BuiltFleet], Any]) -> pulumi.Output[Any]:
         async def wait() -> Any:
             return read(await self._collection.built)
@@ -103,7 +109,7 @@ class Component(pulumi.ComponentResource):
 
     def _output(self, name: str, read: Callable[[BuiltFleet], Any]) -> pulumi.Output[Any]:
         """Make an output that the state stores too."""
-        self._outputs[name] = self._later(read)
+        self._outputs[name] = self._later(read).apply(lambda value: kept_secret(self._collection.secrecy, value))
         return self._outputs[name]
 
 
@@ -111,11 +117,13 @@ class _Collection:
     """The components of one run of a program.
 
     :ivar closed: the program has ended, so no component can be added.
+    :ivar secrecy: the secrets among the settings; known before `built`.
     """
 
     def __init__(self, stack: pulumi.ComponentResource) -> None:
         self.components: list[Component] = []
         self.closed = False
+        self.secrecy = Secrecy()
         self.built: asyncio.Future[BuiltFleet] = asyncio.get_event_loop().create_future()
         self._mocked = isinstance(sdk.get_monitor(), MockMonitor)
         if not self._mocked:
@@ -171,18 +179,22 @@ class _Collection:
         options = {name: opts for one in self.components for name, opts in one._options().items()}
         waits = {part: first for one in self.components for part, first in one._waits().items() if first is not None}
         try:
-            document = _document([await one._declared() for one in self.components])
-            fleet, secrets = read_settings(document)
+            declared = [await one._declared() for one in self.components]
+            self.secrecy = stack_file_secrecy()
+            for one in self.components:
+                self.secrecy |= await one._secrecy()
+            document = _document(declared)
+            fleet, secrets = read_settings(document, self.secrecy)
             _check_parallel(fleet, waits, sdk.SETTINGS.parallel)
             if self._mocked:
                 # No provider runs that could take the settings or report on hosts.
-                self.built.set_result(await build_fleet(fleet, secrets, options, waits))
+                self.built.set_result(await build_fleet(fleet, secrets, options, waits, self.secrecy))
                 return
             # The provider process has only the configuration of the stack.
             await pulumi.runtime.invoke_async(SETTINGS, {"fleet": json.dumps(document)})
-            await register(fleet, secrets, self.built.set_result, options, waits)
+            await register(fleet, secrets, self.built.set_result, options, waits, self.secrecy)
         except MetalError as error:
-            raise pulumi.RunError(for_stack(str(error), pulumi.get_stack())) from None
+            raise pulumi.RunError(for_stack(self.secrecy.masked(str(error)), pulumi.get_stack())) from None
         for one in self.components:
             one.register_outputs(one._outputs)
 

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import pulumi
 
+from metalswarm.components.secrecy import kept_secret, stack_file_secrecy
 from metalswarm.providers.host_ready import HostReady
 from metalswarm.settings.access import Access
 from metalswarm.settings.credentials import Credentials
@@ -23,14 +25,14 @@ def connection(access: Access, ready: HostReady) -> ConnectionArgs:
     """
     from pulumi_command.remote import ConnectionArgs, ProxyConnectionArgs
 
-    jump = access.jump
+    jump, kept = access.jump, partial(kept_secret, stack_file_secrecy())
     return ConnectionArgs(
-        host=access.address,
+        host=kept(access.address),
         port=access.port,
-        user=access.user,
+        user=kept(access.user),
         host_key=access.host_key or ready.host_key,
         proxy=ProxyConnectionArgs(
-            host=jump.address, port=jump.port, user=jump.user, host_key=jump.host_key, **_key(jump.key)
+            host=kept(jump.address), port=jump.port, user=kept(jump.user), host_key=jump.host_key, **_key(jump.key)
         )
         if jump
         else None,

@@ -8,7 +8,9 @@ from typing import TYPE_CHECKING
 
 import pulumi
 
+from metalswarm.components.secrecy import kept_secret, stack_file_secrecy
 from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.secrecy import Secrecy
 from metalswarm.settings.spec import ClusterSpec, Fleet
 
 if TYPE_CHECKING:
@@ -33,8 +35,16 @@ def docker_access(cluster: ClusterSpec, fleet: Fleet, formed: pulumi.CustomResou
     return formed.id.apply(lambda _: access)
 
 
-def docker_provider(name: str, access: pulumi.Output[ApiAccess], opts: pulumi.ResourceOptions) -> Provider:
-    """Register the provider. The state holds the certificate encrypted."""
+def docker_provider(
+    name: str,
+    access: pulumi.Output[ApiAccess],
+    opts: pulumi.ResourceOptions,
+    secrecy: Callable[[], Secrecy] = stack_file_secrecy,
+) -> Provider:
+    """Register the provider. The state holds the certificate encrypted.
+
+    :param secrecy: returns the secrets among the settings, once `access` has a value.
+    """
     # Imported here, because few programs need it, and it takes half a second.
     from pulumi_docker import Provider
 
@@ -43,7 +53,7 @@ def docker_provider(name: str, access: pulumi.Output[ApiAccess], opts: pulumi.Re
 
     return Provider(
         name,
-        host=access.apply(lambda one: one.host),
+        host=access.apply(lambda one: kept_secret(secrecy(), one.host)),
         ca_material=secret(lambda one: one.authorities),
         cert_material=secret(lambda one: one.certificate),
         key_material=secret(lambda one: one.key),

@@ -14,6 +14,7 @@ from metalswarm.components.docker_host import DockerHost
 from metalswarm.components.hooks import register_hooks
 from metalswarm.components.inputs import Secrets, fleet_plan_inputs, read_secrets
 from metalswarm.components.ready_host import ReadyHost
+from metalswarm.components.secrecy import encrypt_inputs, stack_file_secrecy
 from metalswarm.components.stackengine import StackEngine
 from metalswarm.components.swarm_cluster import SwarmCluster
 from metalswarm.components.workloads import Workloads
@@ -26,7 +27,9 @@ from metalswarm.providers.host_ready import HostReady
 from metalswarm.runtime.command.selected import for_stack
 from metalswarm.runtime.program.registration import skip_dependents
 from metalswarm.runtime.program.turns import take_turns
+from metalswarm.settings.codec import plain_values
 from metalswarm.settings.in_components import Kind
+from metalswarm.settings.secrecy import Secrecy
 from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec, Moment
 
 __all__ = ["SWARM", "BuiltFleet", "Waits", "build_fleet"]
@@ -69,19 +72,23 @@ async def build_fleet(
     secrets: Mapping[str, Secrets] | None = None,
     options: Mapping[str, pulumi.ResourceOptions] | None = None,
     waits: Waits | None = None,
+    secrecy: Secrecy | None = None,
 ) -> BuiltFleet:
     """Register every resource that the settings ask for.
 
     :param secrets: result of :func:`metalswarm.components.inputs.read_secrets`; None reads them here.
     :param options: for the components of a cluster, by its name. Its hosts wait for the same resources.
     :param waits: further dependencies of single components.
+    :param secrecy: the secrets among the settings; None takes those of the stack file.
     """
+    secrecy = stack_file_secrecy() if secrecy is None else secrecy
     try:
         secrets = read_secrets(fleet) if secrets is None else secrets
     except SettingsError as error:
-        raise pulumi.RunError(for_stack(str(error), pulumi.get_stack())) from None
+        raise pulumi.RunError(for_stack(secrecy.masked(str(error)), pulumi.get_stack())) from None
     skip_dependents()
-    turns = take_turns(fleet)
+    encrypted = encrypt_inputs(secrecy.traced(plain_values(fleet)) if secrecy else secrecy)
+    inherited = pulumi.ResourceOptions.merge(take_turns(fleet), encrypted)
     built = BuiltFleet(fleet, FleetPlan(fleet.owner.rpartition("/")[2], fleet_plan_inputs(fleet, secrets)))
     keep_released_objects(built.plan)
     # Resources wait for their component, so a refused plan registers nothing.
@@ -121,7 +128,7 @@ async def build_fleet(
         given = (options or {}).get(fleet.clusters[name].name) if name else None
         if given is None:
             return pulumi.ResourceOptions.merge(opts, pulumi.ResourceOptions(aliases=[in_swarm]))
-        return pulumi.ResourceOptions.merge(pulumi.ResourceOptions.merge(opts, given), turns)
+        return pulumi.ResourceOptions.merge(pulumi.ResourceOptions.merge(opts, given), inherited)
 
     for name, host in fleet.hosts.items():
         await asyncio.sleep(0)  # the engine works on the first hosts while the others are built

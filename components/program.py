@@ -16,6 +16,7 @@ from metalswarm.cluster.parallel import advice
 from metalswarm.components.fleet import BuiltFleet, Waits, build_fleet
 from metalswarm.components.inputs import Secrets, read_secrets
 from metalswarm.components.outputs import fleet_outputs
+from metalswarm.components.secrecy import kept_secret, stack_file_secrecy
 from metalswarm.errors import MetalError
 from metalswarm.providers.applied_settings import AppliedSettings
 from metalswarm.runtime.command.selected import for_stack
@@ -25,7 +26,10 @@ from metalswarm.runtime.program.exiting import exit_cleanly, refuse_early_exit
 from metalswarm.runtime.program.sdk import trim
 from metalswarm.runtime.program.settle import settle
 from metalswarm.runtime.provider.unsaved import warnings
+from metalswarm.runtime.server import SECRECY
+from metalswarm.settings.codec import encode
 from metalswarm.settings.load import load_fleet
+from metalswarm.settings.secrecy import Secrecy
 from metalswarm.settings.spec import Fleet
 
 __all__ = ["read_settings", "register", "run", "stack_settings"]
@@ -40,14 +44,15 @@ def run(more: Callable[[BuiltFleet], None] | None = None) -> None:
     exit_cleanly()
     refuse_early_exit()
     trim(os.environ)
-    fleet, secrets = read_settings(stack_settings())
+    secrecy = stack_file_secrecy()
+    fleet, secrets = read_settings(stack_settings(), secrecy)
     path = sys.path.copy()
 
-    async def program() -> dict[str, str]:
+    async def program() -> dict[str, Any]:
         # After the last line of `__main__.py`, Python no longer finds its modules, but `more` may import them.
         sys.path[:0] = [folder for folder in path if folder not in sys.path]
-        await register(fleet, secrets, more)
-        return fleet_outputs(fleet)
+        await register(fleet, secrets, more, secrecy=secrecy)
+        return {name: kept_secret(secrecy, value) for name, value in fleet_outputs(fleet).items()}
 
     pulumi.run(program)
 
@@ -57,21 +62,23 @@ def stack_settings() -> Any:
     return json.loads(pulumi.Config("metalswarm").get("fleet") or "null")
 
 
-def read_settings(document: Any) -> tuple[Fleet, Mapping[str, Secrets]]:
+def read_settings(document: Any, secrecy: Secrecy | None = None) -> tuple[Fleet, Mapping[str, Secrets]]:
     """Return the fleet and the secrets of its services, after warnings about this shell and about earlier runs.
 
     :param document: the fleet document.
+    :param secrecy: the secrets in it, which no message shows.
     :raises pulumi.RunError: the settings are invalid.
     """
+    secrecy = secrecy or Secrecy()
     owner = f"{pulumi.get_project()}/{pulumi.get_stack()}"
     try:
         fleet = load_fleet(document, root=Path.cwd(), owner=owner)
         secrets = read_secrets(fleet)
         envrc = Path(".envrc").read_text(encoding="utf-8") if Path(".envrc").is_file() else ""
         for line in (*advice(fleet, os.environ, SETTINGS.parallel, envrc), *warnings(fleet)):
-            pulumi.log.warn(for_stack(line, pulumi.get_stack()))
+            pulumi.log.warn(for_stack(secrecy.masked(line), pulumi.get_stack()))
     except MetalError as error:
-        raise pulumi.RunError(for_stack(str(error), pulumi.get_stack())) from None
+        raise pulumi.RunError(for_stack(secrecy.masked(str(error)), pulumi.get_stack())) from None
     return fleet, secrets
 
 
@@ -81,15 +88,19 @@ async def register(
     more: Callable[[BuiltFleet], None] | None = None,
     options: Mapping[str, pulumi.ResourceOptions] | None = None,
     waits: Waits | None = None,
+    secrecy: Secrecy | None = None,
 ) -> None:
     """Register all resources, wait for them, and report failed hosts.
 
     :param more: registers further resources.
     :param options: as in :func:`metalswarm.components.fleet.build_fleet`.
-    :param waits: as there.
+    :param waits, secrecy: as there.
     :raises pulumi.RunError: a resource has failed.
     """
-    built = await build_fleet(fleet, secrets, options, waits)
+    secrecy = stack_file_secrecy() if secrecy is None else secrecy
+    if secrecy:
+        await pulumi.runtime.invoke_async(SECRECY, {"secrecy": json.dumps(encode(secrecy))})
+    built = await build_fleet(fleet, secrets, options, waits, secrecy)
     # After the plan: a refused update changes nothing.
     AppliedSettings(fleet, pulumi.ResourceOptions(depends_on=[built.plan]))
     if more is not None:

@@ -15,6 +15,7 @@ from pulumi.runtime.config import CONFIG, get_config_env
 
 from metalswarm.components.collection import Component
 from metalswarm.components.fleet import BuiltFleet, Waits
+from metalswarm.components.secrecy import argument_secrecy
 from metalswarm.components.swarm import SwarmComponent
 from metalswarm.consul.spec import HTTPS_PORT
 from metalswarm.docker.spec import TLS_PORT
@@ -22,6 +23,7 @@ from metalswarm.errors import SettingsError
 from metalswarm.settings.access import with_port
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.in_components import Declared, Kind
+from metalswarm.settings.secrecy import Secrecy
 from metalswarm.settings.spec import ClusterSpec, EngineRule
 from metalswarm.stackengine.spec import WEB_PAGE, WEB_PORT
 
@@ -212,6 +214,9 @@ class StackEngine(Component):
                 "argument `key`. Commands such as `metalswarm status` read the key without running the program",
             )
         return replace(declared, arguments={**declared.arguments, "key": source})
+
+    async def _secrecy(self) -> Secrecy:
+        return await argument_secrecy({**self._given.arguments, "key": None})
 
     def _consoles(self, built: BuiltFleet) -> pulumi.Output[list[str]]:
         cluster = built.cluster(self._swarm)

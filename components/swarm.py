@@ -44,7 +44,8 @@ class SwarmComponent(Component):
         # The nodes stay until the resources of this provider are deleted.
         nodes = self._later(lambda built: [*built.swarm(name).nodes.values()])
         access = self._later(lambda built: built.swarm(name).access)
-        return docker_provider(name, access, pulumi.ResourceOptions(parent=self, depends_on=nodes))
+        opts = pulumi.ResourceOptions(parent=self, depends_on=nodes)
+        return docker_provider(name, access, opts, lambda: self._collection.secrecy)
 
 
 class Swarm(SwarmComponent):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import threading
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -55,8 +55,12 @@ class Operation:
 
 @dataclass
 class UpdateLog:
-    """Writer for the operations of one process, which begins a new file with the first of them."""
+    """Writer for the operations of one process, which begins a new file with the first of them.
 
+    :ivar mask: removes secrets from a message.
+    """
+
+    mask: Callable[[str], str] = str
     _lock: threading.Lock = field(default_factory=threading.Lock)
     _file: IO[str] | None = None
 
@@ -73,14 +77,14 @@ class UpdateLog:
         try:
             yield
         except BaseException as error:
-            self._write(urn, ends=str(error).partition("\n")[0] or type(error).__name__)
+            self._write(urn, ends=self.mask(str(error)).partition("\n")[0] or type(error).__name__)
             raise
         self._write(urn, ends="")
 
     def progress(self, urn: str | None, line: str) -> None:
         """Log a progress line of an operation."""
         if urn and self._file:
-            self._write(urn, says=line)
+            self._write(urn, says=self.mask(line))
 
     def record(self, urn: str | None, action: Action) -> None:
         """Log an action of an operation."""

@@ -44,6 +44,7 @@ from metalswarm.rollout.disks import reinstalled_hosts
 from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.provider.stack_state import find_empty, has_swarm
 from metalswarm.settings.codec import decode, encode
+from metalswarm.settings.secrecy import Secrecy
 from metalswarm.settings.spec import Fleet
 
 if TYPE_CHECKING:
@@ -59,6 +60,7 @@ class FleetPlanProvider(HostResource):
         return f"{props['owner']}/plan"
 
     def check(self, olds: dict[str, Any], news: dict[str, Any]) -> CheckResult:
+        process.session.keep_secret(decode(Secrecy, plain(olds or {}).get("secrecy", {})))
         wanted = decode(Plan, plain(news))
         last = read_plan(plain(olds or {}), wanted.fleet)
         new, judgements = _judge(last, wanted)
@@ -84,8 +86,9 @@ class FleetPlanProvider(HostResource):
             rules = (*override, *(refusal.rule for refusal in judged.refused))
             refused += [CheckFailure("", refusal_text(name, refusal, rules)) for refusal in judged.refused]
         again = reinstalled_hosts(old, new)
+        kept: dict[str, Any] = {name: news[name] for name in ("owner", "secrecy") if name in news}
         # For policy packs, which see only the inputs.
-        return CheckResult({"owner": news["owner"], **encode(new), **({REINSTALLS: again} if again else {})}, refused)
+        return CheckResult({**kept, **encode(new), **({REINSTALLS: again} if again else {})}, refused)
 
     def diff(self, id_: str, olds: dict[str, Any], news: dict[str, Any]) -> DiffResult:
         # After a refresh, the engine compares with the stored inputs, which may be of an earlier release too.

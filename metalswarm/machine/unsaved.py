@@ -41,6 +41,7 @@ class UnsavedChange:
     :ivar provider: class of its provider, as `module:name`.
     :ivar ended: False if the run was killed during the operation.
     :ivar props: outputs of the resource. If a create or update has not ended, its inputs, and the old outputs.
+    :ivar sealed: all of `props`, encrypted, in a stack with secret settings. `props` then has only names.
     """
 
     id: str
@@ -48,6 +49,7 @@ class UnsavedChange:
     operation: Operation
     ended: bool
     props: Mapping[str, Any]
+    sealed: str = ""
 
     @property
     def host(self) -> str:

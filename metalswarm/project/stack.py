@@ -27,6 +27,7 @@ from metalswarm.project.pulumi_cli import (
 from metalswarm.settings.credentials import Credentials, secret_names
 from metalswarm.settings.in_code import gives_hosts
 from metalswarm.settings.load import load_fleet
+from metalswarm.settings.saved_secrets import has_secrets, revealed
 from metalswarm.settings.spec import ClusterSpec, Fleet
 from metalswarm.settings.validate import known_names, natural
 from metalswarm.status.last_update import (
@@ -82,8 +83,9 @@ class Stack:
         return f"{project_name(self.folder)}/{self.short_name}"
 
     def state(self) -> dict[str, Any]:
-        """Return the output of `pulumi stack export`."""
-        return dict(self._ask("stack", "export"))
+        """Return the output of `pulumi stack export`, with the secret settings in plain text."""
+        state = dict(self._ask("stack", "export"))
+        return revealed(state, self._ask("stack", "export", "--show-secrets")) if has_secrets(state) else state
 
     def history(self) -> list[dict[str, Any]]:
         """Return the last 100 operations on the stack, the newest first."""

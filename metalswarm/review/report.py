@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from metalswarm.actions import Action
 from metalswarm.settings.codec import decode, encode
+from metalswarm.settings.secrecy import Secrecy
 
 __all__ = ["Report", "Settings", "changed_settings"]
 
@@ -37,6 +38,10 @@ class Report:
     settings: Mapping[str, Mapping[str, tuple[str, ...]]] = field(default_factory=dict)
     will: tuple[Action, ...] = ()
     may: tuple[Action, ...] = ()
+
+    def masked(self, secrecy: Secrecy) -> Report:
+        """Return the report without the secrets among the settings."""
+        return replace(self, lines=secrecy.masked(self.lines), settings=secrecy.masked(self.settings))
 
     def message(self) -> str:
         """Return the log message that carries the report to `metalswarm plan`.

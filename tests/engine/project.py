@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import contextlib
 import json
 import os
@@ -10,6 +11,7 @@ import signal
 import subprocess
 import sys
 import time
+import zlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -216,6 +218,14 @@ class Project:
     def export(self) -> dict[str, Any]:
         """Read the stack's state as `pulumi stack export` shows it, secrets encrypted."""
         return json.loads(self.checkpoint.read_text())["checkpoint"]["latest"] or {}
+
+    def state_text(self) -> str:
+        """Everything that can be read in the state without its passphrase, to search it for secrets."""
+        resources = self.export().get("resources") or []
+        settings = [(one.get(side) or {}).get("settings") for one in resources for side in ("inputs", "outputs")]
+        # Encrypted settings, and those of `HostReady`, are maps.
+        unpacked = [zlib.decompress(base64.b64decode(one)).decode() for one in settings if isinstance(one, str) and one]
+        return "\n".join([self.checkpoint.read_text(), *unpacked])
 
     def resources(self) -> dict[str, dict[str, Any]]:
         """The state's resources by the last part of their URN."""

@@ -232,7 +232,7 @@ def test_the_engine_runs_commands_over_the_connection_of_a_host(project: Project
     project.environment |= {"AGAIN": "1", "PATH": f"{binary.parent}:{project.variables['PATH']}"}
     assert project.preview().expect().changes == {"create": 3}
     assert project.up().expect().changes == {"create": 3}
-    state = project.checkpoint.read_text()
+    state = project.state_text()
     assert "s3cr3t" not in state
     assert key.splitlines()[1] not in state
     assert project.up().expect().changes == {"same": 3}

@@ -136,7 +136,7 @@ def test_a_program_adds_a_service_with_the_clusters_own_provider(stack: Project,
     assert manager.asked == [], "there is no cluster yet"
     stack.up().expect()
     assert manager.asked == ["HEAD /_ping", "POST /services/create"]
-    assert "PRIVATE KEY" not in stack.checkpoint.read_text()
+    assert "PRIVATE KEY" not in stack.state_text()
     (stored,) = (one for one in stack.export()["resources"] if one["type"] == "pulumi:providers:docker")
     assert "BEGIN" not in json.dumps(stored), "certificate and authority are encrypted too"
     assert set(stack.preview().expect().changes) == {"same"}

@@ -64,7 +64,7 @@ def test_managers_are_asked_only_for_changes(stack: Project) -> None:
     assert asked(stack) == []
     stack.up().expect()
     assert asked(stack) == [DEPLOYED]
-    assert "hunter2" not in stack.checkpoint.read_text()
+    assert "hunter2" not in stack.state_text()
     (kept,) = (one for one in stack.export()["resources"] if one["type"].endswith("DockerStacks"))
     assert "good morning" not in json.dumps(kept), "an environment may hold a password"
     assert set(stack.up().expect().changes) == {"same"}

@@ -33,7 +33,7 @@ def test_a_rolling_change_unlocks_each_manager(stack, key):
     stack.up().expect()
     for host in MANAGERS:
         assert stack.ssh(host, "docker info --format '{{.Swarm.LocalNodeState}}'") == "active"
-    assert key not in "".join(stack.said) + stack.project.checkpoint.read_text()
+    assert key not in "".join(stack.said) + stack.project.state_text()
 
 
 def test_a_restarted_manager_is_named_and_unlocked(stack, key):

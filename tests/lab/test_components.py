@@ -80,7 +80,7 @@ def test_a_swarm_grows_and_shrinks_and_a_worker_becomes_a_docker_host(pulumi_bin
         assert status.returncode == 0, status.stdout + status.stderr
 
         assert up(["n1", "n2"], workers=[]) == {"n3"}
-        assert MANAGER_KEY not in stack.project.checkpoint.read_text() + "".join(stack.said)
+        assert MANAGER_KEY not in stack.project.state_text() + "".join(stack.said)
 
         stack.destroy("--run-program").expect()
         assert stack.project.resources() == {}

@@ -57,7 +57,7 @@ def test_a_program_adds_a_service_of_its_own(lab: Lab, pulumi_bin: Path, tmp_pat
     stack.up().expect()
     assert [service["Spec"]["Name"] for service in stack.docker("/services")] == ["hello"]
     assert set(stack.up().expect().changes) == {"same"}
-    assert "PRIVATE KEY" not in stack.project.checkpoint.read_text()
+    assert "PRIVATE KEY" not in stack.project.state_text()
 
     stack.project.write(program)
     stack.up().expect()

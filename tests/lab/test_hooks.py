@@ -85,7 +85,7 @@ def test_hosts_are_tested_before_they_join_and_get_a_secret_after(stack: LabStac
     assert ran(stack, "n1") == ["tested"]
     assert ran(stack, "n2") == ran(stack, "n3") == ["tested", "joined active"]
     assert stack.ssh("n2", "cat /root/token; stat -c %a /root/token") == f"{SECRET}600"
-    assert SECRET not in stack.project.checkpoint.read_text() + "".join(stack.said)
+    assert SECRET not in stack.project.state_text() + "".join(stack.said)
     assert stack.readable_by_all("n2", [SECRET]) == []
     assert set(stack.up().expect().changes) == {"same"}
 

@@ -149,7 +149,7 @@ def all_secrets(stack: LabStack) -> list[str]:
 
 def test_nothing_secret_is_plain_in_state_or_process_lists(stack: LabStack) -> None:
     secrets = all_secrets(stack)
-    exported = str(stack.project.export())
+    exported = stack.project.state_text()
     assert not [secret for secret in secrets if secret in exported]
     for host in HOSTS:
         processes = stack.ssh(host, "cat /proc/[0-9]*/cmdline /proc/[0-9]*/environ 2>/dev/null | tr '\\0' ' '")

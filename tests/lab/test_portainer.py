@@ -85,7 +85,7 @@ def test_one_update_installs_portainer_and_registers_the_swarm(stack: LabStack) 
     assert tasks(stack, "portainer_agent") == {"n1", "n2", "n3"}
     assert [(one["Name"], one["URL"]) for one in ask(stack, "/endpoints")] == [("blue", "tcp://tasks.agent:9001")]
     assert set(stack.up().expect().changes) == {"same"}
-    assert PASSWORD not in stack.project.checkpoint.read_text() + "".join(stack.said)
+    assert PASSWORD not in stack.project.state_text() + "".join(stack.said)
 
 
 def test_a_new_password_in_the_configuration_is_the_new_one_of_the_console(stack: LabStack) -> None:

@@ -89,6 +89,6 @@ def test_every_host_gets_an_image_that_needs_a_login(lab: Lab, registry: str, pu
         assert "/bin/busybox sleep" in stack.ssh(host, "docker ps --no-trunc")
         assert PASSWORD not in stack.ssh(host, "cat /root/.docker/config.json 2>/dev/null || true")
     assert stack.ssh("n1", "ls /dev/shm") == ""
-    assert PASSWORD not in stack.project.checkpoint.read_text() + "".join(stack.said)
+    assert PASSWORD not in stack.project.state_text() + "".join(stack.said)
     assert set(stack.up().expect().changes) == {"same"}
     stack.destroy().expect()

@@ -118,7 +118,7 @@ def test_one_up_rotates_everything_under_clients_and_what_was_given_out_before_i
     assert {node["state"] for node in stack.swarm_nodes().values()} == {"ready"}
     assert [stack.ssh(host, "systemctl show -P InvocationID consul") for host in HOSTS] == agents
     held = [MANAGER_KEY, NEXT_KEY, *tokens, *stack.docker("/swarm")["JoinTokens"].values(), *stack.derived_secrets()]
-    state, said = str(stack.project.export()), "".join(stack.said)
+    state, said = stack.project.state_text(), "".join(stack.said)
     assert not [secret for secret in held if secret in state or secret in said]
     for host in HOSTS:
         processes = stack.ssh(host, "cat /proc/[0-9]*/cmdline 2>/dev/null | tr '\\0' ' '")

@@ -148,7 +148,7 @@ def test_stacks_run_after_one_update_and_the_next_one_changes_nothing(stack: Lab
     assert networks(stack)["public"]["IPAM"]["Config"][0]["Subnet"] == "172.31.8.0/24"
     assert set(stack.up().expect().changes) == {"same"}
     assert set(stack.refresh("--expect-no-changes").expect().changes) == {"same"}
-    assert PASSWORD not in stack.project.checkpoint.read_text() + "".join(stack.said)
+    assert PASSWORD not in stack.project.state_text() + "".join(stack.said)
     assert stack.ssh("n1", "ls /dev/shm") == ""
 
 

@@ -11,8 +11,9 @@ from typing import Any
 from metalswarm.errors import SettingsError
 from metalswarm.runtime.command.pulumi_cli import ask_pulumi
 from metalswarm.runtime.command.selected import full_name
+from metalswarm.settings.saved_secrets import has_secrets, revealed
 
-__all__ = ["read_state"]
+__all__ = ["read_revealed_state", "read_state"]
 
 _LOCK = threading.Lock()
 
@@ -23,18 +24,32 @@ def read_state(owner: str) -> dict[str, Any]:
     :param owner: `project/stack`.
     :raises SettingsError: it cannot be read.
     """
+    return _read(owner)
+
+
+def read_revealed_state(owner: str) -> dict[str, Any]:
+    """Return the state with the secret settings in plain text.
+
+    :raises SettingsError: it cannot be read, or cannot be decrypted because the user has typed the passphrase.
+    """
+    state = _read(owner)
+    return revealed(state, _read(owner, "--show-secrets")) if has_secrets(state) else state
+
+
+def _read(owner: str, *options: str) -> dict[str, Any]:
     with _LOCK:
-        found = _export(owner)
+        found = _export(owner, *options)
     if isinstance(found, str):
         raise SettingsError([f"pulumi stack export: {found}"])
     return found
 
 
 @cache
-def _export(owner: str) -> dict[str, Any] | str:
+def _export(owner: str, *options: str) -> dict[str, Any] | str:
     """Return the state, or the reason why it cannot be read."""
     try:
-        return dict(json.loads(ask_pulumi("stack", "export", "--stack", full_name(owner.rpartition("/")[2]))))
+        stack = full_name(owner.rpartition("/")[2])
+        return dict(json.loads(ask_pulumi("stack", "export", *options, "--stack", stack)))
     except subprocess.CalledProcessError as error:
         return str(error.stderr).strip()
     except (OSError, subprocess.SubprocessError, ValueError, SettingsError) as error:

@@ -56,10 +56,10 @@ class ProviderProcess:
     def __init__(self, session: Session) -> None:
         self.session = session
         self.preview = Preview()
-        self.unsaved = Unsaved(self.data, session)
+        self.unsaved = Unsaved(self.data, session, self.seed)
         self.presence = Presence(session)
         self.stalls = Stalls()
-        self.update_log = UpdateLog()
+        self.update_log = UpdateLog(lambda text: session.secrecy.masked(text))
         self.reinstalling: set[str] = set()
         self._lock = threading.Lock()
         self._loading = threading.Lock()
@@ -200,6 +200,16 @@ class ProviderProcess:
         with self._lock:
             return self._ctx is not None
 
+    def seed(self) -> bytes:
+        """Return the seed of this run.
+
+        :raises SettingsError: the stack has none.
+        """
+        from metalswarm.settings.credentials import Credentials
+
+        with self._lock:
+            return Credentials.from_config(dict(self._config), os.environ).seed()
+
     def authority(self, cluster: str, generation: int) -> Authority | None:
         """Return the CA that is derived from this run's seed; None without a seed, which a preview does not need.
 
@@ -207,11 +217,9 @@ class ProviderProcess:
         """
         from metalswarm.errors import SettingsError
         from metalswarm.pki.authority import Authority
-        from metalswarm.settings.credentials import Credentials
 
         try:
-            with self._lock:
-                seed = Credentials.from_config(dict(self._config), os.environ).seed()
+            seed = self.seed()
         except SettingsError:
             return None
         return Authority.of(seed, cluster, generation)

@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 
 from metalswarm.runtime.command.selected import for_stack
+from metalswarm.settings.secrecy import Secrecy
 
 __all__ = ["Session"]
 
@@ -16,9 +17,13 @@ Teller = Callable[[str | None, str], bool]
 
 
 class Session:
-    """The connection. Under Pulumi's standard server, nothing is ever cancelled, and progress goes to stderr."""
+    """The connection. Under Pulumi's standard server, nothing is ever cancelled, and progress goes to stderr.
+
+    :ivar secrecy: the secrets among the settings of this run and of the last update. No message shows them.
+    """
 
     def __init__(self) -> None:
+        self.secrecy = Secrecy()
         self._cancelled = threading.Event()
         self._orphaned = threading.Event()
         self._stopped = threading.Event()
@@ -49,13 +54,20 @@ class Session:
         """Return True in Metalswarm's provider server. The standard server runs only 4 operations at a time."""
         return self._teller is not None
 
+    def keep_secret(self, secrecy: Secrecy) -> None:
+        """Add to the secrets."""
+        with self._lock:
+            self.secrecy |= secrecy
+
     def progress(self, line: str) -> None:
         """Show one line on the current resource while the operation runs; without an engine, write it to stderr."""
+        line = self.secrecy.masked(line)
         if self._teller is None or not self._teller(self._urn.get(), line):
             sys.stderr.write(line + "\n")
 
     def warn(self, line: str) -> None:
         """Attach a warning to the current resource; without an engine, write it to stderr."""
+        line = self.secrecy.masked(line)
         if urn := self._urn.get():
             line = for_stack(line, urn.split(":")[2])
         if self._warner is None or not self._warner(self._urn.get(), line):

@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 from metalswarm.errors import SettingsError
 from metalswarm.rollout.unfinished import Built, Resource
-from metalswarm.runtime.command.saved_state import read_state
+from metalswarm.runtime.command.saved_state import read_revealed_state, read_state
 from metalswarm.runtime.provider.process import process
+from metalswarm.settings.saved_secrets import OURS
 
 __all__ = ["find_empty", "has_swarm", "read_built"]
 
-_OURS = "pulumi-python:dynamic/metalswarm:"
 _MEMBERS = ("ConsulMember", "SwarmNode")
 
 
@@ -44,10 +44,10 @@ def read_built(owner: str) -> Built:
     killed = tuple(
         Resource(one.host, one.kind, one.props) for one in process.unsaved.earlier(owner).values() if one.host
     )
-    if (resources := _resources(owner)) is None:
+    if (resources := _resources(owner, read_revealed_state)) is None:
         process.warn("the state cannot be read, so this preview may omit removals that an earlier update has left")
         return Built(None, killed)
-    outputs = [(kind, one.get("outputs") or {}) for kind, one in resources if one["type"].startswith(_OURS)]
+    outputs = [(kind, one.get("outputs") or {}) for kind, one in resources if one["type"].startswith(OURS)]
     stored = tuple(Resource(str(props["host"]), kind, props) for kind, props in outputs if "host" in props)
     stacks = {str(props["cluster"]): tuple(props["stacks"]) for kind, props in outputs if kind == "DockerStacks"}
     return Built(stored, killed, stacks)
@@ -55,15 +55,15 @@ def read_built(owner: str) -> Built:
 
 def _members(owner: str) -> frozenset[tuple[str, str]] | None:
     """Return type and cluster id of the resources that make hosts members. None if the state cannot be read."""
-    if (resources := _resources(owner)) is None:
+    if (resources := _resources(owner, read_state)) is None:
         return None
     return frozenset((kind, str(one["inputs"].get("cluster"))) for kind, one in resources if kind in _MEMBERS)
 
 
-def _resources(owner: str) -> list[tuple[str, dict[str, Any]]] | None:
+def _resources(owner: str, read: Callable[[str], dict[str, Any]]) -> list[tuple[str, dict[str, Any]]] | None:
     """Return type and entry of each resource. None if the state cannot be read."""
     try:
-        resources = (read_state(owner)["deployment"] or {}).get("resources") or ()
+        resources = (read(owner)["deployment"] or {}).get("resources") or ()
     except SettingsError:
         return None
     return [(one["type"].rpartition(":")[2], one) for one in resources]

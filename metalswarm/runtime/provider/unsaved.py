@@ -17,6 +17,7 @@ from typing import IO, Any
 import pulumi
 
 from metalswarm.cluster.preview import names_in_short
+from metalswarm.errors import SettingsError
 from metalswarm.local_files import check_data, left_behind
 from metalswarm.machine.records import HostRecords
 from metalswarm.machine.unsaved import (
@@ -27,8 +28,11 @@ from metalswarm.machine.unsaved import (
     read_lines,
     read_unsaved,
 )
+from metalswarm.runtime.command.saved_state import read_state
+from metalswarm.runtime.provider.sealed import seal, unseal
 from metalswarm.runtime.provider.session import Session
 from metalswarm.settings.data_folder import DataFolder
+from metalswarm.settings.saved_secrets import has_secrets
 from metalswarm.settings.spec import Fleet
 from metalswarm.wait import Run
 
@@ -39,10 +43,11 @@ class Unsaved:
     """The journal of this process.
 
     :param data: returns the data folder of a `project/stack`.
+    :param seed: returns the stack's seed.
     """
 
-    def __init__(self, data: Callable[[str], DataFolder], session: Session) -> None:
-        self._data, self._session = data, session
+    def __init__(self, data: Callable[[str], DataFolder], session: Session, seed: Callable[[], bytes]) -> None:
+        self._data, self._session, self._seed = data, session, seed
         self._lock = threading.RLock()
         self._file: IO[str] | None = None
         self._earlier: dict[str, UnsavedChange] | None = None
@@ -55,7 +60,8 @@ class Unsaved:
         """Return the changes of killed runs by the resource's id, the oldest first."""
         with self._lock:
             if self._earlier is None:
-                self._earlier = read_unsaved(self._data(owner))
+                found = read_unsaved(self._data(owner))
+                self._earlier = {id_: unseal(one, self._seed()) if one.sealed else one for id_, one in found.items()}
             return self._earlier
 
     def is_deleted(self, owner: str, id_: str) -> bool:
@@ -90,8 +96,20 @@ class Unsaved:
         with self._lock:
             self._own[change.id] = change
             file = self._open(owner)
-            file.write(json.dumps(asdict(change)) + "\n")
+            stored = seal(change, self._seed()) if self._may_hold_secret(owner, change) else change
+            file.write(json.dumps(asdict(stored)) + "\n")
             file.flush()
+
+    def _may_hold_secret(self, owner: str, change: UnsavedChange) -> bool:
+        if self._session.secrecy or any(one.sealed for one in self.earlier(owner).values()):
+            return True
+        if change.operation != "delete" or not self._session.is_ours():
+            return False
+        # The resource may be older than the last update, and a destroy need not run the program.
+        try:
+            return has_secrets(read_state(owner))
+        except SettingsError:
+            return True
 
     def _open(self, owner: str) -> IO[str]:
         if self._file is None:

@@ -11,6 +11,9 @@ LOAD = "pulumi-python:index:load"
 the state of `owner` for the summary of a `preview`, or else imports the modules for a look at the living clusters.
 """
 
+SECRECY = "pulumi-python:index:secrecy"
+"""Token of the function that takes the `secrecy` of the settings. The engine tells the provider of no secret."""
+
 SETTINGS = "pulumi-python:index:settings"
 """Token of the function that takes the `fleet` document of a program that has its settings in Python."""
 

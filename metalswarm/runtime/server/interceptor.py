@@ -69,7 +69,7 @@ class RequestInterceptor(grpc.ServerInterceptor):  # type: ignore[misc]
         def handle(request: Any, context: Any) -> Any:
             with self._counted(), process.session.resource(getattr(request, "urn", None)):
                 try:
-                    return behaviour(request, context)
+                    return _with_masked_failures(behaviour(request, context))
                 except NotImplementedError:
                     raise  # the servicer has set the status code of an unsupported method
                 except Exception as error:
@@ -82,10 +82,11 @@ class RequestInterceptor(grpc.ServerInterceptor):  # type: ignore[misc]
     def _abort(self, raised: BaseException, request: Any, context: Any) -> NoReturn:
         error = raised.cause if isinstance(raised, Unfinished) else raised
         if not isinstance(error, MetalError):
-            self._debug(process.session.current_urn(), "".join(traceback.format_exception(error)))
+            trace = "".join(traceback.format_exception(error))
+            self._debug(process.session.current_urn(), process.session.secrecy.masked(trace))
         # For UNKNOWN and INTERNAL the engine warns that the resource's state may be corrupt.
         code = grpc.StatusCode.CANCELLED if isinstance(error, Cancelled) else grpc.StatusCode.FAILED_PRECONDITION
-        text = error_text(error)
+        text = process.session.secrecy.masked(error_text(error))
         if urn := process.session.current_urn():
             text = for_stack(text, urn.split(":")[2])
         if isinstance(raised, Unfinished):
@@ -107,6 +108,13 @@ class RequestInterceptor(grpc.ServerInterceptor):  # type: ignore[misc]
             with self._idle:
                 self._running -= 1
                 self._idle.notify_all()
+
+
+def _with_masked_failures(answer: Any) -> Any:
+    if isinstance(answer, provider_pb2.CheckResponse):
+        for failure in answer.failures:
+            failure.reason = process.session.secrecy.masked(failure.reason)
+    return answer
 
 
 def error_text(error: BaseException) -> str:

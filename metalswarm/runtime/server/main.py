@@ -6,6 +6,7 @@ import. So `grpc.server` is wrapped first, to add more workers and an intercepto
 
 from __future__ import annotations
 
+import json
 import os
 import runpy
 import sys
@@ -24,10 +25,12 @@ from metalswarm.runtime.provider.destroying import look_at_clusters
 from metalswarm.runtime.provider.presence import follow_program
 from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.provider.stack_state import read_built
-from metalswarm.runtime.server import CONTENTS, DESTROY, LOAD, SETTINGS, SUMMARY
+from metalswarm.runtime.server import CONTENTS, DESTROY, LOAD, SECRECY, SETTINGS, SUMMARY
 from metalswarm.runtime.server.ending import Ending
 from metalswarm.runtime.server.engine import EngineLog
 from metalswarm.runtime.server.interceptor import RequestInterceptor
+from metalswarm.settings.codec import decode
+from metalswarm.settings.secrecy import Secrecy
 
 __all__ = ["main", "workers"]
 
@@ -48,6 +51,7 @@ def workers(environment: str | None) -> int:
 
 def _summary(log: EngineLog, owner: str) -> dict[str, Any]:
     report = process.preview.report(read_built(owner), is_update=process.has_registered())
+    report = report.masked(process.session.secrecy)
     log.debug(None, report.message())  # `metalswarm plan` reads it in the events of the engine
     return {"lines": list(report.lines)}
 
@@ -75,6 +79,11 @@ def _take_settings(given: Mapping[str, Any]) -> dict[str, Any]:
     return {}
 
 
+def _take_secrecy(given: Mapping[str, Any]) -> dict[str, Any]:
+    process.session.keep_secret(decode(Secrecy, json.loads(given["secrecy"])))
+    return {}
+
+
 def main() -> None:
     """Prepare the process and serve until it is stopped."""
     count = workers(os.environ.get("METALSWARM_WORKERS"))
@@ -85,6 +94,7 @@ def main() -> None:
         CONTENTS: _contents,
         DESTROY: _is_destroy,
         LOAD: _load,
+        SECRECY: _take_secrecy,
         SETTINGS: _take_settings,
         SUMMARY: lambda given: _summary(log, str(given["owner"])),
     }

@@ -1,0 +1,55 @@
+"""Encryption of the journal's entries, which have the inputs of resources and thus the secrets among the settings."""
+
+from __future__ import annotations
+
+import base64
+import json
+import os
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from metalswarm.errors import SettingsError
+from metalswarm.machine.unsaved import UnsavedChange
+from metalswarm.settings.secrecy import NAMES
+
+if TYPE_CHECKING:
+    from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
+__all__ = ["seal", "unseal"]
+
+_NONCE = 12
+
+
+def seal(change: UnsavedChange, seed: bytes) -> UnsavedChange:
+    """Encrypt the properties. The names stay readable for commands such as `metalswarm status`."""
+    nonce = os.urandom(_NONCE)
+    sealed = nonce + _cipher(seed).encrypt(nonce, json.dumps(dict(change.props)).encode(), change.id.encode())
+    names = {name: change.props[name] for name in NAMES if name in change.props}
+    return replace(change, props=names, sealed=base64.b64encode(sealed).decode())
+
+
+def unseal(change: UnsavedChange, seed: bytes) -> UnsavedChange:
+    """Return the change with all its properties.
+
+    :raises SettingsError: it was encrypted with another seed.
+    """
+    from cryptography.exceptions import InvalidTag
+
+    sealed = base64.b64decode(change.sealed)
+    try:
+        props = _cipher(seed).decrypt(sealed[:_NONCE], sealed[_NONCE:], change.id.encode())
+    except InvalidTag:
+        raise SettingsError(
+            ["metalswarm:seed: does not decrypt the journal of the killed update; allowed: the seed of that update"],
+            next_step="set the original seed with `pulumi config set --secret metalswarm:seed`",
+        ) from None
+    return replace(change, props=json.loads(props))
+
+
+def _cipher(seed: bytes) -> AESGCM:
+    # Imported here, because programs and previews import this module too.
+    from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
+    from metalswarm.pki.secrets import derive
+
+    return AESGCM(derive(seed, "journal"))
