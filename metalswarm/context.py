@@ -190,6 +190,8 @@ class Context:
     :ivar run: cancellation and progress of this operation.
     :ivar known_guid: returns the GUID of a host's BMC in the stack's state, or an empty string. Raises
         :class:`SettingsError` if the state cannot be read.
+    :ivar before_erase: called with the context, a host, and its access if it may answer, before the host is installed.
+        Raises :class:`PlanRefused` if that would destroy data.
     """
 
     fleet: Fleet
@@ -200,6 +202,9 @@ class Context:
     _replaced: Collection[str] = field(default=(), repr=False, compare=False)
     _settled: Collection[str] = field(default=(), repr=False, compare=False)
     known_guid: Callable[[str], str] = field(default=lambda host: "", repr=False, compare=False)
+    before_erase: Callable[[Context, str, Access | None], None] = field(
+        default=lambda *_: None, repr=False, compare=False
+    )
 
     @classmethod
     def open(

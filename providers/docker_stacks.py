@@ -9,11 +9,11 @@ from typing import Any
 import pulumi
 from pulumi.dynamic import CheckResult, Resource
 
-from metalswarm.actions import Line
 from metalswarm.cluster.diff import BEGUN, plain
 from metalswarm.machine.plan import OFF
 from metalswarm.providers.resource import HostResource
 from metalswarm.runtime.provider.process import process
+from metalswarm.volumes.announce import describe_binding
 
 __all__ = ["DockerStacks"]
 
@@ -58,7 +58,7 @@ class DockerStacksProvider(HostResource):
             after={PORTAINER: register},
         )
         volumes.warn_of_unbound()
-        return {"deployed": services, "services": services}
+        return {"deployed": services, "services": services, "marked": True}
 
     def attempt(self, before: dict[str, Any], props: dict[str, Any]) -> dict[str, Any]:
         services = (
@@ -72,7 +72,7 @@ class DockerStacksProvider(HostResource):
 
         ctx, cluster = process.ctx(str(props["owner"])), str(props["cluster"])
         services = observe_services(ctx, cluster, props["stacks"])
-        unsettled = list(ClusterVolumes(ctx, cluster, Path.cwd(), process.warn).unsettled())
+        unsettled = dict(ClusterVolumes(ctx, cluster, Path.cwd(), process.warn).unsettled())
         return {"services": services, **({"unsettled": unsettled} if unsettled or "unsettled" in props else {})}
 
     def drift(self, olds: dict[str, Any], news: dict[str, Any]) -> tuple[str, ...]:
@@ -85,7 +85,7 @@ class DockerStacksProvider(HostResource):
         updates = bool("logins" in news or drifted or olds.get("stacks") != news["stacks"])
         logins = updates and olds.get("logins") != news.get("logins")
         process.preview.note_deployed(str(news["cluster"]), drifted, tried, logins=logins)
-        lines = [Line(f"volume {name} is bound to its current copy again") for name in olds.get("unsettled") or ()]
+        lines = list(describe_binding(olds, json.loads(str(news.get("plan") or "{}"))))
         if deployed != found:
             from metalswarm.deployment.drift import describe_drift
 
@@ -104,7 +104,8 @@ class DockerStacks(Resource, module="metalswarm", name="DockerStacks"):
     """Inputs: `stacks` (a digest of the files of each), `plan` and `notes` for the preview.
 
     Outputs: `deployed` and `services`, digests of the services after the last update and at the last refresh;
-    `unsettled`, volumes whose binding needs a repair; `tried`, the services of updates that have failed since.
+    `unsettled`, volumes whose binding needs a repair; `marked`, which releases up to 0.3 lack, because they left no
+    markers on the hosts; `tried`, the services of updates that have failed since.
     """
 
     def __init__(self, name: str, props: dict[str, Any], opts: pulumi.ResourceOptions | None = None) -> None:

@@ -36,6 +36,7 @@ GROUPS = {
     },
     "Maintain": {
         "image": "Send images to hosts without a registry",
+        "volume": "List the copies of volumes, and delete outdated ones",
         "power": "Switch the power of a server in an emergency",
         "bmc": "Change BMC passwords",
         "backup": "Back up a cluster's Consul and Swarm state",
@@ -91,6 +92,8 @@ EXAMPLES = (
     "ssh n4 'systemctl status docker'",
     "status --watch",
     "validate Pulumi.prod.yaml",
+    "volume ls shop_data",
+    "volume prune --dry-run",
 )
 
 

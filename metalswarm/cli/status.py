@@ -85,6 +85,7 @@ def observe_stack(
     from metalswarm.project.stack import Stack, open_context, open_last_update, project_folder
     from metalswarm.status.hardware import PATIENT_SECONDS, QUICK_SECONDS
     from metalswarm.status.observe import observe_fleet
+    from metalswarm.volumes.announce import remind_of_limits
 
     run = begin_run()
     last = open_last_update(stack)
@@ -100,6 +101,8 @@ def observe_stack(
         )
     found = replace(
         seen,
+        stacks=seen.stacks if last.updating else tuple(_with_unfinished(seen.stacks, last)),
+        reminder=remind_of_limits(last.fleet.limits),
         # It may have begun since.
         updating=seen.updating or is_locked(last.fleet.data(project_folder()).lock),
         note=last.note,
@@ -111,6 +114,15 @@ def observe_stack(
     if last.name and not found.good:
         found = replace(found, locked=is_held_by_killed_run(project_folder(), last.name))
     return last, found
+
+
+def _with_unfinished(stacks: Sequence[StackStatus], last: LastUpdate) -> Iterator[StackStatus]:
+    from metalswarm.compose.stacks import stack_names
+    from metalswarm.status.last_update import unfinished_stacks
+
+    clusters = last.fleet.clusters.values()
+    unfinished = {one.name: unfinished_stacks(last.state, one.id, stack_names(one)) for one in clusters}
+    return (replace(one, unfinished=one.name in unfinished[one.cluster]) for one in stacks)
 
 
 def _print(found: FleetStatus) -> None:
@@ -129,8 +141,8 @@ def _print(found: FleetStatus) -> None:
     if found.volumes:
         console.print()
         console.print(_volumes(found.volumes))
-    if found.note:
-        console.print(f"note: {found.note}", soft_wrap=True)
+    for note in filter(None, (found.note, found.reminder)):
+        console.print(f"note: {note}", soft_wrap=True)
     for name, host in hosts:
         if host.hold:
             console.print(f"{name}: on hold: {host.hold}", soft_wrap=True)

@@ -10,6 +10,7 @@ from metalswarm.compose.deployment import IGNORED
 from metalswarm.compose.document import Text, entries, read_document
 from metalswarm.compose.source import Source
 from metalswarm.compose.variables import substitute
+from metalswarm.compose.volumes import PINNED, UPDATE_KEYS, consumers_in, pin_of
 
 __all__ = ["SILENTLY", "find_notes"]
 
@@ -19,6 +20,7 @@ SILENTLY = ("tmpfs",)
 """Keys that Docker ignores without a word. Source: docker/cli, cli/compose/convert/service.go."""
 _FIXED_ADDRESSES = ("ipv4_address", "ipv6_address")
 _WITH_ADDRESS = re.compile(r"(?P<address>[\d.]+|\[.*\]):(?P<port>[\d-]+):[\d-]+(?:/\w+)?")
+_ONE_HOST = re.compile(r"\s*node\.(hostname|id|labels\.metalswarm\.host)\s*==")
 _ANY = ("0.0.0.0", "[::]")  # noqa: S104  (read, not bound)
 
 
@@ -45,8 +47,26 @@ def find_notes(source: Source, normal: Mapping[str, Any]) -> Iterator[str]:
     for name, service in (normal.get("services") or {}).items():
         if unset := [key for key, value in (service.get("environment") or {}).items() if value is None]:
             yield f"{source.name}: {name} gets no value for {', '.join(unset)}; set it in `environment` of the stack"
+    yield from (f"{source.name}: {note}" for note in _data_notes(source.name, normal))
     for name, address, port in _local_ports(source):
         yield f"{source.name}: port {port} of {name} is open on all addresses of each host, not only on {address}"
+
+
+def _data_notes(stack: str, normal: Mapping[str, Any]) -> Iterator[str]:
+    for (name, service), one in zip((normal.get("services") or {}).items(), consumers_in(stack, normal), strict=True):
+        deploy = service.get("deploy") or {}
+        if one.is_bindable and any((deploy.get(key) or {}).get("order") == "start-first" for key in UPDATE_KEYS):
+            yield f"{name} is updated stop-first, not start-first, so that two containers never write its data at once"
+        paths = [what for what in one.other_data if not what.startswith("anonymous")]
+        if pin_of(one.name) in one.written and one.obstacle:
+            yield f"the label {PINNED} has no effect on {name} ({one.obstacle})"
+        elif paths and not (
+            one.obstacle or pin_of(one.name) in one.written or any(map(_ONE_HOST.match, one.constraints))
+        ):
+            yield (
+                f"{name} can start on another host, without the data of its {' and '.join(paths)}. To keep it on its "
+                f'host, add `{PINNED}: "true"` to its `deploy.labels`'
+            )
 
 
 def _ignores_restart(service: Mapping[str, Any]) -> bool:

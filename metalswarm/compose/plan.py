@@ -8,6 +8,7 @@ from typing import Any
 
 from metalswarm.compose.deployment import IGNORED, deployment_of
 from metalswarm.compose.digest import digest_with
+from metalswarm.compose.document import entries, read_document
 from metalswarm.compose.notes import SILENTLY
 from metalswarm.compose.objects import networks_in, object_name, used_networks
 from metalswarm.compose.source import Source
@@ -26,10 +27,15 @@ def plan_stack(source: Source, normal: Mapping[str, Any] | None, seed: bytes) ->
     object by its name in Docker, as text or lists of texts. External objects are left out. `data` lists the
     services that keep data on their hosts, if there are any.
 
-    :param normal: result of `docker stack config`. Without it, the plan has only `digest`.
+    :param normal: result of `docker stack config`. Without it, the plan has only `digest`, and `mounts` if a
+        service has some.
     """
     if normal is None:
-        return {"digest": source.digest(seed)}
+        services = (one for text in source.files.values() for _, one in entries(read_document(text), "services"))
+        return {
+            "digest": source.digest(seed),
+            **({"mounts": True} if any(one.get("volumes") for one in services) else {}),
+        }
     plan = _Plan(source, normal, seed)
     data = list(plan.data())
     return {"digest": source.digest(seed), **plan.objects(), **({"data": data} if data else {})}
@@ -40,6 +46,7 @@ class _Plan:
         self._stack, self._normal, self._seed = source.name, normal, seed
         self._deployed = deployment_of(source, normal, seed).document
         self._source = source
+        self._bindable = {one.name for one in consumers_in(source.name, normal) if one.is_bindable}
 
     def objects(self) -> dict[str, dict[str, Any]]:
         services = self._normal.get("services") or {}
@@ -62,7 +69,7 @@ class _Plan:
     def data(self) -> Iterator[dict[str, Any]]:
         for one in consumers_in(self._stack, self._normal):
             if one.volumes or one.disposable or one.other_data:
-                fields = encode(replace(one, cpus=0, memory=0, ports=()))
+                fields = encode(replace(one, cpus=0, memory=0, ports=(), labels={}))
                 yield {key: self._text("data", value) for key, value in fields.items()} | {"name": one.name}
 
     def _own(self, kind: str, names: Iterable[str]) -> Iterator[tuple[str, Mapping[str, Any]]]:
@@ -91,10 +98,11 @@ class _Plan:
         mode = deploy.pop("mode", "replicated")
         count = deploy.pop("replicas", 1)
         networks = (object_name(self._stack, "networks", one, self._normal) for one in used_networks(service))
+        order = update.pop("order", "stop-first")
         fixed = {
             "deploy.mode": mode,
             "deploy.replicas": "" if mode.startswith("global") else str(count),
-            "deploy.update_config.order": update.pop("order", "stop-first"),
+            "deploy.update_config.order": "stop-first" if f"{self._stack}_{name}" in self._bindable else order,
             "deploy.update_config.parallelism": str(update.pop("parallelism", 1)),
             "deploy.placement.max_replicas_per_node": str(placement.get("max_replicas_per_node") or ""),
         }

@@ -11,23 +11,48 @@ from metalswarm.compose.names import PORTAINER
 from metalswarm.compose.objects import object_name
 
 __all__ = [
+    "BY_HAND",
     "DISPOSABLE",
     "HERE",
+    "PINNED",
+    "UPDATE_KEYS",
     "VOLUME_LABEL",
     "Consumer",
     "Mount",
     "bound_volumes",
     "consumers_in",
+    "is_pin",
+    "pin_of",
     "with_volumes",
 ]
 
 VOLUME_LABEL, HERE = "metalswarm.volume.", "here"
 """Prefix and value of the label of the node that has a volume. The volume's name follows the prefix."""
+BY_HAND = "deployed by hand"
+"""Obstacle of a service that is bound only when its host is drained or leaves."""
 DISPOSABLE = "metalswarm.disposable"
 """Label of a volume. With the value `true`, its services are not bound to it."""
+PINNED = "metalswarm.pinned"
+"""Label of a service. With the value `true`, it stays on its host, which has the data of its bind mounts."""
+UPDATE_KEYS = ("update_config", "rollback_config")
+"""Keys under `deploy` with an `order`. That of a bound service is always `stop-first`."""
 
+_PIN = ".pinned"
 _PREFIX = f"{NODE_LABELS}{VOLUME_LABEL}"
-_NO_DATA = ("/dev/", "/proc/", "/run/", "/sys/", "/var/run/", "/etc/localtime/", "/etc/timezone/")
+_NO_DATA = (
+    *("/dev/", "/proc/", "/run/", "/sys/", "/var/run/", "/lib/modules/", "//"),
+    *("/etc/hosts/", "/etc/localtime/", "/etc/machine-id/", "/etc/resolv.conf/", "/etc/timezone/"),
+)
+_NAMESPACE = "com.docker.stack.namespace"
+
+
+def pin_of(service: str) -> str:
+    """Return the name of the volume that stands for the bind mounts of a pinned service. It never moves."""
+    return f"{service}{_PIN}"
+
+
+def is_pin(volume: str) -> bool:
+    return volume.endswith(_PIN)
 
 
 def bound_volumes(constraints: Iterable[str]) -> set[str]:
@@ -68,6 +93,7 @@ class Consumer:
     :ivar constraints: without those that bind it.
     :ivar cpus, memory: reservations of a task, in billionths of a CPU and in bytes.
     :ivar ports: published in host mode, as in `80/tcp`.
+    :ivar labels: of each of `volumes`.
     """
 
     name: str
@@ -80,10 +106,20 @@ class Consumer:
     cpus: int = 0
     memory: int = 0
     ports: tuple[str, ...] = ()
+    labels: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
 
-    def mounting(self, mounts: Iterable[Mount]) -> Consumer:
-        """Return the service with these mounts."""
+    @property
+    def is_bindable(self) -> bool:
+        return bool(self.written) and not self.obstacle
+
+    def mounting(self, mounts: Iterable[Mount], labels: Mapping[str, str]) -> Consumer:
+        """Return the service with these mounts.
+
+        :param labels: of the service and of its containers.
+        """
         named, disposable, other = [], [], []
+        if labels.get(PINNED) == "true":
+            named.append(Mount("volume", pin_of(self.name), ""))
         for mount in mounts:
             if mount.kind not in ("bind", "volume") or mount.driver != "local":
                 continue
@@ -100,13 +136,15 @@ class Consumer:
             written=tuple(sorted({mount.source for mount in named if not mount.read_only})),
             disposable=tuple(disposable),
             other_data=tuple(other),
+            labels={mount.source: mount.labels for mount in named if mount.labels},
         )
 
 
 def _describe(mount: Mount) -> str:
     """Describe a mount that cannot be bound. Return an empty string if it keeps no data on the host."""
     if mount.kind == "bind":
-        return "" if f"{mount.source}/".startswith(_NO_DATA) else f"bind mount {mount.source}"
+        is_system = f"{mount.source}/".startswith(_NO_DATA) or mount.source.endswith((".sock", ".socket"))
+        return "" if is_system else f"bind mount {mount.source}"
     device = str(mount.options.get("device", ""))
     if device.startswith("/") and not device.startswith("//"):
         return f"volume {mount.source} on {device}"
@@ -135,7 +173,10 @@ def consumers_in(stack: str, normal: Mapping[str, Any]) -> Iterator[Consumer]:
                 for port in service.get("ports") or ()
                 if port.get("mode") == "host" and port.get("published")
             ),
-        ).mounting(_mount(stack, normal, one) for one in service.get("volumes") or ())
+        ).mounting(
+            (_mount(stack, normal, one) for one in service.get("volumes") or ()),
+            {**(service.get("labels") or {}), **(deploy.get("labels") or {})},
+        )
 
 
 def _mount(stack: str, normal: Mapping[str, Any], given: Mapping[str, Any]) -> Mount:
@@ -149,5 +190,5 @@ def _mount(stack: str, normal: Mapping[str, Any], given: Mapping[str, Any]) -> M
         source=object_name(stack, "volumes", source, normal),
         driver=entry.get("driver") or "local",
         options=entry.get("driver_opts") or {},
-        labels=entry.get("labels") or {},
+        labels={**(entry.get("labels") or {}), **({} if entry.get("external") else {_NAMESPACE: stack})},
     )

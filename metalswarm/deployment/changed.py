@@ -8,7 +8,7 @@ from typing import Any
 
 from metalswarm.actions import Action, Verb
 from metalswarm.compose.deployment import Deployment
-from metalswarm.compose.volumes import bound_volumes, with_volumes
+from metalswarm.compose.volumes import UPDATE_KEYS, bound_volumes, consumers_in, with_volumes
 from metalswarm.deployment.drift import digest_services
 from metalswarm.deployment.objects import Entry, name_of
 from metalswarm.swarm.listing import service_of
@@ -49,16 +49,23 @@ def stacks_to_deploy(
     entries = {name_of(entry): entry for entry in services}
     digests = digest_services(services, last.same, seed)
 
-    def is_same(name: str) -> bool:
+    def is_same(name: str, writers: Collection[str]) -> bool:
         if name not in digests or digests[name] != last.services.get(name):
             return False
         service = service_of(entries[name])
+        orders = {(entries[name]["Spec"].get(key) or {}).get("Order") for key in ("UpdateConfig", "RollbackConfig")}
+        if name in writers and "start-first" in orders:  # as release 0.3 has deployed it
+            return False
         return service.replicas is None or bound_volumes(service.constraints) == {*bound.get(name, ())}
 
     for stack in stacks:
         own = stack.document.get("services") or {}
-        if stack.name not in last.same or not all(is_same(f"{stack.name}_{name}") for name in own):
+        writers = {
+            one.name for one in consumers_in(stack.name, stack.document) if {*one.written} & {*bound.get(one.name, ())}
+        }
+        if stack.name not in last.same or not all(is_same(f"{stack.name}_{name}", writers) for name in own):
             placed = {name: _constrained(one, bound.get(f"{stack.name}_{name}", ())) for name, one in own.items()}
+            placed |= {name: _stopping_first(one) for name, one in placed.items() if f"{stack.name}_{name}" in writers}
             yield replace(stack, document={**stack.document, "services": placed})
 
 
@@ -86,6 +93,12 @@ def _without_platforms(entry: Entry) -> Entry:
     template = entry["Spec"]["TaskTemplate"]
     placement = {**(template.get("Placement") or {}), "Platforms": None}
     return {"Spec": {**entry["Spec"], "TaskTemplate": {**template, "Placement": placement}}}
+
+
+def _stopping_first(service: Entry) -> Entry:
+    deploy = service["deploy"]
+    starting = [key for key in UPDATE_KEYS if (deploy.get(key) or {}).get("order") == "start-first"]
+    return {**service, "deploy": {**deploy, **{key: {**deploy[key], "order": "stop-first"} for key in starting}}}
 
 
 def _constrained(service: Entry, volumes: Collection[str]) -> Entry:

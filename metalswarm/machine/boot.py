@@ -348,7 +348,7 @@ def _set_device(
     if spec.bmc is None:
         return installing, ""
     if installing:
-        guid = boot_installer(ctx, spec)
+        guid = boot_installer(ctx, spec, is_up=not isinstance(state.marker, MissingMarker))
         records.note_prepared(spec.host)
         return True, guid
     with ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(ctx.fleet.deadlines.bmc)) as bmc:

@@ -62,14 +62,17 @@ class Installed:
     identified_by: str
 
 
-def boot_installer(ctx: Context, spec: MachineSpec) -> str:
+def boot_installer(ctx: Context, spec: MachineSpec, *, is_up: bool = True) -> str:
     """Prepare one network boot that installs the host. The caller switches the power.
 
     With a boot service, it gets the task, and the BMC a secret by which the machine proves itself.
 
+    :param is_up: False if the host is off or silent, or runs a system that is not ours.
     :returns: GUID of the BMC's machine; empty if unknown.
+    :raises PlanRefused: the host has the only copy of a volume.
     """
     assert spec.bmc is not None
+    ctx.before_erase(ctx, spec.host, spec.access if is_up else None)
     secret = ""
     if spec.install:
         # Before the BMC is told, because a boot host that does not answer is the most frequent fault.

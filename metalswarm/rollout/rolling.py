@@ -37,7 +37,7 @@ from metalswarm.swarm.returning import is_global
 from metalswarm.swarm.state import View
 from metalswarm.swarm.steady import read_steady
 from metalswarm.trials import Layer
-from metalswarm.volumes.binding import bind_before_drain
+from metalswarm.volumes.guard import before_drain
 from metalswarm.wait import Pending, wait_until
 
 __all__ = ["Layer", "await_host", "check_joined", "check_reinstalled", "rolling"]
@@ -296,7 +296,7 @@ class _Disruption:
         if self.health.in_swarm and not self._leaderless:
             self._ask_manager(
                 "has its services bound to their volumes",
-                lambda _, view: bind_before_drain(self.ctx, self.health.cluster, self.host, view.swarm),
+                lambda _, view: before_drain(self.ctx, self.health.cluster, self.host, view.swarm),
             )
             self.ctx.run.progress(f"{self.host}: draining: {why}")
             self.ctx.run.record(Action(Verb.DRAIN, self.host))

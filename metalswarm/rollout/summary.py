@@ -26,6 +26,7 @@ from metalswarm.rollout.services import describe_additions, describe_losses, wit
 from metalswarm.rollout.unfinished import Built, describe_due, describe_redeployments, describe_repairs
 from metalswarm.run_state import plan_waves, slot_of
 from metalswarm.settings.spec import EngineRule, Fleet, HostSpec, OnLeave
+from metalswarm.volumes.announce import describe_limits, describe_new_volumes
 from metalswarm.volumes.known import Known
 from metalswarm.volumes.preview import VolumesUpdate
 
@@ -146,12 +147,29 @@ class _Summary:
         repaired = {action.subject for line in self._repairs for action in line.may if action.verb is Verb.DRAIN}
         gone = {*erased, *(change.host for change in nodes if change.operation is Operation.REPLACE)}
         killed = bool(self._built.killed)
+        unrecorded = {
+            change.host
+            for change in self._changes
+            if change.resource == "BootDevice" and change.operation is Operation.CREATE
+        } & {*erased}
+        yield from describe_limits(self._new)
+        yield from describe_new_volumes(self._new, self._stacks, self._known)
         late = self._built.overdue(self._old, self._new)
         for name, cluster in self._new.clusters.items():
             if name in self._old.clusters:
                 known, overdue = self._known.get(name, Known()), sorted(late.get(name, ()))
                 update = VolumesUpdate(
-                    self._old, self._new, name, self._stacks[name], known, gone, drained, repaired, overdue, killed
+                    self._old,
+                    self._new,
+                    name,
+                    self._stacks[name],
+                    known,
+                    gone,
+                    drained,
+                    repaired,
+                    overdue,
+                    killed,
+                    unrecorded,
                 )
                 yield from (line.about([name], f"{cluster.name}: {line}") for line in update.lines())
 

@@ -42,7 +42,9 @@ class Limits(Setting):
     :ivar bmc_sessions: BMC sessions open at the same time.
     :ivar bmc_per_subnet: BMC sessions open at the same time in one /24 (IPv6: /64).
     :ivar max_unavailable: hosts of a pool that may be unavailable at the same time, unless the pool sets its own limit.
-    :ivar abandon: `HOST/VOLUME` for each volume whose data on that host is given up if it cannot move.
+    :ivar abandon: `HOST/VOLUME` for each volume whose data on that host is given up if it cannot move, is missing,
+        or differs from another copy.
+    :ivar fall_back: `HOST/VOLUME` for each older copy that replaces data which is given up.
     """
 
     destroy: DestroyRule = DestroyRule.ALLOW
@@ -51,6 +53,7 @@ class Limits(Setting):
     bmc_per_subnet: Positive = 16
     max_unavailable: Positive = 1
     abandon: tuple[Annotated[str, Rules(_abandoned)], ...] = ()
+    fall_back: tuple[Annotated[str, Rules(_abandoned)], ...] = ()
 
 
 @dataclass(frozen=True)

@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
+from metalswarm.cluster.diff import BEGUN
 from metalswarm.compat.plan import stack_digests
 from metalswarm.settings.codec import plain_values, unpack
 from metalswarm.settings.in_code import COMPONENT_TYPE
@@ -22,6 +23,7 @@ __all__ = [
     "resource_outputs",
     "saved_guid",
     "saved_host_keys",
+    "unfinished_stacks",
     "was_updated",
 ]
 
@@ -140,6 +142,20 @@ def deployed_services(state: Mapping[str, Any]) -> dict[str, dict[str, DeployedS
         if stacks["inputs"]["stacks"] == planned.get(stacks["inputs"]["cluster"])
         and "deployed" in (stacks.get("outputs") or {})
     }
+
+
+def unfinished_stacks(state: Mapping[str, Any], cluster: str, names: Collection[str]) -> set[str]:
+    """Return those of a cluster's Docker stacks that the last update has not deployed, or has failed to.
+
+    :param state: as in :func:`compared_fleet`.
+    :param cluster: its id.
+    """
+    plan = next(_resources(state, "FleetPlan"), None)
+    planned = stack_digests(plan["inputs"]).get(cluster, {}) if plan else {}
+    outputs = next((one for one in resource_outputs(state, "DockerStacks") if one.get("cluster") == cluster), {})
+    done = (outputs.get("stacks") or {}) if "deployed" in outputs else {}
+    found = {name for name in names if name not in done or done[name] != planned.get(name, done[name])}
+    return found or {*(names if outputs.get(BEGUN) else ())}
 
 
 def _deployed(stacks: Mapping[str, Any]) -> dict[str, DeployedService]:

@@ -127,6 +127,7 @@ class FleetStatus:
     :ivar locked: a killed run holds the lock of the stack.
     :ivar unreadable: what to do about a state that cannot be read; empty if it can.
     :ivar stack: its name, if commands must name it; empty for the selected one.
+    :ivar reminder: of consent to lose data that is still in the settings; empty without any.
     """
 
     hosts: dict[str, HostStatus]
@@ -141,6 +142,7 @@ class FleetStatus:
     unreadable: str = ""
     stack: str = ""
     volumes: tuple[VolumeStatus, ...] = ()
+    reminder: str = ""
 
     @property
     def good(self) -> bool:
@@ -166,7 +168,7 @@ class FleetStatus:
             "stacks": [stack.to_dict() for stack in self.stacks],
             "volumes": [volume.to_dict() for volume in self.volumes],
             "services": [problem.what for problem in self.problems],
-            "note": self.note,
+            "note": "; ".join(filter(None, (self.note, self.reminder))),
             "updating": self.updating,
             "next_step": self.next_step,
         }

@@ -63,6 +63,7 @@ class StackStatus:
 
     :ivar in_settings: False for a stack that somebody else has deployed. Its problems are no errors.
     :ivar updating: an update runs, which may create or change its services at any moment.
+    :ivar unfinished: the state has no update that has deployed its present files.
     """
 
     name: str
@@ -70,6 +71,7 @@ class StackStatus:
     services: tuple[ServiceStatus, ...] = ()
     in_settings: bool = True
     updating: bool = False
+    unfinished: bool = False
 
     @property
     def tasks(self) -> Check:
@@ -90,6 +92,8 @@ class StackStatus:
             return Check("update runs", None)
         if not self.services:
             return Check("not applied", False)
+        if self.unfinished:
+            return Check("not finished", False)
         changed = any(one.by_hand for one in self.services)
         return Check("changed by hand" if changed else "applied", not changed)
 
@@ -103,6 +107,9 @@ class StackStatus:
         for service in self.services:
             for problem in service.problems():
                 yield Problem(f"service {service.name} in {self.cluster}: {problem.what}", problem.next_step)
+        if self.services and self.unfinished:
+            what = f"stack {self.name} in {self.cluster}: no update has finished deploying it"
+            yield Problem(what, "run `pulumi up`, which continues or names the cause")
 
     def to_dict(self) -> dict[str, Any]:
         return {

@@ -1,21 +1,22 @@
-"""Local volumes of a cluster, with their hosts and stale copies."""
+"""Local volumes of a cluster, as its hosts have them."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from dataclasses import asdict, dataclass
+from collections.abc import Iterator
+from dataclasses import asdict, dataclass, replace
 from enum import StrEnum
 from typing import Any
 
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.settings.spec import ClusterSpec
+from metalswarm.status.next_step import UP
 from metalswarm.status.stacks import Problem
-from metalswarm.volumes.copies import find_copies
-from metalswarm.volumes.known import Known
-from metalswarm.volumes.observe import Seen, observe
-from metalswarm.volumes.spec import Copy
-from metalswarm.volumes.survey import survey
+from metalswarm.volumes.census import measure_copies, take_census
+from metalswarm.volumes.census_spec import DATA
+from metalswarm.volumes.doubts import refusal
+from metalswarm.volumes.observe import observe
+from metalswarm.volumes.review import Review, review
 
 __all__ = ["VolumeState", "VolumeStatus", "compare_volumes", "observe_volumes"]
 
@@ -27,14 +28,17 @@ class VolumeState(StrEnum):
     NOT_BOUND = "not bound"
     MOVING = "moving"
     MISSING = "missing"
+    DIVERGED = "diverged"
+    UNKNOWN = "unknown"
 
 
 @dataclass(frozen=True)
 class VolumeStatus:
     """A named local volume.
 
-    :ivar hosts: the host with the current copy. A volume that is not bound has those on which it is used.
-    :ivar stale: hosts with a stale copy.
+    :ivar hosts: those that have its current data, or may have it.
+    :ivar stale: hosts with a copy that no container can mount.
+    :ivar fault: follows the volume's name; empty without one.
     """
 
     name: str
@@ -43,60 +47,70 @@ class VolumeStatus:
     services: tuple[str, ...] = ()
     state: VolumeState = VolumeState.BOUND
     stale: tuple[str, ...] = ()
+    fault: str = ""
+    next_step: str = ""
 
     def problems(self) -> Iterator[Problem]:
-        what, host = f"volume {self.name} in {self.cluster}", ", ".join(self.hosts)
-        if self.state is VolumeState.MOVING:
-            yield Problem(
-                f"{what}: its move has not finished; the data is on {host}",
-                "run `pulumi up --refresh`, which continues",
-            )
-        elif self.state is VolumeState.MISSING:
-            cure = "run `pulumi up --refresh`, which looks for the current copy"
-            yield Problem(f"{what}: {host} does not have it any more", cure)
+        if self.fault:
+            yield Problem(f"volume {self.name} in {self.cluster}: {self.fault}", self.next_step)
 
     def to_dict(self) -> dict[str, Any]:
         return asdict(self)
 
 
 def observe_volumes(ctx: Context, cluster: ClusterSpec, api: DockerApi) -> tuple[VolumeStatus, ...]:
-    """Ask a manager, and the members that have a copy."""
-    seen = observe(api, ctx.fleet.owner)
-    names = {*seen.bindings, *(name for one in seen.consumers for name in one.written)}
-    if not names:
-        return ()
-    hosts = {host for one in seen.bindings.values() for host in (one.host, *one.stale)}
-    hosts |= {host for one in seen.consumers if one.written for host in seen.used_on([one.name])}
-    copies = find_copies(ctx, [host for host in hosts if host in cluster.hosts], names)
-    bindable = survey(ctx, cluster.id, seen, Known(), ask_hosts=False).hosts
-    return tuple(compare_volumes(cluster.name, seen, copies, bindable))
+    """Ask a manager, and all members if the cluster has a volume."""
+    seen = observe(api, ctx.fleet, cluster.id)
+    now = review(ctx, cluster.id, seen, seen.managed())
+    if not now.groups and any(one.written for one in seen.consumers):
+        now = replace(now, census=take_census(ctx, cluster.hosts))
+    found = list(compare_volumes(cluster.name, now, can_bind=cluster.has_stacks))
+    if doubted := [one.name for one in found if one.name in now.doubts and not one.next_step]:
+        doubts = [now.doubts[name] for name in doubted]
+        usage = measure_copies(ctx, [copy for one in doubts for copy in one.copies])
+        step = refusal(doubts, usage, ctx.fleet.limits).next_step  # one edit answers all doubts
+        found = [
+            replace(one, fault=now.doubts[one.name].reason(usage), next_step=step) if one.name in doubted else one
+            for one in found
+        ]
+    return tuple(found)
 
 
-def compare_volumes(
-    cluster: str, seen: Seen, copies: Mapping[str, Mapping[str, Copy]], bindable: Mapping[str, str]
-) -> Iterator[VolumeStatus]:
-    """Describe each volume. A recorded stale copy counts until its host says that it is deleted.
+def compare_volumes(cluster: str, now: Review, *, can_bind: bool = True) -> Iterator[VolumeStatus]:
+    """Describe each volume that is bound, that a service writes, or that was bound before.
 
-    :param copies: by volume and host.
-    :param bindable: the host of each volume that is bound, or that the next update binds.
+    :param can_bind: `pulumi up --refresh` binds services, because the cluster has Docker stacks.
     """
-    for name, found in sorted(copies.items()):
+    seen, census = now.seen, now.census
+    grouped = {name for group in now.groups for name in group.volumes}
+    marked = {name for name in census.volumes if any(one.marker and one.filled for one in census.copies(name))}
+    for name in sorted({*seen.bindings, *grouped, *marked, *(name for one in seen.consumers for name in one.written)}):
         services = tuple(one.name for one in seen.consumers if name in one.volumes)
-        if (binding := seen.bindings.get(name)) is None:
-            if Copy.REMOTE not in found.values():
-                state = VolumeState.NOT_YET if name in bindable else VolumeState.NOT_BOUND
-                yield VolumeStatus(name, cluster, tuple(sorted(seen.used_on(services))), services, state)
+        binding, found, doubt = seen.bindings.get(name), now.found.get(name), now.doubts.get(name)
+        stale = tuple(dict.fromkeys(one.host for one in census.copies(name) if one.kind is not DATA))
+        having = {one.host for one in census.copies(name, DATA) if one.filled}
+        hosts = doubt.hosts if doubt else (found.host,) if found else tuple(sorted(having | seen.used_on(services)))
+        status = VolumeStatus(name, cluster, hosts, services, VolumeState.NOT_BOUND, stale)
+        if binding and binding.is_moving:
+            fault = f"its move has not finished; the data is on {binding.host}"
+            yield replace(
+                status, hosts=(binding.host,), state=VolumeState.MOVING, fault=fault, next_step=f"{UP}, which continues"
+            )
+        elif now.is_deleted(name):
             continue
-        copy, node = found.get(binding.host), seen.node_of(binding.host)
-        if binding.is_moving:
-            state = VolumeState.MOVING
-        elif not services:
-            state = VolumeState.UNUSED
-        elif copy is Copy.STALE or (copy is Copy.ABSENT and node and node.id != binding.node):
-            state = VolumeState.MISSING
-        else:
-            state = VolumeState.BOUND
-        stale = tuple(host for host in binding.stale if found.get(host) not in (Copy.ABSENT, Copy.EMPTY))
-        hosts = () if state is VolumeState.UNUSED and copy is Copy.ABSENT else (binding.host,)
-        if hosts or stale:
-            yield VolumeStatus(name, cluster, hosts, services, state, stale)
+        elif doubt:
+            state = VolumeState.DIVERGED if doubt.copies else VolumeState.UNKNOWN
+            yield replace(status, state=VolumeState.MISSING if doubt.missing else state, fault=doubt.why)
+        elif found and (fault := now.unsettled(name)):
+            is_gone = binding is not None and (found.lost or found.host != binding.host)
+            status = replace(status, state=VolumeState.MISSING if is_gone else VolumeState.NOT_YET)
+            yield replace(status, fault=fault, next_step=f"{UP}, which binds it") if can_bind else status
+        elif found and found.host not in census.stocks:
+            yield replace(status, state=VolumeState.UNKNOWN)  # the row of its host has the fault, or the hold
+        elif found:
+            yield replace(status, state=VolumeState.BOUND if services else VolumeState.UNUSED)
+        elif binding and can_bind:
+            fault = f"is bound to {binding.host}, but its services have several replicas or run on every host"
+            yield replace(status, fault=fault, next_step=f"{UP}, which restores the services")
+        elif not census.is_remote(name, census.stocks):
+            yield replace(status, state=VolumeState.NOT_YET if name in grouped else status.state)

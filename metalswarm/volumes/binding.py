@@ -1,24 +1,26 @@
-"""Binding of services to the hosts that have their data now. Nothing moves here, and no task restarts."""
+"""Binding of services to the hosts that have their data now. No data moves here."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from contextlib import AbstractContextManager
-from dataclasses import replace
 
-from metalswarm.compose.volumes import VOLUME_LABEL, Consumer
+from metalswarm.actions import Action, Verb
+from metalswarm.compose.volumes import Consumer
 from metalswarm.context import Context
-from metalswarm.errors import PlanRefused
 from metalswarm.locks import cluster_lock
-from metalswarm.volumes.copies import Volume, find_copies, off_limits
-from metalswarm.volumes.hosts import RunNotes, list_hosts
-from metalswarm.volumes.move import finish_moves
-from metalswarm.volumes.observe import Seen
-from metalswarm.volumes.plan import Doubt, find_groups, give_up, is_abandoned, locate, locate_outside
+from metalswarm.volumes.census import measure_copies
+from metalswarm.volumes.census_spec import DATA, Census, Copy, Kind, Marker
+from metalswarm.volumes.copies import Volume
+from metalswarm.volumes.doubts import describe_copy, is_abandoned
+from metalswarm.volumes.hosts import RunNotes
+from metalswarm.volumes.locate import Found, older_copies
+from metalswarm.volumes.move import await_running, finish_moves
 from metalswarm.volumes.record import Record
-from metalswarm.volumes.spec import Binding, Copy, Group
+from metalswarm.volumes.review import Review, review
+from metalswarm.volumes.spec import Binding, Group
 
-__all__ = ["bind", "bind_before_drain", "groups_of", "volumes_lock"]
+__all__ = ["bind", "restart", "start_copy", "volumes_lock"]
 
 
 def volumes_lock(ctx: Context, cluster: str, host: str = "") -> AbstractContextManager[None]:
@@ -26,119 +28,138 @@ def volumes_lock(ctx: Context, cluster: str, host: str = "") -> AbstractContextM
     return cluster_lock("volume", cluster, host=host or cluster, deadline=ctx.run.deadline(ctx.fleet.deadlines.move))
 
 
-def bind_before_drain(ctx: Context, cluster: str, host: str, swarm: str | None) -> None:
-    """Bind the services of a cluster, so that those with data on a host wait for it. Waits for a move in progress.
+def bind(record: Record, wanted: Collection[Consumer] | None = None, *, hosts: Collection[str] = ()) -> Review:
+    """Record where the hosts have each volume, and constrain the services that run. Needs :func:`volumes_lock`.
 
-    :param swarm: ID of the host's swarm.
-    :raises PlanRefused: the host has one of several copies of a volume.
+    :param wanted: services that will be deployed; default: those that run.
+    :param hosts: also bind the services that were deployed by hand and run on these.
+    :returns: the volumes afterwards. Those with a doubt are as before.
     """
-    if cluster in ctx.fleet.clusters:
-        with volumes_lock(ctx, cluster, host):
-            bind(Record(ctx, cluster, swarm, (host,)), concerned=[host])
-
-
-def groups_of(record: Record, seen: Seen, consumers: Collection[Consumer]) -> list[Group]:
-    remote = record.ctx.shared(RunNotes).remote.get(record.cluster, ())
-    return find_groups(consumers, seen.bindings, list_hosts(record.ctx, record.cluster, seen), remote)
-
-
-def bind(record: Record, wanted: Collection[Consumer] | None = None, *, concerned: Collection[str] = ()) -> Seen:
-    """Record where the existing volumes are, and constrain the services that run. Needs :func:`volumes_lock`.
-
-    :param wanted: services that will be deployed, for which no doubt may remain; default: those that run.
-    :param concerned: hosts about whose volumes no doubt may remain.
-    :returns: the swarm afterwards.
-    :raises PlanRefused: the current copy of such a volume is not known.
-    """
-    seen, abandon = record.look(), record.ctx.fleet.limits.abandon
+    ctx, seen = record.ctx, record.look()
     if any(one.is_moving for one in seen.bindings.values()):
         finish_moves(record)
         seen = record.look()
-    groups = groups_of(record, seen, seen.own if wanted is None else wanted)
-    if not groups:
-        return seen
-    of = {name: group for group in groups for name in group.volumes}
-    missing = _confirm(record, seen, of, concerned if wanted is None else [node.host for node in seen.nodes])
-    doubts = _search(record, seen, {name: of[name] for name in of if name in missing or name not in seen.bindings})
+    consumers = seen.managed(wanted, hosts)
+    before = review(ctx, record.cluster, seen, consumers)
+    if not before.groups:
+        return before
+    changed = [name for name, found in before.found.items() if _settle(record, before, found, name)]
     record.label()
-    _constrain(record, record.look())
-    for name, doubt in doubts.items():
-        if wanted is not None or not {*concerned}.isdisjoint(doubt.hosts):
-            raise PlanRefused(
-                f"{of[name].describe([name])} {doubt.why}",
-                next_step=f"{doubt.cure}. {give_up(abandon, doubt.others, [name])}",
-            )
-    return record.look()
+    constrained = _constrain(record, before.found, hosts)
+    if not (changed or constrained):
+        return before
+    seen = record.look()
+    for name in changed:
+        if (found := before.found[name]).given_up:
+            await_running(record, seen.bound_to([name]) if before.census.is_running(found.host) else (), found.host)
+    return review(ctx, record.cluster, record.look(), consumers)
 
 
-def _confirm(record: Record, seen: Seen, groups: Mapping[str, Group], hosts: Collection[str]) -> set[str]:
-    """Compare bindings with the disks of `hosts`, and of hosts without the label. Return the missing volumes."""
-    nodes = {
-        name: node
-        for name, one in seen.bindings.items()
-        if name in groups and not one.source and (node := seen.node_of(one.host))
-        if one.host in hosts or one.node != node.id or f"{VOLUME_LABEL}{name}" not in node.labels
-    }
-    copies = find_copies(record.ctx, {node.host for node in nodes.values()}, nodes)
-    missing, changed = set(), dict[str, Binding | None]()
-    for name, node in nodes.items():
-        binding, copy = seen.bindings[name], copies[name][node.host]
-        if copy is Copy.ABSENT and not (groups[name].consumers or binding.stale or seen.bound_to([name])):
-            changed[name] = None  # deleted by the user
-        elif copy is Copy.STALE or (copy is Copy.ABSENT and binding.node != node.id and groups[name].consumers):
-            missing.add(name)
-        elif copy is not Copy.UNKNOWN and binding.node != node.id:
-            changed[name] = replace(binding, node=node.id)
-    record.write(changed)
-    return missing
+def _settle(record: Record, before: Review, found: Found, name: str) -> bool:
+    """Make the hosts and the binding agree with the current copy. Return True after a change."""
+    ctx, census, group = record.ctx, before.census, before.group_of(name)
+    was, node = before.seen.bindings.get(name), before.seen.node_of(found.host)
+    stays = was is not None and was.host == found.host
+    if not census.is_running(found.host) and (found.lost or not stays or (was and was.is_moving)):
+        return False
+    if found.lost:
+        restart(record, census, group, name, found.host, node.id if node else "", found.copy, found.given_up)
+        return True
+    copy_id = was.copy if was and stays else ""
+    if census.is_running(found.host) and not census.is_remote(name, [found.host]):
+        copy_id = (found.copy and found.copy.id) or start_copy(ctx, group, name, found.host)
+        if was and was.copy and stays and not (found.copy and found.copy.comes_from(was.copy)):
+            _warn(record, f"{found.host}: {group.describe([name])} was deleted, and is bound with its present data")
+    node_id = node.id if node and found.host in census.stocks else was.node if was and stays else ""
+    binding = Binding(
+        found.host, node_id, copy=copy_id, abandoned=found.given_up, stale=was.stale if was and not copy_id else ()
+    )
+    if binding != was:
+        record.write({name: binding})
+        if not stays:
+            ctx.run.progress(f"{found.host}: {group.describe([name])} is bound to this host")
+    return _set_aside(record, census, name, binding) or binding != was
 
 
-def _search(record: Record, seen: Seen, groups: Mapping[str, Group]) -> dict[str, Doubt]:
-    """Look for volumes on all hosts, and record those that exist. Return the doubts by volume."""
-    ctx, doubts = record.ctx, {}
-    members = list_hosts(ctx, record.cluster, seen)
-    hosts = {host.name: host for host in members if host.node}
-    # A deployment waits for the hosts that are about to join.
-    outside = [host for host in members if host.keeps and not (host.node or host.comes or off_limits(ctx, host.name))]
-    for name, copies in find_copies(ctx, hosts, groups).items():
-        group, binding = groups[name], seen.bindings.get(name)
-        writers = {one.name for one in seen.consumers if name in one.written}
-        used = seen.used_on(writers & {one.name for one in group.consumers} or writers)
-        if Copy.REMOTE in copies.values() and not binding and not any(copies[host] is Copy.DATA for host in used):
-            ctx.shared(RunNotes).remote.setdefault(record.cluster, set()).add(name)
-            continue
-        # A silent host is no obstacle if the settings exclude it, and the services did not run there.
-        excluded = {host for host in hosts if off_limits(ctx, host) or not hosts[host].fits(group.consumers)} - used
-        asked = {host: copy for host, copy in copies.items() if copy is not Copy.UNKNOWN or host not in excluded}
-        found = locate(name, binding, asked, used, ctx.fleet.limits.abandon)
-        if found is None and not binding:
-            fitting = [host.name for host in outside if host.fits(group.consumers)]
-            found = locate_outside(name, find_copies(ctx, fitting, [name])[name], ctx.fleet.limits.abandon)
-        if isinstance(found, Doubt):
-            doubts[name] = found
-            continue
-        if found is None and binding:
-            found = binding.host
-            ctx.run.progress(f"{found}: {group.describe([name])} starts empty (limits.abandon)")
-            Volume(ctx, found, name).clear()
-        if found and (node := seen.node_of(found)):
-            stale = {host for host, copy in copies.items() if copy in (Copy.DATA, Copy.STALE)}
-            stale.update(binding.stale if binding else ())
-            record.write({name: Binding(found, node.id, tuple(sorted(stale - {found})))})
-            ctx.run.progress(f"{found}: {group.describe([name])} is bound to this host")
-    return doubts
+def start_copy(ctx: Context, group: Group, name: str, host: str) -> str:
+    """Mark what a host has of a volume as new data, and return its ID. A missing volume is created."""
+    volume, marker = Volume(ctx, host, name), Marker().successor()
+    volume.create(group.labels_of(name))
+    volume.mark(DATA, marker)
+    return marker.id
 
 
-def _constrain(record: Record, seen: Seen) -> None:
+def restart(
+    record: Record,
+    census: Census,
+    group: Group,
+    name: str,
+    host: str,
+    node: str,
+    older: Copy | None,
+    given_up: Collection[str],
+) -> None:
+    """Bind a volume whose data is given up to a host, empty or with an older copy. All other copies are kept.
+
+    :param given_up: hosts that may still have a usable copy.
+    """
+    ctx, volume = record.ctx, Volume(record.ctx, host, name)
+    others = [one for one in older_copies(census, name) if one != older]
+    usage = measure_copies(ctx, [*others, *([older] if older else [])])
+    ctx.run.record(Action(Verb.GIVE_UP_VOLUME, record.cluster, name))
+    how = f"continues with the older copy on {describe_copy(older, usage)}" if older else "starts empty"
+    kept = "".join(f"\n  an older copy stays on {describe_copy(one, usage)}" for one in others)
+    _warn(record, f"{host}: {group.describe([name])} {how} (limits.abandon){kept}")
+    if census.usable(name, host):
+        volume.set_aside(DATA, Kind.KEPT)
+    if older:
+        # A new ID, because later writes are not in the copies that came from it before.
+        marker = (older.marker or Marker()).successor()
+        volume.mark(older.directory, marker)
+        volume.rename(older.directory, DATA)
+    copy_id = marker.id if older else start_copy(ctx, group, name, host)
+    binding = Binding(host, node, copy=copy_id, abandoned=tuple(sorted({*given_up} - {host})))
+    record.write({name: binding})
+    record.label()
+    _set_aside(record, census, name, binding)
+
+
+def _set_aside(record: Record, census: Census, name: str, binding: Binding) -> bool:
+    """Keep containers from the copies that are given up. A silent host stays in the binding until it returns."""
+    hosts = [host for host in binding.abandoned if census.is_running(host)]
+    if not hosts:
+        return False
+    record.label()
+    for host in hosts:
+        if copy := census.usable(name, host):
+            what = describe_copy(copy, measure_copies(record.ctx, [copy]))
+            Volume(record.ctx, host, name).set_aside(DATA, Kind.ABANDONED)
+            _warn(record, f"volume {name}: the copy that was given up is set aside on {what}")
+    left = tuple(host for host in binding.abandoned if host not in hosts)
+    record.write({name: Binding(binding.host, binding.node, binding.stale, copy=binding.copy, abandoned=left)})
+    return True
+
+
+def _warn(record: Record, text: str) -> None:
+    record.ctx.run.progress(text.partition("\n")[0])
+    record.ctx.shared(RunNotes).warn(text)
+
+
+def _constrain(record: Record, found: Mapping[str, Found], hosts: Collection[str]) -> bool:
     """Bind each service to those of its volumes that are on its host. The next deployment gathers the others."""
-    abandon = record.ctx.fleet.limits.abandon
-    for consumer in seen.own:
-        hosts = seen.running_on(consumer.name)
+    seen, abandon, changed = record.look(), record.ctx.fleet.limits.abandon, False
+    for consumer in seen.managed(None, hosts):
+        running = seen.running_on(consumer.name)
         volumes = [
             name
             for name in consumer.volumes
             if not consumer.obstacle and name in seen.bindings and consumer.name not in seen.bound_to([name])
-            if all(host == seen.bindings[name].host or is_abandoned(abandon, host, [name]) for host in hosts)
+            if all(
+                host == seen.bindings[name].host or (name in found and is_abandoned(abandon, host, [name]))
+                for host in running
+            )
         ]
         if volumes:
             record.constrain(consumer.name, volumes=volumes)
+            changed = True
+    return changed

@@ -1,72 +1,78 @@
-"""Copies of volumes on a host.
+"""Commands that read and change the copies of volumes on one host.
 
-Docker mounts the directory `_data` of a volume. Beside it, `incoming` is a copy in progress, `stale` is the copy that a
-move has left behind, and `kept-*` is data of unknown origin that was in the way. No container starts with a volume that
-has no `_data`, so neither an incomplete nor a stale copy can be used by mistake. `docker volume rm` deletes them all.
+Each copy is a directory in the volume's own directory, and its marker is the file `NAME.marker` beside it. No container
+starts with a volume that has no `_data`, so no other copy can be used by mistake.
 """
 
 from __future__ import annotations
 
+import json
 import re
-from collections.abc import Collection, Mapping
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Mapping
+from pathlib import PurePosixPath
 from typing import Any
 
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
-from metalswarm.errors import HostError
+from metalswarm.docker.data import data_folder
+from metalswarm.errors import ClusterError
+from metalswarm.settings.access import Access
+from metalswarm.settings.codec import decode, encode
 from metalswarm.ssh.session import Ssh
-from metalswarm.volumes.spec import Copy
+from metalswarm.volumes.census_spec import DATA, Copy, Kind, Marker, Stock, Usage
 
-__all__ = ["Volume", "anonymous_volumes", "connect", "find_copies", "off_limits"]
+__all__ = ["Volume", "anonymous_volumes", "connect", "off_limits", "read_stock"]
 
 _LOOK_SECONDS = 8.0
-_AT_ONCE = 32
 _SERVICE = "com.docker.swarm.service.name"
+_ANONYMOUS = re.compile("[0-9a-f]{64}")
 
-_COMMON = """
-docker() { command docker --host unix:///var/run/docker.sock "$@"; }
-all=$(docker volume ls --quiet)
-exists() { printf '%s\\n' "$all" | grep -qxF -- "$1"; }
-enter() { path=$(docker volume inspect --format '{{.Mountpoint}}' "$1"); cd -- "${path%/_data}"; }
-keep() { [ ! -e "$1" ] || rmdir "$1" 2>/dev/null || mv -T "$1" "$(mktemp -d "kept-$(date +%F)-XXXX")"; }
-filled() { [ -n "$(find _data/ -mindepth 1 -print -quit)" ]; }
-"""
-
-_STATES = """
-for name; do
-  exists "$name" || { echo absent; continue; }
-  kind=$(docker volume inspect --format '{{.Driver}}{{if .Options}} with options{{end}}' "$name")
-  [ "$kind" = local ] || { echo remote; continue; }
-  enter "$name"
-  if [ ! -d _data ]; then echo stale; elif filled; then echo data
-  elif [ -d stale ]; then echo stale; else echo empty; fi
+# Argument: the engine's directory. It works without the engine.
+_STOCK = r"""
+# list the copies of volumes
+[ ! -e "$1/swarm/docker-state.json" ] || echo swarm
+[ -d "$1/volumes" ] || exit 0
+cd -- "$1/volumes"
+for each in */; do
+  name=${each%/}
+  case $name in *[!0-9a-f]*) ;; *) [ ${#name} != 64 ] || continue ;; esac
+  if grep -qs '"Mount[A-Za-z]*":"[^"]' "$name/opts.json"; then echo "remote $name"; fi
+  [ -d "$name/_data" ] || echo "closed $name"
+  for copy in "$name"/*; do
+    [ -d "$copy" ] || continue
+    marker=$(cat "$copy.marker" 2>/dev/null || :)
+    printf 'copy %s/%s/%s\n' "$copy" "$(find "$copy/" -mindepth 1 -printf filled -quit)" "$marker"
+  done
 done
 """
 
-# Prints the free bytes, and those of earlier copies that a move replaces.
-_SPACE = """
-root=$(docker info --format '{{.DockerRootDir}}')
-df -B1 --output=avail "$root/volumes" | tail -n 1
-exists "$1" || exit 0
-enter "$1"
-for each in incoming stale; do [ ! -d $each ] || du -sB1 $each | cut -f 1; done
-"""
-
-_RECEIVE = """
+# The first argument of each script is the volume.
+_COMMON = """
 name=$1; shift
-exists "$name" || docker volume create "$@" "$name" >/dev/null
-enter "$name"
-keep _data
-rm -rf stale
-mkdir -p incoming
-printf %s "$PWD/incoming"
+docker() { command docker --host unix:///var/run/docker.sock "$@"; }
+enter() { path=$(docker volume inspect --format '{{.Mountpoint}}' "$name"); cd -- "${path%/_data}"; }
+add() { [ -d "$1" ] || { rm -f "$1.marker"; mkdir "$1"; }; }
+rename() {
+  [ ! -d "$2" ] || rmdir "$2"
+  rm -f "$2.marker"
+  [ ! -e "$1.marker" ] || ln "$1.marker" "$2.marker"
+  mv -T "$1" "$2"; rm -f "$1.marker"; sync .
+}
 """
 
-_ACTIVATE = 'enter "$1"; if [ -d incoming ]; then keep _data; mv -T incoming _data; fi; sync . _data'
-_RETIRE = 'exists "$1" || exit 0; enter "$1"; if [ -d _data ]; then keep stale; mv -T _data stale; sync .; fi'
-_REOPEN = 'exists "$1" || exit 0; enter "$1"; mkdir -p _data'
-_CLEAR = f"{_REOPEN}; keep stale; keep incoming; if filled; then keep _data; mkdir _data; fi"
+_FREE = """df -B1 --output=avail "$(docker info --format '{{.DockerRootDir}}')/volumes" | tail -n 1"""
+_CREATE = 'copy=$1; shift; docker volume create "$@" "$name" >/dev/null; enter; add "$copy"; printf %s "$PWD/$copy"'
+_MARK = 'enter; cat >"$1.new"; sync "$1.new"; mv -T "$1.new" "$1.marker"; sync .'
+_SET_ASIDE = """
+enter; [ -d "$1" ] || exit 0
+if rmdir "$1" 2>/dev/null; then rm -f "$1.marker"; else rename "$1" "$(mktemp -d "$2-$(date +%F)-XXXX")"; fi
+"""
+# The remains of an interrupted deletion must not be taken for a complete copy.
+_DELETE = """
+enter; [ -d "$1" ] || exit 0
+rm -f "$1.marker"; gone=$(mktemp -d incoming-XXXX); mv -T "$1" "$gone"; rm -rf --one-file-system "$gone"
+ls -d ./*/ >/dev/null 2>&1 || add _data
+"""
 
 
 def off_limits(ctx: Context, host: str) -> str:
@@ -78,24 +84,47 @@ def off_limits(ctx: Context, host: str) -> str:
 
 
 def connect(ctx: Context, host: str) -> Ssh:
-    return ctx.ssh.connect(ctx.access(host), deadline=ctx.run.deadline(_LOOK_SECONDS).look(_LOOK_SECONDS))
+    return _connect(ctx, ctx.access(host))
 
 
-def find_copies(ctx: Context, hosts: Collection[str], volumes: Collection[str]) -> dict[str, dict[str, Copy]]:
-    """Return the state of each volume on each host, by volume and host."""
-    names = sorted(volumes)
+def _connect(ctx: Context, access: Access) -> Ssh:
+    return ctx.ssh.connect(access, deadline=ctx.run.deadline(_LOOK_SECONDS).look(_LOOK_SECONDS))
 
-    def ask(host: str) -> list[Copy]:
-        try:
-            if names and not off_limits(ctx, host):
-                return [*map(Copy, connect(ctx, host).script(_COMMON + _STATES, *names).stdout.split())]
-        except HostError as error:
-            ctx.run.progress(f"{host}: cannot list its volumes ({error.brief})")
-        return [Copy.UNKNOWN] * len(names)
 
-    with ThreadPoolExecutor(_AT_ONCE) as pool:
-        found = dict(zip(hosts, pool.map(ask, hosts), strict=True))
-    return {name: {host: states[at] for host, states in found.items()} for at, name in enumerate(names)}
+def read_stock(ctx: Context, access: Access) -> Stock:
+    """Return the named volumes of a host, also if its Docker Engine is stopped or not installed.
+
+    :raises HostError: the host does not answer.
+    """
+    ssh, remote, running = _connect(ctx, access), set[str](), True
+    try:
+        with DockerApi(ssh, timeout=_LOOK_SECONDS) as api:
+            root, listed = str(api.info()["DockerRootDir"]), api.request("GET", "/volumes").json().get("Volumes")
+        remote = {one["Name"] for one in listed or () if one["Driver"] != "local" or one.get("Options")}
+    except ClusterError:
+        root, running = data_folder(ssh, ctx.fleet.docker.data_root).path, False
+    lines = [line.partition(" ") for line in ssh.script(_STOCK, root).stdout.splitlines()]
+    remote |= {rest for word, _, rest in lines if word == "remote"}
+    copies = (_copy(access.host, rest) for word, _, rest in lines if word == "copy")
+    return Stock(
+        tuple(one for one in copies if one and not (one.volume in remote and one.kind is DATA)),
+        frozenset(remote),
+        running,
+        in_swarm=("swarm", "", "") in lines,
+        closed=frozenset(rest for word, _, rest in lines if word == "closed") - remote,
+    )
+
+
+def _copy(host: str, line: str) -> Copy | None:
+    """Read a line of the listing. A marker that is damaged proves nothing, like a missing one."""
+    volume, directory, filled, text = line.split("/", 3)
+    if directory.partition("-")[0] not in {*Kind}:
+        return None
+    try:
+        marker = decode(Marker, json.loads(text))
+    except (TypeError, ValueError):
+        marker = Marker()
+    return Copy(host, volume, directory, bool(filled), marker if marker.lineage else None)
 
 
 def anonymous_volumes(ssh: Ssh) -> dict[str, tuple[str, ...]]:
@@ -106,7 +135,7 @@ def anonymous_volumes(ssh: Ssh) -> dict[str, tuple[str, ...]]:
                 sorted(
                     mount["Destination"]
                     for mount in one.get("Mounts") or ()
-                    if mount.get("RW") and re.fullmatch("[0-9a-f]{64}", mount.get("Name") or "")
+                    if mount.get("RW") and _ANONYMOUS.fullmatch(mount.get("Name") or "")
                 )
             )
             for one in api.containers()
@@ -115,11 +144,11 @@ def anonymous_volumes(ssh: Ssh) -> dict[str, tuple[str, ...]]:
 
 
 class Volume:
-    """A volume on one host. Each change can be repeated."""
+    """A volume on one host. Each change needs its Docker Engine, and can be repeated."""
 
     def __init__(self, ctx: Context, host: str, name: str) -> None:
         self.name, self.ssh = name, connect(ctx, host)
-        self._seconds = ctx.fleet.deadlines.move
+        self._seconds, self._root = ctx.fleet.deadlines.move, ctx.fleet.docker.data_root
 
     def inspect(self) -> Mapping[str, Any]:
         with DockerApi(self.ssh) as api:
@@ -134,35 +163,41 @@ class Volume:
                 if any(mount.get("Name") == self.name and mount.get("RW") for mount in one.get("Mounts") or ())
             }
 
-    def size(self) -> int:
-        """Return the bytes that it takes on the disk. Files may vanish meanwhile."""
-        return int(self._run("measure", 'enter "$1"; du -sB1 _data/ | cut -f 1'))
+    def measure(self, directory: str = DATA) -> Usage:
+        """Read the size and the last write of a copy, also without the engine. Files may vanish meanwhile."""
+        path = PurePosixPath(data_folder(self.ssh, self._root).path, "volumes", self.name, directory)
+        script = 'du -sB1 --time --time-style=+%s -- "$1/" | grep .'
+        return Usage(*map(int, self._run("measure", script, str(path)).split()[:2]))
 
-    def space(self) -> tuple[int, int]:
-        """Return the free bytes of the host, and the bytes of earlier copies that a move replaces."""
-        free, *replaced = map(int, self._run("find space for", _SPACE).split())
-        return free, sum(replaced)
+    def free(self) -> int:
+        """Return the free bytes for volumes on the host."""
+        return int(self._run("find space for", _FREE))
 
-    def receive(self, labels: Mapping[str, str]) -> str:
-        """Create the directory for an incoming copy, and return its path."""
-        return self._run("receive", _RECEIVE, *(f"--label={key}={value}" for key, value in labels.items()))
-
-    def activate(self) -> None:
-        """Let containers use the incoming copy."""
-        self._run("activate", _ACTIVATE)
-
-    def retire(self) -> None:
-        """Keep the data as a stale copy."""
-        self._run("retire", _RETIRE)
+    def create(self, labels: Mapping[str, str], directory: str = DATA) -> str:
+        """Create the volume and a directory of it, unless they exist. Return the directory's path."""
+        return self._run("create", _CREATE, directory, *(f"--label={key}={value}" for key, value in labels.items()))
 
     def reopen(self) -> None:
-        """Let services that are not bound start with an empty volume in place of a stale one."""
-        self._run("reopen", _REOPEN)
+        """Let containers start with an empty volume if it has no `_data`."""
+        self._run("reopen", 'docker volume inspect "$name" >/dev/null 2>&1 || exit 0; enter; add _data')
 
-    def clear(self) -> None:
-        """Make it empty, and keep all earlier copies."""
-        self._run("clear", _CLEAR)
+    def mark(self, directory: str, marker: Marker | None) -> None:
+        """Write the marker of a copy. None removes it."""
+        self._run("mark", _MARK, directory, stdin=json.dumps(encode(marker or Marker())))
 
-    def _run(self, verb: str, script: str, *more: str) -> str:
+    def rename(self, old: str, new: str) -> None:
+        """Rename a copy, if it exists. A directory with the new name must be empty."""
+        self._run("rename", 'enter; [ ! -d "$1" ] || rename "$1" "$2"', old, new)
+
+    def set_aside(self, directory: str, kind: Kind) -> None:
+        """Give a copy an unused name of a kind, if it exists. An empty one is removed."""
+        self._run("set aside", _SET_ASIDE, directory, kind)
+
+    def delete(self, directory: str) -> None:
+        """Delete a copy, if it exists. After the last one, the volume is empty."""
+        self._run("delete", _DELETE, directory)
+
+    def _run(self, verb: str, script: str, *more: str, stdin: str | None = None) -> str:
         # Errors show the first line.
-        return self.ssh.script(f"# {verb} a volume{_COMMON}{script}", self.name, *more, timeout=self._seconds).stdout
+        text = f"# {verb} a volume{_COMMON}{script}"
+        return self.ssh.script(text, self.name, *map(str, more), stdin=stdin, timeout=self._seconds).stdout

@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, field, replace
+from pathlib import Path
 
 from metalswarm.compose.constraints import facts_of
-from metalswarm.compose.volumes import Consumer
+from metalswarm.compose.volumes import Consumer, consumers_in
 from metalswarm.context import Context
+from metalswarm.deployment.deploy import read_stacks
 from metalswarm.settings.spec import HOST_LABEL, Availability
 from metalswarm.swarm.spec import merged_labels
 from metalswarm.volumes.observe import Seen
 from metalswarm.volumes.spec import Host
 
-__all__ = ["RunNotes", "is_busy", "list_hosts"]
+__all__ = ["RunNotes", "is_busy", "list_hosts", "wanted_services"]
 
 
 @dataclass
@@ -24,6 +27,9 @@ class RunNotes:
     :ivar vacated: IDs of nodes that are about to leave, and must get no volume.
     :ivar remote: volumes with another driver or mount options, by cluster.
     :ivar wanted: services of the Compose files, by cluster.
+    :ivar cleared: hosts that have left their swarm without data that an installation would destroy.
+    :ivar silent: clusters whose managers did not answer before an installation.
+    :ivar warn: shows a warning at the end of the update.
     """
 
     erased: set[str] = field(default_factory=set)
@@ -31,9 +37,21 @@ class RunNotes:
     vacated: set[str] = field(default_factory=set)
     remote: dict[str, set[str]] = field(default_factory=dict)
     wanted: dict[str, list[Consumer]] = field(default_factory=dict)
+    cleared: set[str] = field(default_factory=set)
+    silent: set[str] = field(default_factory=set)
+    warn: Callable[[str], None] = lambda text: None
 
     def close(self) -> None:
         """Do nothing: the notes hold no connection."""
+
+
+def wanted_services(ctx: Context, cluster: str, root: Path) -> list[Consumer]:
+    """Return the services of the Compose files. A host may change before this update has deployed them."""
+    notes = ctx.shared(RunNotes)
+    if cluster not in notes.wanted:
+        stacks = read_stacks(ctx, cluster, root).normal if ctx.fleet.clusters[cluster].has_stacks else {}
+        notes.wanted[cluster] = [one for each in stacks.items() for one in consumers_in(*each)]
+    return notes.wanted[cluster]
 
 
 def is_busy(ctx: Context, host: str) -> bool:

@@ -24,6 +24,7 @@ class Known:
     :ivar members: result of :func:`digest_members`. It differs if another machine has changed the cluster since.
     :ivar hosts: by bound volume.
     :ivar consumers: services with a bound volume.
+    :ivar by_hand: names of the services that are in no Docker stack of the settings.
     :ivar remote: volumes with another driver or mount options.
     :ivar unbound: hosts by the description of data that is not bound.
     :ivar anonymous: paths of anonymous volumes, by service.
@@ -33,6 +34,7 @@ class Known:
     members: str = ""
     hosts: Mapping[str, str] = field(default_factory=dict)
     consumers: tuple[Consumer, ...] = ()
+    by_hand: tuple[str, ...] = ()
     remote: tuple[str, ...] = ()
     unbound: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     anonymous: Mapping[str, tuple[str, ...]] = field(default_factory=dict)

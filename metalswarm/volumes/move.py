@@ -1,7 +1,8 @@
 """The move of volumes to another host: copy, stop, copy the rest, verify, switch.
 
 The switch is one write of the bindings. :func:`finish_moves` rolls an interrupted move back if it ended before that
-write, and forward otherwise. A successful move ends in the same way.
+write, and forward otherwise. A successful move ends in the same way. The source is renamed before the switch and the
+target after it, so containers can never mount both.
 """
 
 from __future__ import annotations
@@ -10,102 +11,137 @@ import threading
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 from functools import partial
+from operator import lt
 
 from metalswarm.actions import Action, Verb
 from metalswarm.advice import restart_docker
+from metalswarm.compose.volumes import BY_HAND
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
-from metalswarm.errors import HostError, MetalError
+from metalswarm.errors import Cancelled, HostError, MetalError
 from metalswarm.settings.requirements import spell_size
 from metalswarm.swarm.listing import read_tasks, service_of
 from metalswarm.swarm.placement import NodeCandidate, cause_of, fits
 from metalswarm.swarm.services import replace_tasks
-from metalswarm.volumes.copies import Volume, connect, find_copies, off_limits
+from metalswarm.volumes.census import take_census
+from metalswarm.volumes.census_spec import DATA, Census, Copy, Kind, Marker
+from metalswarm.volumes.copies import Volume, connect, off_limits
 from metalswarm.volumes.observe import Seen
 from metalswarm.volumes.record import Record
-from metalswarm.volumes.spec import Binding, Copy, Group
+from metalswarm.volumes.spec import Binding, Group
 from metalswarm.volumes.transfer import Paths, Transfer, end_transfer
 from metalswarm.wait import Pending, wait_until
 
 __all__ = ["await_running", "find_obstacle", "finish_moves", "move"]
 
-# The data may grow during the move, and rsync writes a changed file beside the old one.
+# The data may grow during the move.
 _MARGIN = 1.1
 _ENDED = ("complete", "failed", "shutdown", "rejected", "orphaned", "remove")
 # Source: API reference, ContainerSpec.StopGracePeriod, in nanoseconds.
 _GRACE = 10 * 10**9
 
 
-def find_obstacle(ctx: Context, seen: Seen, volumes: Sequence[str], source: str, target: str) -> str:
+def find_obstacle(ctx: Context, seen: Seen, census: Census, volumes: Sequence[str], source: str, target: str) -> str:
     """Return why volumes cannot move to a host, or an empty string."""
-    copies = find_copies(ctx, [target], volumes)
-    needed = free = 0
+    if not census.is_running(target):
+        return f"{target} does not answer"
     for name in volumes:
-        if copies[name][target] is Copy.UNKNOWN:
-            return f"{target} does not answer"
-        if copies[name][target] is Copy.REMOTE:
+        if census.is_remote(name, [target]):
             return f"{target} has a volume {name} with another driver or options"
-        old, new = Volume(ctx, source, name), Volume(ctx, target, name)
-        others = {*old.writers().values()} - {*seen.bound_to([name])}
-        for host, writers in ((source, others), (target, {*new.writers().values()})):
+        others = {*Volume(ctx, source, name).writers().values()} - {*seen.bound_to([name])}
+        for host, writers in ((source, others), (target, {*Volume(ctx, target, name).writers().values()})):
             if writers:
                 return f"{name} on {host} is also written by {', '.join(sorted(writers))}"
-        free, replaced = new.space()
-        needed += int(old.size() * _MARGIN) - replaced
+    free, needed = _space(ctx, census, volumes, source, target)
+    needed -= sum(
+        Volume(ctx, target, one.volume).measure(one.directory).size for one in _outdated(census, volumes, target)
+    )
     return f"{target} has {spell_size(free)} free, and needs {spell_size(needed)}" if needed > free else ""
 
 
-def move(record: Record, seen: Seen, group: Group, volumes: Sequence[str], target: NodeCandidate) -> None:
+def _space(ctx: Context, census: Census, volumes: Sequence[str], source: str, target: str) -> tuple[int, int]:
+    """Return the free bytes of the target, and those that the move adds there."""
+    begun = (
+        one for name in volumes for one in census.copies(name) if (one.host, one.directory) == (target, Kind.INCOMING)
+    )
+    needed = sum(int(Volume(ctx, source, name).measure().size * _MARGIN) for name in volumes)
+    needed -= sum(Volume(ctx, target, one.volume).measure(one.directory).size for one in begun)
+    return Volume(ctx, target, volumes[0]).free(), needed
+
+
+def _outdated(census: Census, volumes: Sequence[str], host: str) -> list[Copy]:
+    return [one for name in volumes for one in census.copies(name) if one.host == host and census.superseding(one)]
+
+
+def move(record: Record, census: Census, group: Group, volumes: Sequence[str], target: NodeCandidate) -> None:
     """Move volumes of a group that are on one host, and wait until its services run again.
 
     :raises MetalError: the services use the old host again, unless the switch was written.
     """
-    ctx, source = record.ctx, seen.bindings[volumes[0]].host
+    ctx, seen = record.ctx, record.look()
+    source = seen.bindings[volumes[0]].host
     running = tuple(name for name in seen.bound_to(volumes) if seen.running_on(name))
-    before = {name: replace(seen.bindings[name], stopped=running) for name in volumes}
     ctx.run.progress(f"{source}: copying {group.describe(volumes)} to {target.host}")
     for name in volumes:
         ctx.run.record(Action(Verb.MOVE_VOLUME, record.cluster, name))
+    originals = [Volume(ctx, source, name) for name in volumes]
+    # If the source dies during the move, an outdated copy is better than none.
+    outdated = _outdated(census, volumes, target.host)
+    if outdated and lt(*_space(ctx, census, volumes, source, target.host)):
+        _delete(ctx, outdated)
+    markers = {volume.name: _renew(volume, census.usable(volume.name, source)) for volume in originals}
+    before = {name: replace(seen.bindings[name], copy=markers[name].id, stale=(), stopped=running) for name in volumes}
     try:
-        record.write(
-            {
-                name: replace(one, target=target.host, stale=tuple(sorted({*one.stale, target.host})))
-                for name, one in before.items()
-            }
-        )
-        originals = [Volume(ctx, source, name) for name in volumes]
+        record.write({name: replace(one, target=target.host) for name, one in before.items()})
         transfer = _open(ctx, originals, target.host)
         transfer.copy_live()
         _stop(record, seen, originals)
         ctx.run.progress(f"{source}: services stopped; copying the rest of {', '.join(volumes)}")
         transfer.copy_rest()
-        record.write(
-            {
-                name: Binding(target.host, target.id, one.stale_beside(target.host), source=source, stopped=running)
-                for name, one in before.items()
-            }
-        )
+        after = {}
+        for volume in originals:
+            name, marker = volume.name, markers[volume.name].successor(source)
+            Volume(ctx, target.host, name).mark(Kind.INCOMING, marker)
+            volume.rename(DATA, Kind.STALE)
+            abandoned = tuple(host for host in before[name].abandoned if host != target.host)
+            after[name] = Binding(
+                target.host, target.id, source=source, stopped=running, copy=marker.id, abandoned=abandoned
+            )
+        record.write(after)
         ctx.run.progress(f"{target.host}: verified the copy of {', '.join(volumes)}")
         for consumer in group.consumers:  # the deployment of a new placement may come much later
             if consumer.name in seen.bound_to(volumes):
                 record.constrain(consumer.name, own=consumer.constraints)
         finish_moves(record)
-    except Exception:
-        _clean_up(record)
+    except Exception as error:
+        _clean_up(record, discard=not isinstance(error, Cancelled))
         raise
     await_running(record, running, target.host)
+    _delete(ctx, outdated)
     ctx.run.progress(f"{target.host}: {group.describe(volumes)} moved here from {source}")
 
 
-def _clean_up(record: Record) -> None:
+def _delete(ctx: Context, copies: Sequence[Copy]) -> None:
+    for one in copies:
+        Volume(ctx, one.host, one.volume).delete(one.directory)
+
+
+def _renew(volume: Volume, copy: Copy | None) -> Marker:
+    """Give the source a new ID, so that the copy of an earlier attempt never counts as having all of its data."""
+    marker = ((copy and copy.marker) or Marker()).successor()
+    volume.set_aside(Kind.STALE, Kind.STALE)
+    volume.mark(DATA, marker)
+    return marker
+
+
+def _clean_up(record: Record, *, discard: bool) -> None:
     """Start the services again after a failure, also in a cancelled run."""
     ctx = record.ctx
     if ctx.run.orphaned():  # the next update may have begun
         return
+    calm = ctx.with_run(replace(ctx.run, cancel=threading.Event()))
     try:
-        finish_moves(
-            Record(ctx.with_run(replace(ctx.run, cancel=threading.Event())), record.cluster, record.swarm, record.peers)
-        )
+        finish_moves(Record(calm, record.cluster, record.swarm, record.peers), discard=discard)
     except MetalError as error:
         ctx.run.progress(f"{record.cluster}: the next `pulumi up` finishes the move ({error.brief})")
 
@@ -116,9 +152,10 @@ def _open(ctx: Context, originals: Sequence[Volume], target: str) -> Transfer:
         end_transfer(ssh)
     paths = {}
     for volume in originals:
-        found = volume.inspect()
-        incoming = Volume(ctx, target, volume.name).receive(found.get("Labels") or {})
-        paths[volume.name] = Paths(found["Mountpoint"], incoming)
+        found, new = volume.inspect(), Volume(ctx, target, volume.name)
+        paths[volume.name] = Paths(found["Mountpoint"], new.create(found.get("Labels") or {}, Kind.INCOMING))
+        new.mark(Kind.INCOMING, None)
+        new.set_aside(DATA, Kind.KEPT)
     transfer = Transfer(ctx, *ends, paths)
     transfer.open()
     return transfer
@@ -153,25 +190,28 @@ def _stop(record: Record, seen: Seen, volumes: Sequence[Volume]) -> None:
     wait_until(what, probe, deadline=deadline, next_step=restart_docker(binding.host), interval=0.3, host=binding.host)
 
 
-def finish_moves(record: Record) -> None:
+def finish_moves(record: Record, *, discard: bool = False) -> None:
     """End all moves of a cluster, and start their services on the host with the current copy.
 
-    A switched volume whose new host does not answer stays without a label, until that host returns.
+    The move of a volume stays unfinished as long as that host does not answer.
+
+    :param discard: delete the incoming copy of a move that is rolled back. Otherwise the next move continues with it.
     """
     ctx, seen = record.ctx, record.look()
     moving = {name: one for name, one in seen.bindings.items() if one.is_moving}
     if not moving:
         return
     hosts = {host for one in moving.values() for host in (one.host, one.source, one.target) if host}
-    reached = {host for host in sorted(hosts) if _end_transfer(ctx, host)}
-    moving = {name: one for name, one in moving.items() if not one.source or one.host in reached}
+    census = take_census(ctx, [host for host in sorted(hosts) if _end_transfer(ctx, host)])
+    moving = {name: one for name, one in moving.items() if census.is_running(one.host)}
     for name, one in moving.items():
-        if one.source in reached:
-            Volume(ctx, one.source, name).retire()
         if one.source:
-            Volume(ctx, one.host, name).activate()
+            _roll_forward(ctx, census, name, one)
+        elif one.target:
+            _roll_back(ctx, census, name, one, discard=discard)
         other = one.source or one.target
-        if other in reached and any(each.obstacle and name in each.volumes for each in seen.consumers):
+        shared = any(each.obstacle not in ("", BY_HAND) and name in each.volumes for each in seen.consumers)
+        if shared and census.is_running(other):
             Volume(ctx, other, name).reopen()
     ended = {name: replace(one, source="", target="") for name, one in moving.items()}
     record.write(ended)
@@ -179,6 +219,31 @@ def finish_moves(record: Record) -> None:
     for service in sorted({service for one in ended.values() for service in one.stopped}):
         record.ask(partial(_revive, service))
     record.write({name: replace(one, stopped=()) for name, one in ended.items()})
+
+
+def _roll_forward(ctx: Context, census: Census, name: str, binding: Binding) -> None:
+    if not binding.copy and census.usable(name, binding.source) and census.is_running(binding.source):
+        old = Volume(ctx, binding.source, name)  # release 0.3 renamed the source after the switch
+        old.set_aside(Kind.STALE, Kind.STALE)
+        old.rename(DATA, Kind.STALE)
+    incoming = (one for one in census.copies(name) if (one.host, one.directory) == (binding.host, Kind.INCOMING))
+    if any(one.id == binding.copy for one in incoming):
+        new = Volume(ctx, binding.host, name)
+        if census.usable(name, binding.host):
+            new.set_aside(DATA, Kind.KEPT)
+        new.rename(Kind.INCOMING, DATA)
+
+
+def _roll_back(ctx: Context, census: Census, name: str, binding: Binding, *, discard: bool) -> None:
+    copies = [one for one in census.copies(name) if one.comes_from(binding.copy) and one.kind is not Kind.INCOMING]
+    if any(one.host != binding.host for one in copies):
+        return  # the swarm is from a backup, and the move was finished after it
+    own = census.usable(name, binding.host)
+    if any(one.directory == Kind.STALE for one in copies) and not (own and own.filled):
+        Volume(ctx, binding.host, name).rename(Kind.STALE, DATA)
+    begun = any(one.host == binding.target for one in census.copies(name, Kind.INCOMING))
+    if discard and begun and (own or copies) and census.is_running(binding.target):
+        Volume(ctx, binding.target, name).delete(Kind.INCOMING)
 
 
 def _end_transfer(ctx: Context, host: str) -> bool:

@@ -4,21 +4,22 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
 
-from metalswarm.compose.volumes import VOLUME_LABEL, Consumer, Mount, bound_volumes, with_volumes
+from metalswarm.compose.stacks import stack_names
+from metalswarm.compose.volumes import BY_HAND, VOLUME_LABEL, Consumer, Mount, bound_volumes, with_volumes
 from metalswarm.docker.api import DockerApi
 from metalswarm.settings.codec import decode
+from metalswarm.settings.spec import Fleet
 from metalswarm.swarm.listing import read_candidates, service_of, task_of
 from metalswarm.swarm.placement import NodeCandidate, Task
-from metalswarm.swarm.spec import OWNER_LABEL
-from metalswarm.volumes.spec import Binding
+from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
+from metalswarm.volumes.spec import Binding, Group
 
 __all__ = ["Seen", "consumer_of", "observe", "read_bindings"]
 
-_BY_HAND = "deployed by hand"
 # States of a task whose container has run.
 _STARTED = ("starting", "running", "complete", "failed", "shutdown", "orphaned")
 
@@ -30,6 +31,7 @@ class Seen:
     :ivar bindings: by volume.
     :ivar entries: services as the API lists them, by name.
     :ivar consumers: the same services.
+    :ivar by_hand: names of those that are in no Docker stack of the settings.
     """
 
     bindings: Mapping[str, Binding]
@@ -37,11 +39,39 @@ class Seen:
     entries: Mapping[str, Mapping[str, Any]]
     consumers: Sequence[Consumer]
     tasks: Sequence[Task]
+    by_hand: Collection[str] = ()
 
-    @property
-    def own(self) -> list[Consumer]:
-        """Services that the settings have deployed."""
-        return [one for one in self.consumers if one.obstacle != _BY_HAND]
+    def managed(self, wanted: Collection[Consumer] | None = None, hosts: Collection[str] = ()) -> list[Consumer]:
+        """Return the services to bind: those of the settings, and those deployed by hand that use a bound volume.
+
+        :param wanted: services of the settings; default: those that run.
+        :param hosts: add the services that were deployed by hand and run on these.
+        """
+        own = [one for one in self.consumers if one.name not in self.by_hand] if wanted is None else [*wanted]
+        return own + [
+            replace(one, obstacle="")
+            for one in self.foreign(beside=own)
+            if one.obstacle == BY_HAND and not self.used_on([one.name]).isdisjoint({*hosts, *self._homes(one)})
+        ]
+
+    def foreign(self, *, beside: Collection[Consumer]) -> list[Consumer]:
+        """Return the services that were deployed by hand, except those with the name of another one."""
+        names = {one.name for one in beside}
+        return [one for one in self.consumers if one.name in self.by_hand and one.name not in names]
+
+    def _homes(self, consumer: Consumer) -> set[str]:
+        homes = {self.bindings[name].host for name in consumer.volumes if name in self.bindings}
+        # One that is bound has last run on the old host after a move.
+        return homes | (self.used_on([consumer.name]) if consumer.name in self.bound_to(consumer.volumes) else set())
+
+    def writers_of(self, volume: str) -> set[str]:
+        return {one.name for one in self.consumers if volume in one.written}
+
+    def unconstrained(self, group: Group, volume: str) -> list[str]:
+        """Return the services of a group that mount a volume, and are free to start on any host. Jobs are left out."""
+        mounting = {one.name for one in self.consumers if volume in one.volumes} - {*self.bound_to([volume])}
+        names = (one.name for one in group.consumers if one.name in mounting)
+        return [name for name in names if service_of(self.entries[name]).replicas is not None]
 
     def node_of(self, host: str) -> NodeCandidate | None:
         """Return the node of a host. One that has joined again may still have its old entry too."""
@@ -62,6 +92,11 @@ class Seen:
         last = sorted((task for task in tasks if task.node in self._hosts), key=lambda task: task.created)[-1:]
         return {host for name in services for host in self.running_on(name)} or {self._hosts[t.node] for t in last}
 
+    def ever_on(self, services: Collection[str]) -> set[str]:
+        """Return the hosts on which the managers remember a container of these services."""
+        tasks = (task for name in services for task in self.tasks_of(name) if task.state in _STARTED)
+        return {self._hosts[task.node] for task in tasks if task.node in self._hosts}
+
     def bound_to(self, volumes: Collection[str]) -> list[str]:
         """Return the services that have the constraint of one of the volumes."""
         services = map(service_of, self.entries.values())
@@ -79,14 +114,23 @@ class Seen:
         return found
 
 
-def observe(api: DockerApi, owner: str) -> Seen:
+def observe(api: DockerApi, fleet: Fleet, cluster: str) -> Seen:
     """Ask a manager.
 
-    :param owner: `project/stack`.
+    :param cluster: its id.
     """
     entries = {str(entry["Spec"]["Name"]): entry for entry in api.services()}
-    consumers = [consumer_of(entries[name], owner) for name in sorted(entries)]
-    return Seen(read_bindings(api), read_candidates(api), entries, consumers, [*map(task_of, api.all_tasks())])
+    stacks = stack_names(fleet.clusters[cluster]) if cluster in fleet.clusters else frozenset()
+    by_hand = {name for name, entry in entries.items() if not _is_own(entry, fleet.owner, stacks)}
+    consumers = [consumer_of(entries[name], by_hand=name in by_hand) for name in sorted(entries)]
+    tasks = [*map(task_of, api.all_tasks())]
+    return Seen(read_bindings(api), read_candidates(api), entries, consumers, tasks, by_hand)
+
+
+def _is_own(entry: Mapping[str, Any], owner: str, stacks: Collection[str]) -> bool:
+    """`docker stack deploy` by hand removes the owner from the services of a stack that the settings have."""
+    labels = entry["Spec"].get("Labels") or {}
+    return bool(labels[OWNER_LABEL] == owner if OWNER_LABEL in labels else labels.get(NAMESPACE) in stacks)
 
 
 def read_bindings(api: DockerApi) -> dict[str, Binding]:
@@ -98,17 +142,18 @@ def read_bindings(api: DockerApi) -> dict[str, Binding]:
     }
 
 
-def consumer_of(entry: Mapping[str, Any], owner: str) -> Consumer:
+def consumer_of(entry: Mapping[str, Any], *, by_hand: bool = False) -> Consumer:
     """Read a service as the API lists it."""
     spec, service = entry["Spec"], service_of(entry)
     template, mode = spec["TaskTemplate"], spec.get("Mode") or {}
     replicas = service.replicas or (mode.get("ReplicatedJob") or {}).get("TotalCompletions", 1)
-    if service.labels.get(OWNER_LABEL) != owner:
-        obstacle = _BY_HAND
-    elif any(key.startswith("Global") for key in mode):
+    container = template.get("ContainerSpec") or {}
+    if any(key.startswith("Global") for key in mode):
         obstacle = "global service"
-    else:  # a bound service that was scaled by hand is still bound
-        obstacle = "several replicas" if replicas > 1 and not bound_volumes(service.constraints) else ""
+    elif replicas > 1 and not bound_volumes(service.constraints):  # one that was scaled by hand is still bound
+        obstacle = "several replicas"
+    else:
+        obstacle = BY_HAND if by_hand else ""
     reserved = (template.get("Resources") or {}).get("Reservations") or {}
     return Consumer(
         service.name,
@@ -121,7 +166,7 @@ def consumer_of(entry: Mapping[str, Any], owner: str) -> Consumer:
             for port in (spec.get("EndpointSpec") or {}).get("Ports") or ()
             if port.get("PublishMode") == "host" and port.get("PublishedPort")
         ),
-    ).mounting(map(_mount, (template.get("ContainerSpec") or {}).get("Mounts") or ()))
+    ).mounting(map(_mount, container.get("Mounts") or ()), {**(container.get("Labels") or {}), **service.labels})
 
 
 def _mount(given: Mapping[str, Any]) -> Mount:

@@ -5,18 +5,24 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from metalswarm.actions import Action, Verb
+from metalswarm.compose.volumes import is_pin
 from metalswarm.context import Context
-from metalswarm.volumes.copies import Volume, find_copies, off_limits
+from metalswarm.errors import PlanRefused
+from metalswarm.volumes.binding import restart, start_copy
+from metalswarm.volumes.census import take_census
+from metalswarm.volumes.census_spec import Census, Copy
+from metalswarm.volumes.doubts import Doubt, give_up, is_abandoned
 from metalswarm.volumes.hosts import is_busy, list_hosts
+from metalswarm.volumes.locate import fall_back_choices, older_copies
 from metalswarm.volumes.move import await_running, find_obstacle, move
 from metalswarm.volumes.observe import Seen
-from metalswarm.volumes.plan import choose_hosts, is_abandoned, refusal
+from metalswarm.volumes.plan import choose_hosts
 from metalswarm.volumes.record import Record
-from metalswarm.volumes.spec import Binding, Copy, Group, Host
+from metalswarm.volumes.review import Review, refuse
+from metalswarm.volumes.spec import Binding, Group, Host
 from metalswarm.wait import Pending
 
-__all__ = ["check_group", "place_group", "place_new"]
+__all__ = ["place_group", "place_new", "stranded"]
 
 _NOWHERE = (
     "no other active host meets the placement and has room for the services",
@@ -32,93 +38,121 @@ def _by_host(seen: Seen, group: Group) -> dict[str, list[str]]:
     return found
 
 
-def _refuse(ctx: Context, group: Group, volumes: Sequence[str], host: str, why: str, cure: str) -> None:
-    """Raise the refusal, unless the settings give up the volumes."""
-    if not is_abandoned(ctx.fleet.limits.abandon, host, volumes):
-        raise refusal(group, volumes, host, why, cure, ctx.fleet.limits.abandon)
+def _cannot_move(
+    ctx: Context, census: Census, group: Group, volumes: Sequence[str], host: str, why: str, cure: str
+) -> list[Doubt]:
+    """Return the doubt about those of the volumes that the settings do not give up."""
+    kept = [name for name in volumes if not is_abandoned(ctx.fleet.limits.abandon, host, [name])]
+    older = [] if host in census.stocks else [one for name in kept for one in older_copies(census, name)]
+    # An older copy of one volume is of use only if the others are given up too.
+    last = give_up([host], kept)
+    choices = [
+        replace(each, abandon=last.abandon) for one in older for each in fall_back_choices(one.volume, [one], ())
+    ]
+    why, what = f"cannot move from {host}: {why}", group.describe(kept)
+    return [Doubt(why, cure, (host,), (*choices, last), tuple(older), what=what)] if kept else []
 
 
-def _readable(ctx: Context, seen: Seen, group: Group, volumes: Sequence[str], host: str) -> list[str]:
-    """Return the volumes that can be copied from a host. The others were never created, or are given up.
+def _readable(
+    ctx: Context, now: Review, group: Group, volumes: Sequence[str], host: str
+) -> tuple[list[str], list[Doubt]]:
+    """Return the volumes that can be copied from a host, and the doubts about the others."""
+    census, doubts = now.census, [now.doubts[name] for name in volumes if name in now.doubts]
+    volumes = [name for name in volumes if name not in now.doubts]
+    if not census.is_running(host):
+        why = f"the host is {census.silent[host]}" if host in census.silent else "its Docker Engine is down"
+        cure = f"bring {host} back for one update, in the inventory and in service"
+        return [], doubts + _cannot_move(ctx, census, group, volumes, host, why, cure)
+    remote = [name for name in volumes if census.is_remote(name, [host])]
+    pins = [name for name in volumes if is_pin(name)]
+    for names, why in ((remote, "it has mount options or another driver"), (pins, "it stands for bind mounts")):
+        cure = "undo the change, or copy the files to the other hosts yourself"
+        doubts += _cannot_move(ctx, census, group, names, host, why, cure)
+    return [name for name in volumes if name not in pins and census.usable(name, host)], doubts
 
-    :raises PlanRefused: the host is dead, or has lost a volume.
+
+def stranded(record: Record, now: Review, group: Group, *, leaving: str = "") -> list[Doubt]:
+    """Return the volumes that must leave their host in this update, and cannot. Nothing is changed.
+
+    :param leaving: host that must not keep them, whatever the settings say.
     """
-    copies = {name: found[host] for name, found in find_copies(ctx, [host], volumes).items()}
-    if Copy.UNKNOWN in copies.values():
-        why = f"the host is {off_limits(ctx, host) or 'unreachable, or its Docker Engine is down'}"
-        _refuse(ctx, group, volumes, host, why, f"bring {host} back for one update, in the inventory and in service")
-    nodes = {node.id for node in seen.nodes}
-    gone = [name for name in volumes if copies[name] is Copy.ABSENT and seen.bindings[name].node not in nodes]
-    gone += [name for name in volumes if copies[name] is Copy.STALE]
-    _refuse(ctx, group, gone, host, "the data is no longer there", f"restore it on {host} from a backup")
-    return [name for name in volumes if copies[name] in (Copy.DATA, Copy.EMPTY)]
-
-
-def check_group(record: Record, seen: Seen, group: Group) -> None:
-    """Refuse an update that would strand volumes, before it changes any host.
-
-    :raises PlanRefused: they must leave a host, and cannot.
-    """
-    ctx = record.ctx
+    ctx, seen, found = record.ctx, now.seen, []
     # The update may remove services, so reservations are compared right before the move.
     hosts = [replace(host, tasks=()) for host in list_hosts(ctx, record.cluster, seen)]
-    staying = {host.name for host in hosts if host.keeps and not host.erased}
+    staying = {host.name for host in hosts if host.keeps and not host.erased} - {leaving}
     for source, volumes in _by_host(seen, group).items():
         targets = choose_hosts(group, seen.bindings, hosts, leaving="" if source in staying else source)
-        if source not in staying or not targets:
-            readable = _readable(ctx, seen, group, volumes, source)
-            if not targets:
-                _refuse(ctx, group, readable, source, *_NOWHERE)
+        if source not in [host.name for host in targets]:
+            readable, doubts = _readable(ctx, now, group, volumes, source)
+            found += doubts + ([] if targets else _cannot_move(ctx, now.census, group, readable, source, *_NOWHERE))
+    return found
 
 
-def place_group(record: Record, group: Group, *, leaving: str = "") -> Pending | None:
+def place_group(record: Record, now: Review, group: Group, *, leaving: str = "") -> Pending | None:
     """Move the existing volumes of a group to one host that fits, unless they are on one.
 
     :param leaving: host that must not keep them.
     :returns: Pending if this update has to finish a host first.
     :raises PlanRefused: they cannot move, and the settings do not give them up.
     """
-    ctx, seen = record.ctx, record.look()
+    ctx, seen, census = record.ctx, record.look(), now.census
     sources = _by_host(seen, group)
     targets = choose_hosts(group, seen.bindings, list_hosts(ctx, record.cluster, seen), leaving=leaving)
     if not sources or (targets and sources.keys() == {targets[0].name}):
         return None
     if busy := [host for host in sources if is_busy(ctx, host)]:
         return Pending(f"{group.describe()}: {', '.join(busy)} is being changed")
-    readable = {host: _readable(ctx, seen, group, volumes, host) for host, volumes in sources.items()}
+    found = {host: _readable(ctx, now, group, volumes, host) for host, volumes in sources.items()}
+    older = {one.host for name in group.volumes for one in older_copies(census, name) if _is_chosen(ctx, one)}
     obstacles = []
-    for target in targets:
+    for target in sorted(targets, key=lambda host: host.name not in older):
+        refuse(ctx, [doubt for host, (_, doubts) in found.items() if host != target.name for doubt in doubts])
         if not target.takes:
             return Pending(f"{group.describe()}: {target.name} is not ready yet")
-        moves = {host: volumes for host, volumes in readable.items() if volumes and host != target.name}
-        found = (find_obstacle(ctx, seen, volumes, host, target.name) for host, volumes in moves.items())
-        if obstacle := next(filter(None, found), ""):
+        moves = {host: volumes for host, (volumes, _) in found.items() if volumes and host != target.name}
+        reasons = (find_obstacle(ctx, seen, census, volumes, host, target.name) for host, volumes in moves.items())
+        if obstacle := next(filter(None, reasons), ""):
             obstacles.append(obstacle)
             continue
         assert target.node is not None
         for volumes in moves.values():
-            move(record, record.look(), group, volumes, target.node)
-        _start_empty(record, group, target)
+            move(record, census, group, volumes, target.node)
+        _give_up_rest(record, census, group, target)
         return None
     reason = ("; ".join(dict.fromkeys(obstacles)), "correct that, or undo the change") if obstacles else _NOWHERE
-    for host, volumes in readable.items():
-        _refuse(ctx, group, volumes, host, *reason)
+    stuck = (doubts + _cannot_move(ctx, census, group, names, host, *reason) for host, (names, doubts) in found.items())
+    refuse(ctx, [doubt for doubts in stuck for doubt in doubts])
     # Without a target, the bindings stay. So the data is found again if the host keeps it after all.
     if targets:
-        _start_empty(record, group, targets[0])
+        _give_up_rest(record, census, group, targets[0])
     return None
 
 
-def _start_empty(record: Record, group: Group, target: Host) -> None:
-    """Bind the volumes that are still on other hosts to the target, without their data."""
+def _is_chosen(ctx: Context, older: Copy) -> bool:
+    return f"{older.host}/{older.volume}" in ctx.fleet.limits.fall_back
+
+
+def _give_up_rest(record: Record, census: Census, group: Group, target: Host) -> None:
+    """Bind the volumes that are still on other hosts to the target, without their data.
+
+    :raises PlanRefused: the older copy to continue with is on another host.
+    """
     assert target.node is not None
     for name, binding in record.look().bindings.items():
         if name in group.volumes and binding.host != target.name:
-            record.ctx.run.progress(f"{target.name}: {group.describe([name])} starts empty")
-            record.ctx.run.record(Action(Verb.GIVE_UP_VOLUME, record.cluster, name))
-            Volume(record.ctx, target.name, name).clear()
-            record.write({name: Binding(target.name, target.node.id, binding.stale_beside(target.name))})
-            record.label()
+            chosen = [one for one in older_copies(census, name) if _is_chosen(record.ctx, one)]
+            older = next((one for one in chosen if one.host == target.name), None)
+            if older is None and (
+                entries := [one for one in record.ctx.fleet.limits.fall_back if one.endswith(f"/{name}")]
+            ):
+                raise PlanRefused(
+                    f"{group.describe([name])} cannot continue with an older copy on {entries[0].partition('/')[0]}: "
+                    "that host has none, does not answer, or does not fit the services",
+                    next_step=f"correct that; or remove `{entries[0]}` from `limits.fall_back` in the stack file, so "
+                    "that the volume starts empty",
+                )
+            given_up = (*binding.abandoned, binding.host)
+            restart(record, census, group, name, target.name, target.node.id, older, given_up)
             await_running(record, record.look().bound_to([name]), target.name)
 
 
@@ -131,10 +165,10 @@ def place_new(record: Record, groups: Sequence[Group]) -> None:
         host = next(iter(choose_hosts(group, bindings, hosts.values())), None)
         if not (new and host and host.node):
             continue
+        census = take_census(ctx, [host.name])
         for name in new:
-            if not off_limits(ctx, host.name):
-                Volume(ctx, host.name, name).clear()
-            bindings[name] = Binding(host.name, host.node.id)
+            copy = start_copy(ctx, group, name, host.name) if census.is_running(host.name) else ""
+            bindings[name] = Binding(host.name, host.node.id, copy=copy)
         record.write({name: bindings[name] for name in new})
         record.label()
         hosts[host.name] = replace(host, tasks=(*host.tasks, *group.consumers))

@@ -8,13 +8,14 @@ from functools import cached_property
 
 from metalswarm.actions import Action, Line, Verb, named
 from metalswarm.cluster.preview import names_in_short
-from metalswarm.compose.changes import Plans, StacksUpdate
+from metalswarm.compose.changes import StacksUpdate
 from metalswarm.compose.constraints import facts_of
-from metalswarm.compose.volumes import Consumer
-from metalswarm.settings.codec import decode
+from metalswarm.compose.volumes import BY_HAND, Consumer, is_pin
 from metalswarm.settings.spec import Availability, Fleet
+from metalswarm.volumes.announce import consumers_of
+from metalswarm.volumes.doubts import describe_choices, give_up, is_abandoned
 from metalswarm.volumes.known import Known, digest_members
-from metalswarm.volumes.plan import choose_hosts, find_groups, give_up, is_abandoned, released, unbound_data
+from metalswarm.volumes.plan import choose_hosts, find_groups, released, unbound_data
 from metalswarm.volumes.spec import Binding, Group, Host
 
 __all__ = ["VolumesUpdate"]
@@ -31,6 +32,7 @@ class VolumesUpdate:
     :ivar repaired: hosts that may be drained, because the last update did not finish there.
     :ivar overdue: hosts that an earlier update has failed to remove from the cluster.
     :ivar killed: the last update was killed while it changed hosts.
+    :ivar unrecorded: hosts that are reinstalled without leaving the swarm, because the state does not have them.
     """
 
     old: Fleet
@@ -43,13 +45,14 @@ class VolumesUpdate:
     repaired: Collection[str] = ()
     overdue: Collection[str] = ()
     killed: bool = False
+    unrecorded: Collection[str] = ()
 
     def lines(self) -> Iterator[Line]:
         """Describe the update. Lines say "may" if the host of a volume is not known."""
         bound = self.known.hosts if self._is_current else {}
         groups = find_groups(self._consumers, bound, self._hosts.values(), self.known.remote)
         for group in groups:
-            yield from self._certain(group) if self._is_current else self._possible(group)
+            yield from self._certain(group, groups) if self._is_current else self._possible(group)
         for name in sorted(released(self._consumers) & {*bound}):
             yield Line(
                 f"volume {name} is no longer bound to {bound[name]}; tasks on other hosts start without its data"
@@ -59,7 +62,7 @@ class VolumesUpdate:
     @cached_property
     def _is_current(self) -> bool:
         """True unless another machine has moved or added volumes since this one looked."""
-        deployed = _consumers(self.stacks.last)
+        deployed = consumers_of(self.stacks.last)
         before = {host.name: Host(host.name, facts=facts_of(host)) for host in self.old.members(self.cluster)}
         for group in find_groups(deployed, (), before.values(), self.known.remote):
             for host in map(self.known.hosts.get, group.volumes):
@@ -71,7 +74,9 @@ class VolumesUpdate:
     def _consumers(self) -> list[Consumer]:
         # Without the docker command, only the digests of the files are known.
         is_read = all("services" in plan for plan in self.stacks.now.values())
-        return _consumers(self.stacks.now) if is_read else list(self.known.consumers)
+        own = consumers_of(self.stacks.now)
+        names = {*self.known.by_hand} - {one.name for one in own}
+        return [*own, *(one for one in self.known.consumers if one.name in names or not is_read)]
 
     @cached_property
     def _hosts(self) -> dict[str, Host]:
@@ -90,7 +95,22 @@ class VolumesUpdate:
             return self.old.facts(name) is not None  # otherwise a node that was joined by hand
         return name in self.erased or not host.keeps or not host.fits(group.consumers)
 
-    def _certain(self, group: Group) -> Iterator[Line]:
+    def _targets(self, group: Group, source: str) -> list[str]:
+        bindings = {name: Binding(self.known.hosts[name]) for name in group.volumes if name in self.known.hosts}
+        return [host.name for host in choose_hosts(group, bindings, self._hosts.values(), leaving=source)]
+
+    def _obstacle(self, group: Group, source: str) -> str:
+        """Return why a group cannot move from a host, or an empty string."""
+        facts = self.new.facts(source)
+        if facts is None or facts.lost or facts.hold:
+            return "the host is out of service"
+        if source in self.unrecorded:
+            return "the state does not have the host"
+        if any(map(is_pin, group.volumes)):
+            return "bind mounts do not move"
+        return "" if self._targets(group, source) else "no other host fits"
+
+    def _certain(self, group: Group, groups: Collection[Group]) -> Iterator[Line]:
         bindings = {name: Binding(self.known.hosts[name]) for name in group.volumes if name in self.known.hosts}
         sources, abandon = sorted({one.host for one in bindings.values()}), self.new.limits.abandon
         down = _DOWN if group.consumers else ""
@@ -100,7 +120,7 @@ class VolumesUpdate:
             yield Line(text, outage, named(group.volumes, Verb.MOVE_VOLUME))
         for source in sources:
             volumes = [name for name, one in bindings.items() if one.host == source]
-            what, facts = group.describe(volumes), self.new.facts(source)
+            what = group.describe(volumes)
             if not self._loses(source, group):
                 waits = f"be down while {source} is drained, because its data stays there ({', '.join(volumes)})"
                 if source in self.drained and group.consumers:
@@ -108,15 +128,15 @@ class VolumesUpdate:
                 elif source in self.repaired and group.consumers:
                     yield Line(f"{group.services} may {waits}", may=outage)
                 continue
-            targets = [host.name for host in choose_hosts(group, bindings, self._hosts.values(), leaving=source)]
-            dead = facts is None or facts.lost or facts.hold
-            why = "the host is out of service" if dead else "" if targets else "no other host fits"
+            targets, why = self._targets(group, source), self._obstacle(group, source)
             if is_abandoned(abandon, source, volumes):
                 text = f"{what} on {source} WILL BE GIVEN UP{'' if why else ' if it cannot move'} (limits.abandon)"
                 lost = [*named(volumes, Verb.GIVE_UP_VOLUME), *outage]
-                yield Line(text, lost) if dead and targets else Line(text, may=lost)
+                yield Line(text, lost) if why and targets and source not in self.unrecorded else Line(text, may=lost)
             elif why:
-                edit = give_up(abandon, [source], volumes)
+                stuck = (one for one in groups if self._loses(source, one) and self._obstacle(one, source))
+                here = [name for one in stuck for name in one.volumes if self.known.hosts.get(name) == source]
+                edit = describe_choices([give_up([source], here)], self.new.limits)
                 yield Line(f"{what} cannot move from {source}: {why}, so the update will refuse. {edit}")
             if not why:
                 target = " or ".join(sorted(targets)) if len(targets) <= 3 else "another host"
@@ -155,7 +175,8 @@ class VolumesUpdate:
         members = (*self.old.clusters[self.cluster].hosts, *self.overdue)
         leaving = [host for host in members if host in self.erased or host not in self._hosts]
         declared = (what for one in self._consumers for what in unbound_data(one, bindable, self.known.remote))
-        for what in sorted({*self.known.unbound, *declared}) if leaving else ():
+        noted = (what for what in self.known.unbound if f"({BY_HAND})" not in what)  # these are bound before
+        for what in sorted({*noted, *declared}) if leaving else ():
             # Swarm may have moved tasks since the last look, and earlier tasks have left their data behind.
             hosts = [host for host in self.known.unbound.get(what, ()) if host in leaving and self._is_current]
             if hosts:
@@ -166,7 +187,3 @@ class VolumesUpdate:
 
 def _outage(group: Group) -> list[Action]:
     return named((one.name for one in group.consumers), Verb.OUTAGE)
-
-
-def _consumers(plans: Plans) -> list[Consumer]:
-    return [decode(Consumer, one) for plan in plans.values() for one in plan.get("data", ())]

@@ -53,7 +53,7 @@ class Record:
         )
 
     def look(self) -> Seen:
-        return self.ask(lambda api: observe(api, self.ctx.fleet.owner))
+        return self.ask(lambda api: observe(api, self.ctx.fleet, self.cluster))
 
     def write(self, bindings: Mapping[str, Binding | None]) -> None:
         """Change bindings in one transaction. None deletes one."""

@@ -1,16 +1,15 @@
-"""Bindings of volumes, their copies on hosts, and the hosts that may have them."""
+"""Bindings of volumes, and the hosts that may have them."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from enum import StrEnum
 
 from metalswarm.compose.constraints import read_constraint
 from metalswarm.compose.volumes import Consumer
 from metalswarm.swarm.placement import NodeCandidate
 
-__all__ = ["Binding", "Copy", "Group", "Host"]
+__all__ = ["Binding", "Group", "Host"]
 
 
 @dataclass(frozen=True)
@@ -19,10 +18,12 @@ class Binding:
 
     :ivar host: has the current copy.
     :ivar node: ID of that host's node. With another ID, the host may have been reinstalled.
-    :ivar stale: hosts with an outdated or incomplete copy.
+    :ivar stale: hosts on which release 0.3 has left an outdated or incomplete copy.
     :ivar target: host to which a move has begun, until the switch.
-    :ivar source: host from which the volume came, from the switch until both hosts have renamed their directories.
+    :ivar source: host from which the volume came, from the switch until `host` has renamed its directory.
     :ivar stopped: services that a move stops, until they have a task again.
+    :ivar copy: ID in the marker of the current copy; empty if it has none yet.
+    :ivar abandoned: hosts whose copy is given up, until they answer and it is set aside.
     """
 
     host: str
@@ -31,25 +32,12 @@ class Binding:
     target: str = ""
     source: str = ""
     stopped: tuple[str, ...] = ()
+    copy: str = ""
+    abandoned: tuple[str, ...] = ()
 
     @property
     def is_moving(self) -> bool:
         return bool(self.target or self.source or self.stopped)
-
-    def stale_beside(self, host: str) -> tuple[str, ...]:
-        """Return the hosts with a stale copy once `host` has the current one."""
-        return tuple(sorted({*self.stale, self.host} - {host}))
-
-
-class Copy(StrEnum):
-    """State of a volume on one host. `REMOTE` has another driver or mount options."""
-
-    ABSENT = "absent"
-    EMPTY = "empty"
-    DATA = "data"
-    STALE = "stale"
-    REMOTE = "remote"
-    UNKNOWN = "unknown"
 
 
 @dataclass(frozen=True)
@@ -63,6 +51,10 @@ class Group:
         """Name some of the volumes with the services; default: all."""
         named = _several("volume", tuple(volumes) or self.volumes)
         return f"{named} of {self.services}" if self.consumers else f"unused {named}"
+
+    def labels_of(self, volume: str) -> Mapping[str, str]:
+        """Return the labels with which Docker would create a volume."""
+        return next((one.labels[volume] for one in self.consumers if volume in one.labels), {})
 
     @property
     def services(self) -> str:

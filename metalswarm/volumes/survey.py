@@ -7,12 +7,12 @@ from dataclasses import replace
 
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError
-from metalswarm.volumes.copies import anonymous_volumes, connect, find_copies, off_limits
+from metalswarm.volumes.census import take_census
+from metalswarm.volumes.copies import anonymous_volumes, connect, off_limits
 from metalswarm.volumes.hosts import RunNotes, list_hosts
 from metalswarm.volumes.known import Known, digest_members
 from metalswarm.volumes.observe import Seen
 from metalswarm.volumes.plan import find_groups, unbound_data
-from metalswarm.volumes.spec import Copy
 
 __all__ = ["survey"]
 
@@ -28,14 +28,17 @@ def survey(ctx: Context, cluster: str, seen: Seen, last: Known, *, ask_hosts: bo
         anonymous = _anonymous(ctx, seen, anonymous)
         writers = [one for one in seen.consumers if {*one.written} - {*seen.bindings}]
         asked = {host for one in writers for host in seen.running_on(one.name)[:1]}
-        copies = find_copies(ctx, asked, {name for one in writers for name in one.written})
-        remote = {name for name, found in copies.items() if Copy.REMOTE in found.values()}
-    groups = find_groups(seen.own, seen.bindings, list_hosts(ctx, cluster, seen), remote)
+        census = take_census(ctx, asked)
+        remote = {name for one in writers for name in one.written if census.is_remote(name, asked)} - {*seen.bindings}
+    # A service that was deployed by hand is bound when its host is drained or leaves.
+    consumers = seen.managed(None, [node.host for node in seen.nodes])
+    groups = find_groups(consumers, seen.bindings, list_hosts(ctx, cluster, seen), remote)
     bindable = {name for group in groups for name in group.volumes}
-    used = {name: seen.used_on([one.name for one in seen.own if name in one.written]) for name in bindable}
+    used = {name: seen.used_on([one.name for one in consumers if name in one.written]) for name in bindable}
     hosts = {name: min(found) for name, found in used.items() if len(found) == 1}
     unbound = {}
-    for one in seen.consumers:
+    managed = {one.name: one for one in seen.managed()}
+    for one in (managed.get(one.name, one) for one in seen.consumers):
         data = {*one.other_data, *(f"anonymous volume {path}" for path in anonymous.get(one.name, ()))}
         for what in unbound_data(replace(one, other_data=tuple(sorted(data))), bindable, remote):
             unbound[what] = tuple(sorted(seen.used_on([one.name])))
@@ -43,7 +46,8 @@ def survey(ctx: Context, cluster: str, seen: Seen, last: Known, *, ask_hosts: bo
         members=digest_members(ctx.fleet, cluster),
         hosts=hosts | {name: one.host for name, one in seen.bindings.items()},
         # A constraint may hold the value of a secret.
-        consumers=tuple(replace(one, constraints=()) for group in groups for one in group.consumers),
+        consumers=tuple(replace(one, constraints=(), labels={}) for group in groups for one in group.consumers),
+        by_hand=tuple(sorted(seen.by_hand)),
         remote=tuple(sorted(remote)),
         unbound=unbound,
         anonymous=anonymous,

@@ -66,13 +66,14 @@ if grep -qs ' {_MARK}$' "$keys"; then sed -i --follow-symlinks '/ {_MARK}$/d' "$
 """
 
 # Arguments: user, port, those of rsync. By its scope, the next update finds the rsync of a killed one.
+# Without --inplace, a large file that changes would need its space twice.
 _PULL = f"""
 # copy a volume with rsync
 shell="ssh -F /dev/null -l $1 -p $2 -i {_FOLDER}/key -o IdentitiesOnly=yes -o BatchMode=yes -o ConnectTimeout=20"
 shell="$shell -o StrictHostKeyChecking=yes -o HostKeyAlias=source -o UserKnownHostsFile={_FOLDER}/known_hosts"
 shift 2
 exec systemd-run --quiet --scope --collect --unit={_MARK}-$$ rsync --rsh="$shell -o ServerAliveInterval=15" \\
-  --archive --hard-links --acls --xattrs --sparse --numeric-ids --modify-window=-1 "$@"
+  --archive --hard-links --acls --xattrs --sparse --inplace --numeric-ids --modify-window=-1 "$@"
 """
 
 # A program can restore the modification time of a file, but not its change time.
@@ -131,7 +132,7 @@ class Transfer:
     def copy_live(self) -> None:
         """Copy and compare everything while the services run, so that little is left for their downtime."""
         for name, paths in self._paths.items():
-            self._rsync(name, "--delete", tolerated=_CHANGING)
+            self._rsync(name, "--delete-before", tolerated=_CHANGING)
             self._source.script(_NOTE, paths.source, name, timeout=self._left)
             if self._rsync(name, "--delete", "--checksum", tolerated=_CHANGING)[0] != _CHANGING[0]:
                 self._compared.add(name)

@@ -7,24 +7,26 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from pathlib import Path
 
-from metalswarm.compose.volumes import VOLUME_LABEL, Consumer, consumers_in
+from metalswarm.compose.volumes import Consumer
 from metalswarm.context import Context
-from metalswarm.deployment.deploy import read_stacks
 from metalswarm.locks import timeout
 from metalswarm.settings.spec import Moment
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.placement import cause_of
 from metalswarm.swarm.record import open_record
-from metalswarm.volumes.binding import bind, groups_of, volumes_lock
-from metalswarm.volumes.copies import Volume, find_copies
-from metalswarm.volumes.hosts import RunNotes, list_hosts
+from metalswarm.volumes.binding import bind, volumes_lock
+from metalswarm.volumes.census import take_census
+from metalswarm.volumes.copies import Volume
+from metalswarm.volumes.guard import erased_data, roaming
+from metalswarm.volumes.hosts import RunNotes, is_busy, list_hosts, wanted_services
 from metalswarm.volumes.known import Known, read_known, write_known
 from metalswarm.volumes.move import await_running
 from metalswarm.volumes.observe import Seen, read_bindings
-from metalswarm.volumes.placing import check_group, place_group, place_new
+from metalswarm.volumes.placing import place_group, place_new, stranded
 from metalswarm.volumes.plan import released
 from metalswarm.volumes.record import Record
-from metalswarm.volumes.spec import Copy
+from metalswarm.volumes.review import Review, explain, groups_of, refuse, review
+from metalswarm.volumes.spec import Group
 from metalswarm.volumes.survey import survey
 from metalswarm.wait import Pending, wait_until
 
@@ -41,6 +43,7 @@ class ClusterVolumes:
     def __init__(self, ctx: Context, cluster: str, root: Path, warn: Callable[[str], None]) -> None:
         self._ctx, self._cluster, self._root, self._warn = ctx, cluster, root, warn
         self._record, self._notes = Record(ctx, cluster, None), ctx.shared(RunNotes)
+        self._notes.warn = warn
 
     def check(self, members: tuple[str, ...], erased: Collection[str]) -> None:
         """Bind the services, and refuse the update before its first change if a volume cannot move.
@@ -54,9 +57,11 @@ class ClusterVolumes:
         if not self._find(members):
             return
         with volumes_lock(self._ctx, self._cluster):
-            seen = bind(self._record)
-            for group in groups_of(self._record, seen, self._wanted()) if seen.bindings else ():
-                check_group(self._record, seen, group)
+            now = self._bind(hosts=[name for name in members if self._loses(name)])
+            groups = self._groups(now.seen) if now.seen.bindings else ()
+            refuse(self._ctx, [doubt for group in groups for doubt in stranded(self._record, now, group)])
+        if now.doubts:  # this update may be the one that brings a host back
+            self._warn(str(explain(self._ctx, [*now.doubts.values()])))
         self.warn_of_unbound()
 
     @contextmanager
@@ -68,22 +73,24 @@ class ClusterVolumes:
         record, wanted = self._record, self._wanted()
 
         def step() -> Pending | None:
-            seen = bind(record)
-            new = [group for group in groups_of(record, seen, wanted) if {*group.volumes} - {*seen.bindings}]
+            seen = record.look()
+            new = [group for group in self._groups(seen) if {*group.volumes} - {*seen.bindings}]
             for host in list_hosts(self._ctx, self._cluster, seen):
                 if host.comes and any(host.fits(group.consumers) for group in new):
                     return Pending(f"{host.name} is not ready yet, and may have or get a volume")
-            groups = groups_of(record, bind(record, wanted), wanted)
-            return next(filter(None, (place_group(record, group) for group in groups)), None)
+            now = self._bind(wanted)
+            refuse(self._ctx, [doubt for name, doubt in now.doubts.items() if now.group_of(name).consumers])
+            return next(filter(None, (place_group(record, now, group) for group in now.groups)), None)
 
         with self._after(step):
             seen = record.look()
-            groups = groups_of(record, seen, wanted)
+            groups = self._groups(seen)
             place_new(record, groups)
             self._reopen(seen, wanted)
             yield {one.name: {*one.volumes} & {*group.volumes} for group in groups for one in group.consumers}
             seen = record.look()
-            if free := [name for name in released(wanted) if name in seen.bindings and not seen.bound_to([name])]:
+            free = released(seen.managed(wanted))
+            if free := {name for name in free if name in seen.bindings and not seen.bound_to([name])}:
                 record.write(dict.fromkeys(free))
                 record.label()
             self._remember()
@@ -93,6 +100,8 @@ class ClusterVolumes:
         self._use(swarm, host)
         with self._placed(host, leaving=host):
             self._notes.vacated.update(node.id for node in self._record.look().nodes if node.host == host)
+            if host in self._notes.erased:
+                self._notes.cleared.add(host)
             self._notes.erased.discard(host)
             if left := [what for what, hosts in self._remember().unbound.items() if host in hosts]:
                 self._warn(f"{host}: leaves the swarm, and this data does not move: {'; '.join(left)}")
@@ -106,7 +115,7 @@ class ClusterVolumes:
     def rejoin(self, host: str, swarm: str) -> None:
         """Bind volumes to the new node of a host that has joined again, and finish an interrupted move."""
         self._use(swarm, host)
-        if any(host in (one.host, one.source) for one in self._record.ask(read_bindings).values()):
+        if any(host in (one.host, one.source, *one.abandoned) for one in self._record.ask(read_bindings).values()):
             self.refit(host, swarm)
             if any(hook.moment is Moment.JOIN for hook in self._ctx.fleet.hosts[host].hooks.values()):
                 return  # the services may need these hooks, which run after this step
@@ -125,18 +134,20 @@ class ClusterVolumes:
         except OSError as error:  # unlike an update, a refresh does not need a writable data folder
             self._warn(f"{self._cluster}: the hosts of its volumes were not noted for previews: {error}")
 
-    def unsettled(self) -> list[str]:
-        """Return the volumes whose move is unfinished, or whose host lacks their label or has a stale copy."""
+    def unsettled(self) -> dict[str, str]:
+        """Return the volumes that need an update, each with its line for the preview."""
         seen = self._record.look()
-        nodes = {name: node for name, one in seen.bindings.items() if (node := seen.node_of(one.host)) and node.open}
-        copies = find_copies(self._ctx, {node.host for node in nodes.values()}, nodes)
-        return sorted(
-            name
-            for name, node in nodes.items()
-            if seen.bindings[name].is_moving
-            or f"{VOLUME_LABEL}{name}" not in node.labels
-            or copies[name][node.host] is Copy.STALE
-        )
+        now = review(self._ctx, self._cluster, seen, seen.managed())
+        lines = {
+            name: f"volume {name} is bound to its current copy again"
+            for name in now.found
+            if now.unsettled(name) and now.census.is_running(now.found[name].host)
+        }
+        for name, doubt in now.doubts.items():
+            if not now.is_deleted(name):
+                lines[name] = f"volume {name} {doubt.why}; the update names the choices, unless the settings have one"
+        moving = (name for name, one in seen.bindings.items() if one.is_moving and now.census.is_running(one.host))
+        return lines | {name: f"the move of volume {name} is finished or rolled back" for name in moving}
 
     def warn_of_unbound(self) -> None:
         """Warn of data that cannot be bound, unless an earlier update has done so."""
@@ -158,23 +169,47 @@ class ClusterVolumes:
             return found is not None
 
     def _wanted(self) -> list[Consumer]:
-        """Return the services of the Compose files. A host may change before this update has deployed them."""
-        if self._cluster not in self._notes.wanted:
-            has_stacks = self._ctx.fleet.clusters[self._cluster].has_stacks
-            stacks = read_stacks(self._ctx, self._cluster, self._root).normal if has_stacks else {}
-            self._notes.wanted[self._cluster] = [one for each in stacks.items() for one in consumers_in(*each)]
-        return self._notes.wanted[self._cluster]
+        return wanted_services(self._ctx, self._cluster, self._root)
+
+    def _groups(self, seen: Seen) -> list[Group]:
+        return groups_of(self._ctx, self._cluster, seen, seen.managed(self._wanted()))
+
+    def _bind(self, wanted: Collection[Consumer] | None = None, *, hosts: Collection[str] = ()) -> Review:
+        """Call :func:`bind`, and forget the volumes that the user has deleted and that no service needs."""
+        now = bind(self._record, wanted, hosts=hosts)
+        gone = {name for name in now.seen.bindings if now.is_deleted(name)}
+        if gone and (gone := gone - {name for one in self._wanted() for name in one.volumes}):
+            self._record.write(dict.fromkeys(gone))
+            self._record.label()
+            return bind(self._record, wanted, hosts=hosts)
+        return now
+
+    def _loses(self, host: str) -> bool:
+        """Return True if this update takes a member out of the swarm."""
+        spec = self._ctx.fleet.hosts.get(host)
+        return host in self._notes.erased or spec is None or spec.cluster != self._cluster
 
     @contextmanager
     def _placed(self, host: str, *, leaving: str = "") -> Iterator[None]:
         """Place the volumes of a host, then run the block with the lock."""
+        ctx, record = self._ctx, self._record
 
         def step() -> Pending | None:
-            seen = bind(self._record, concerned=[host])
-            here = {name for name, one in seen.bindings.items() if one.host == host}
-            groups = groups_of(self._record, seen, self._wanted()) if here else ()
-            placed = (place_group(self._record, one, leaving=leaving) for one in groups if here & {*one.volumes})
-            return next(filter(None, placed), None)
+            now = self._bind(hosts=[host])
+            refuse(ctx, [*dict.fromkeys((*now.doubts_about(host), *roaming(now, host)))])
+            here = {name for name, one in now.seen.bindings.items() if one.host == host}
+            groups = [group for group in (self._groups(now.seen) if here else ()) if here & {*group.volumes}]
+            if leaving:
+                refuse(ctx, [doubt for one in groups for doubt in stranded(record, now, one, leaving=leaving)])
+            if pending := next(filter(None, (place_group(record, now, one, leaving=leaving) for one in groups)), None):
+                return pending
+            if leaving in self._notes.erased:
+                seen = record.look()
+                doubts = erased_data(ctx, host, ctx.access(host), self._root, [seen], leaving=True)
+                if doubts and (busy := [one.host for one in seen.bindings.values() if is_busy(ctx, one.host)]):
+                    return Pending(f"{busy[0]} is being changed, and may have the current copy of a volume")
+                refuse(ctx, doubts)
+            return None
 
         self._notes.waiting.add(host)
         try:
@@ -203,11 +238,10 @@ class ClusterVolumes:
     def _reopen(self, seen: Seen, wanted: Collection[Consumer]) -> None:
         """Let services that are not bound start on hosts with a stale copy, without its data."""
         names = {name for one in wanted for name in (*one.disposable, *(one.volumes if one.obstacle else ()))}
-        for name in sorted(names & {*seen.bindings}):
-            hosts = [host for host in seen.bindings[name].stale if seen.node_of(host)]
-            for host, copy in find_copies(self._ctx, hosts, [name])[name].items():
-                if copy is Copy.STALE:
-                    Volume(self._ctx, host, name).reopen()
+        census = take_census(self._ctx, [node.host for node in seen.nodes] if names else ())
+        for host, stock in census.stocks.items():
+            for name in sorted(names & stock.closed) if stock.running else ():
+                Volume(self._ctx, host, name).reopen()
 
     def _remember(self, *, ask_hosts: bool = False) -> Known:
         place = self._ctx.fleet, self._cluster, self._root

@@ -44,6 +44,7 @@ MODULES = (
     "metalswarm.deployment.deploy",
     "metalswarm.deployment.changed",
     "metalswarm.deployment.drift",
+    "metalswarm.volumes.guard",
     "metalswarm.volumes.update",
 )
 

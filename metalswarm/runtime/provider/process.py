@@ -10,7 +10,7 @@ import os
 import threading
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from metalswarm.context import Context
     from metalswarm.machine.records import HostRecords
     from metalswarm.pki.authority import Authority
+    from metalswarm.settings.access import Access
 
 __all__ = ["ProviderProcess", "process"]
 
@@ -148,7 +149,7 @@ class ProviderProcess:
                     record=self._record,
                 )
                 credentials = Credentials.from_config(self._config, os.environ)
-                self._ctx = Context.open(
+                opened = Context.open(
                     fleet,
                     credentials,
                     run,
@@ -158,6 +159,7 @@ class ProviderProcess:
                     folder=Path.cwd(),
                     known_guid=partial(self._known_guid, owner),
                 )
+                self._ctx = replace(opened, before_erase=self._before_erase)
                 self.session.at_exit(self._ctx.close)
                 serving = [one.name for one in fleet.hosts.values() if one.power == "on" and not (one.hold or one.lost)]
                 self._ctx.slots.trials.resume(fleet.data(Path.cwd()).records / "unchecked", serving)
@@ -257,6 +259,13 @@ class ProviderProcess:
     def learn_guid(self, host: str, guid: str) -> None:
         """Store the GUID of a host's BMC that this run has accepted. It takes the place of the one in the state."""
         self._guids[host] = guid
+
+    def _before_erase(self, ctx: Context, host: str, access: Access | None) -> None:
+        from metalswarm.volumes.guard import before_erase
+
+        # `on_destroy: reinstall` asks for exactly this, and the volumes have nowhere to go.
+        if self.leaving(host) is not DeleteReason.DESTROYED:
+            before_erase(ctx, host, access, Path.cwd())
 
     def _known_guid(self, owner: str, host: str) -> str:
         from metalswarm.runtime.command.saved_state import read_state

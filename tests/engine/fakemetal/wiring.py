@@ -23,6 +23,7 @@ import metalswarm.swarm.gates
 import metalswarm.swarm.join
 import metalswarm.swarm.leave
 import metalswarm.swarm.maintain
+import metalswarm.volumes.guard
 import metalswarm.volumes.update
 from metalswarm.context import Context
 from metalswarm.locks import at_once
@@ -50,6 +51,7 @@ metalswarm.rollout.rolling.rolling = lambda ctx, host, access, layer: nullcontex
 metalswarm.rollout.reboot.ensure_rebooted = lambda *given, **named: None
 metalswarm.rollout.rolling.ReachableManagers.open = lambda self, swarm: nullcontext(None)
 metalswarm.swarm.drain.refuse_needed_host = lambda ctx, name, host: None
+metalswarm.volumes.guard.before_erase = create_autospec(metalswarm.volumes.guard.before_erase)
 metalswarm.volumes.update.ClusterVolumes = create_autospec(metalswarm.volumes.update.ClusterVolumes)
 metalswarm.swarm.contents.observe_contents = cluster.observe_contents
 metalswarm.consul.formed.wait_formed = cluster.await_consul

@@ -2,29 +2,52 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from metalswarm.cli.status import _print
-from metalswarm.compose.volumes import Consumer
+from metalswarm.compose.volumes import Consumer, with_volumes
+from metalswarm.settings.limits import Limits
 from metalswarm.status.report import FleetStatus
 from metalswarm.status.volumes import compare_volumes
+from metalswarm.volumes.doubts import Doubt
+from metalswarm.volumes.locate import Evidence, locate
 from metalswarm.volumes.observe import Seen
-from metalswarm.volumes.spec import Binding, Copy
+from metalswarm.volumes.review import Review
+from metalswarm.volumes.spec import Binding, Group
+from tests.unit.volumes.census_text import census_of
+
+DB = Consumer("db", volumes=("data",), written=("data",))
+BOUND = Binding("n1", copy="b")
 
 
 @pytest.mark.parametrize(
-    ("target", "n1", "n2", "row", "good"),
+    ("binding", "constrained", "copies", "row", "good"),
     [
-        ("", Copy.DATA, Copy.STALE, "bound n2", True),
-        ("", Copy.DATA, Copy.UNKNOWN, "bound n2", True),
-        ("", Copy.DATA, Copy.ABSENT, "bound -", True),
-        ("n2", Copy.DATA, Copy.STALE, "moving n2", False),
-        ("", Copy.STALE, Copy.ABSENT, "missing -", False),
+        (BOUND, True, "data:ab stale:a", "n1 db bound n2", True),
+        (BOUND, True, "data:ab silent", "n1 db bound -", True),
+        (BOUND, True, "data:ab absent", "n1 db bound -", True),
+        (Binding("n1", stale=("n2",)), True, "data stale", "n1 db bound n2", True),
+        (BOUND, True, "silent stale:a", "n1 db unknown n2", True),
+        (replace(BOUND, target="n2"), True, "data:ab incoming", "n1 db moving n2", False),
+        (BOUND, True, "stale:ab absent", "n1 db missing n1", False),
+        (BOUND, True, "absent absent", "n1 db missing -", False),
+        (BOUND, True, "data:ab data", "n1, n2 db diverged -", False),
+        (BOUND, True, "data absent", "n1 db not bound yet -", False),
+        (BOUND, False, "data:ab absent", "n1 db not bound yet -", False),
+        (None, False, "data absent", "n1 db not bound yet -", False),
     ],
 )
-def test_a_volume_is_shown_with_its_host_and_stale_copies(target, n1, n2, row, good, capsys):
-    seen = Seen({"data": Binding("n1", stale=("n2",), target=target)}, (), {}, [Consumer("db", volumes=("data",))], ())
-    found = FleetStatus({}, volumes=tuple(compare_volumes("blue", seen, {"data": {"n1": n1, "n2": n2}}, {})))
+def test_a_volume_is_shown_with_its_host_and_stale_copies(binding, constrained, copies, row, good, capsys):
+    placement = {"Constraints": with_volumes((), ["data"] if constrained else [])}
+    spec = {"Name": "db", "Mode": {"Replicated": {"Replicas": 1}}, "TaskTemplate": {"Placement": placement}}
+    seen = Seen({"data": binding} if binding else {}, (), {"db": {"ID": "1", "Spec": spec}}, [DB], ())
+    census = census_of(copies)
+    answer = {"data": locate(Evidence("data", binding, ("n1", "n2")), census, Limits())}
+    answers = ({}, answer) if isinstance(answer["data"], Doubt) else (answer, {})
+    now = Review(seen, census, [Group(("data",), (DB,))], *answers)
+    found = FleetStatus({}, volumes=tuple(compare_volumes("blue", now)))
     _print(found)
-    assert f"data blue n1 db {row}" in " ".join(capsys.readouterr().out.split())
+    assert f"data blue {row}" in " ".join(capsys.readouterr().out.split())
     assert found.good is good

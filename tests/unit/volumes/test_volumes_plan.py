@@ -1,4 +1,4 @@
-"""Which volumes are bound, where their current copy is, and which host gets them."""
+"""Which volumes are bound, and which host gets them."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ import pytest
 from metalswarm.compose.volumes import Consumer, consumers_in, with_volumes
 from metalswarm.swarm.placement import NodeCandidate, Service, only_here
 from metalswarm.volumes.observe import consumer_of
-from metalswarm.volumes.plan import Doubt, choose_hosts, find_groups, locate, locate_outside, unbound_data
-from metalswarm.volumes.spec import Binding, Copy, Group, Host
+from metalswarm.volumes.plan import choose_hosts, find_groups, unbound_data
+from metalswarm.volumes.spec import Binding, Group, Host
 
 DB = Consumer("db", volumes=("data",), written=("data",))
 NAMED = {"type": "volume", "source": "data", "target": "/data"}
@@ -37,6 +37,9 @@ HOSTS = N1, N2, N3 = [Host(node.host, node, takes=True) for node in NODES]
         ({"type": "bind", "source": "/srv"}, {}, {}, "", "bind mount /srv"),
         ({"type": "bind", "source": "/srv", "read_only": True}, {}, {}, "", ""),
         ({"type": "bind", "source": "/var/run/docker.sock"}, {}, {}, "", ""),
+        ({"type": "bind", "source": "/srv/agent.sock"}, {}, {}, "", ""),
+        ({"type": "bind", "source": "/lib/modules"}, {}, {}, "", ""),
+        ({"type": "bind", "source": "/srv"}, {}, {"labels": {"metalswarm.pinned": "true"}}, "shop_db.pinned", ""),
     ],
 )
 def test_a_mount_is_bound_or_warned_of_or_needs_nothing(mount, volume, deploy, bound, warning):
@@ -48,9 +51,9 @@ def test_a_mount_is_bound_or_warned_of_or_needs_nothing(mount, volume, deploy, b
     assert "".join(unbound_data(db, volumes)).replace(" of service shop_db", "") == warning
 
 
-def test_a_service_that_was_deployed_by_hand_is_not_bound():
+def test_a_service_that_was_deployed_by_hand_is_not_bound_by_a_deployment():
     template = {"ContainerSpec": {"Mounts": [{"Type": "volume", "Source": "data"}]}}
-    db = consumer_of({"ID": "1", "Spec": {"Name": "db", "TaskTemplate": template}}, "shop/prod")
+    db = consumer_of({"ID": "1", "Spec": {"Name": "db", "TaskTemplate": template}}, by_hand=True)
     assert not find_groups([db], (), HOSTS)
     assert [*unbound_data(db, ())] == ["volume data of service db (deployed by hand)"]
 
@@ -67,28 +70,6 @@ def test_services_that_are_pinned_apart_keep_their_own_volumes():
     pinned = [replace(DB, name=host, constraints=(f"node.hostname == {host}",)) for host in ("n1", "n2")]
     assert not find_groups(pinned, (), HOSTS)
     assert find_groups(pinned, ["data"], HOSTS), "a bound volume is not split"
-
-
-@pytest.mark.parametrize(
-    ("binding", "copies", "used", "abandon", "found"),
-    [
-        (None, "absent empty stale", "", "", None),
-        (None, "data data unknown", "n2", "", "n2"),
-        (None, "stale data absent", "n1", "", "n2"),
-        (None, "data data absent", "", "", "has different copies on n1, n2"),
-        (None, "data data data", "n1 n3", "", "has different copies on n1, n3"),
-        (None, "data data absent", "", "n1/data", "n2"),
-        (None, "data unknown absent", "", "", "may be on n2, whose Docker Engine does not answer"),
-        (Binding("n1"), "absent data absent", "", "", "is no longer on n1"),
-        (Binding("n1"), "absent data absent", "", "n1/data", None),
-        (Binding("n1", stale=("n2",)), "stale data data", "", "", "n3"),
-        (Binding("n1", stale=("n2",)), "stale data unknown", "", "", "is no longer on n1"),
-    ],
-)
-def test_the_current_copy_is_never_guessed(binding, copies, used, abandon, found):
-    states = {f"n{at}": Copy(state) for at, state in enumerate(copies.split(), 1)}
-    answer = locate("data", binding, states, used.split(), abandon.split())
-    assert (answer.why if isinstance(answer, Doubt) else answer) == found
 
 
 def chosen(*hosts, db=DB, leaving="n1"):
@@ -113,9 +94,3 @@ def test_no_volume_moves_to_a_host_without_room_for_its_service(need):
 def test_a_binding_does_not_count_as_a_placement_that_needs_the_host():
     home = replace(NODES[0], labels={"metalswarm.volume.data": "here"})
     assert not only_here([Service("1", "db", 1, with_volumes((), ["data"]))], [home, NODES[1]], "n1")
-
-
-def test_a_member_outside_the_swarm_that_may_have_a_volume_is_a_doubt_until_it_is_given_up():
-    copies = {"n1": Copy.ABSENT, "n2": Copy.DATA, "n3": Copy.UNKNOWN, "n4": Copy.STALE}
-    assert locate_outside("data", copies, ()).others == ("n2", "n3")
-    assert locate_outside("data", copies, ["n2/data", "n3/data"]) is None

@@ -1,0 +1,113 @@
+"""`metalswarm volume` lists the copies of volumes on all hosts, and deletes outdated ones."""
+
+from __future__ import annotations
+
+import json
+import sys
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+from rich.console import Console
+from rich.table import Table
+
+from metalswarm.cli.interrupt import begin_run
+from metalswarm.errors import InputError, PlanRefused
+from metalswarm.settings.requirements import spell_size
+
+if TYPE_CHECKING:
+    from metalswarm.context import Context
+    from metalswarm.volumes.listing import Listing
+
+__all__ = ["app"]
+
+app = typer.Typer(no_args_is_help=True, help="List the copies of volumes, and delete outdated ones.")
+
+_Volumes = Annotated[list[str] | None, typer.Argument(metavar="VOLUME", help="Names in Docker; default: all.")]
+_Stack = Annotated[str | None, typer.Option(help="Stack; default: the selected one.")]
+
+
+@app.command()
+def ls(
+    volumes: _Volumes = None,
+    as_json: Annotated[bool, typer.Option("--json", help="Print one JSON document.")] = False,
+    stack: _Stack = None,
+) -> None:
+    """List every copy of every named volume, with its host, size and last write.
+
+    Exit code 1: a host or a cluster was not asked or has not answered, so the list may be incomplete.
+    """
+    with _listed(stack, volumes or ()) as (_, listing):
+        rows = [one.to_dict() for one in listing.copies]
+    if as_json:
+        typer.echo(json.dumps({"copies": rows, "gaps": listing.gaps}, indent=2))
+    else:
+        keys = ("volume", "cluster", "host", "directory", "state", "bytes", "last_write", "from")
+        table = Table("volume", "cluster", "host", "directory", "state", "size", "last write", "from", box=None)
+        table.pad_edge = False
+        for row in rows:
+            row["bytes"] = row["bytes"] is not None and spell_size(row["bytes"])
+            table.add_row(*(str(row[key] or "-") for key in keys))
+        Console(width=None if sys.stdout.isatty() else 200, highlight=False, markup=False).print(table)
+    _end(listing)
+
+
+@app.command()
+def prune(
+    volumes: _Volumes = None,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only list the copies that would be deleted.")] = False,
+    stack: _Stack = None,
+) -> None:
+    """Delete the copies that are proved to be outdated, and the remains of interrupted moves.
+
+    Exit code 1: a host or a cluster was not asked or has not answered, so more copies may be outdated.
+    """
+    from metalswarm.local_files import is_locked
+    from metalswarm.project.stack import project_folder
+    from metalswarm.volumes.census_spec import DATA
+    from metalswarm.volumes.listing import prune as delete
+
+    with _listed(stack, volumes or ()) as (ctx, listing):
+        if is_locked(ctx.fleet.data(project_folder()).lock):
+            raise PlanRefused("no copy is deleted while an update runs", next_step="run `metalswarm status --watch`")
+        outdated = [one for one in listing.copies if one.prunable]
+        for one in outdated if dry_run else delete(ctx, outdated):
+            what = f"{one.copy.volume}/{one.copy.directory} ({one.usage or one.state})"
+            typer.echo(f"{one.copy.host}: {'would delete' if dry_run else 'deleted'} {what}")
+    if not outdated:
+        typer.echo("no copy is proved to be outdated")
+    for one in listing.copies:
+        if one.copy.kind is not DATA and not one.prunable:
+            typer.echo(
+                f"{one.copy.host}: kept {one.copy.volume}/{one.copy.directory}, which is not proved to be outdated"
+            )
+    _end(listing)
+
+
+@contextmanager
+def _listed(stack: str | None, volumes: Collection[str]) -> Iterator[tuple[Context, Listing]]:
+    """Ask the hosts.
+
+    :raises InputError: all have answered, and none has one of the volumes.
+    """
+    from metalswarm.project.stack import Stack, open_context, open_stack
+    from metalswarm.volumes.listing import list_copies
+
+    run = begin_run()
+    fleet, credentials = open_stack(stack)
+    with open_context(fleet, credentials, run, Stack(stack)) as ctx:
+        listing = list_copies(ctx, volumes)
+        unknown = sorted({*volumes} - {one.copy.volume for one in listing.copies})
+        if unknown and not listing.gaps:
+            raise InputError(
+                [f"VOLUME = {one}: is on no host; allowed: a name in `metalswarm volume ls`" for one in unknown]
+            )
+        yield ctx, listing
+
+
+def _end(listing: Listing) -> None:
+    for line in listing.gaps:
+        typer.echo(line, err=True)
+    if listing.gaps:
+        raise typer.Exit(1)

@@ -1,0 +1,92 @@
+"""Lines of a preview about services that may start empty, and about bindings."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from metalswarm.actions import Action, Line, Verb
+from metalswarm.compose.changes import Plans, StacksUpdate
+from metalswarm.compose.volumes import Consumer, is_pin
+from metalswarm.settings.codec import decode
+from metalswarm.settings.limits import Limits
+from metalswarm.settings.spec import Fleet
+from metalswarm.volumes.known import Known
+
+__all__ = ["consumers_of", "describe_binding", "describe_limits", "describe_new_volumes", "remind_of_limits"]
+
+
+def consumers_of(plans: Plans) -> list[Consumer]:
+    return [decode(Consumer, one) for plan in plans.values() for one in plan.get("data", ())]
+
+
+def _writers(plans: Plans) -> dict[str, Consumer]:
+    return {name: one for one in consumers_of(plans) if not one.obstacle for name in one.written if not is_pin(name)}
+
+
+def describe_new_volumes(
+    fleet: Fleet, stacks: Mapping[str, StacksUpdate], known: Mapping[str, Known]
+) -> Iterator[Line]:
+    """Name each volume that a cluster's services did not use before, and the data that they may expect in it.
+
+    :param stacks, known: by the id of each cluster.
+    """
+    for id_, cluster in fleet.clusters.items():
+        update, own = stacks[id_], known.get(id_, Known())
+        before, now = _writers(update.last), _writers(update.now)
+        used = {name for one in consumers_of(update.last) for name in one.volumes}
+        # Release 0.2 has not stored the mounts of its services.
+        used |= {name for plan in update.last.values() if "data" not in plan for name in plan.get("volumes", ())}
+        wanted = {name for one in consumers_of(update.now) for name in one.volumes}
+        unused = sorted(name for name in {*before, *own.hosts} - wanted if not is_pin(name))
+        for name in sorted(now.keys() - used):
+            what = f"{cluster.name}: service {now[name].name}"
+            if name in own.hosts:
+                yield Line(f"{what} gets its volume {name} on {own.hosts[name]}, or STARTS EMPTY if that was deleted")
+                continue
+            hints = []
+            if same := [old for old in unused if old in before and before[old].name == now[name].name] or unused:
+                names = " or ".join(f"`name: {old}`" for old in same)
+                hints.append(f"To keep the data of {', '.join(same)}, set {names} for the volume in the Compose file")
+            for other, spec in fleet.clusters.items():
+                if other != id_ and name in {*_writers(stacks[other].last), *known.get(other, Known()).hosts}:
+                    hints.append(f"The data of {name} in {spec.name} does not move to another cluster")
+            text = f"{what} {'STARTS EMPTY' if hints else 'starts empty'}, unless a host has its volume {name} already"
+            yield Line(". ".join((text, *hints)))
+        if (update.last or own.hosts) and any(update.now[stack].get("mounts") for stack in update.changed):
+            yield Line(f"{cluster.name}: a service STARTS EMPTY if its volume or its stack has a new name")
+
+
+def describe_binding(outputs: Mapping[str, Any], plans: Plans) -> Iterator[Line]:
+    """Describe what an update has to do about the bindings of a cluster, although its files may be the same.
+
+    :param outputs: of `DockerStacks`.
+    """
+    unsettled = outputs.get("unsettled") or {}
+    if not isinstance(unsettled, Mapping):  # release 0.3 stored only the names
+        unsettled = {name: f"volume {name} is bound to its current copy again" for name in unsettled}
+    yield from map(Line, unsettled.values())
+    has_volumes = any(one.is_bindable for one in consumers_of(plans)) or any(
+        one.get("mounts") for one in plans.values()
+    )
+    if has_volumes and not outputs.get("marked"):
+        yield Line("services are bound to the hosts that have their volumes, without a restart")
+
+
+def remind_of_limits(limits: Limits) -> str:
+    """Return the reminder of consent that is still in the settings; empty without any."""
+    if not (entries := [*limits.abandon, *limits.fall_back]):
+        return ""
+    keys = [f"`limits.{key}`" for key in ("abandon", "fall_back") if getattr(limits, key)]
+    return f"{', '.join(entries)}: remove {' and '.join(keys)} from the stack file once the update is done"
+
+
+def describe_limits(fleet: Fleet) -> Iterator[Line]:
+    """Name the data that an update may give up, whatever it finds on the hosts."""
+    if volumes := {entry.partition("/")[2] for entry in (*fleet.limits.abandon, *fleet.limits.fall_back)}:
+        may = [Action(Verb.GIVE_UP_VOLUME, id_, name) for id_ in fleet.clusters for name in volumes]
+        yield Line(
+            f"{remind_of_limits(fleet.limits)}. Until then, this data MAY BE GIVEN UP if it is missing, differs from "
+            "another copy or cannot move, and its services then restart, empty or with another copy",
+            may=[*may, *(Action(Verb.OUTAGE, id_, "*") for id_ in fleet.clusters)],
+        )

@@ -1,0 +1,54 @@
+"""The census of the copies of all volumes, taken from the hosts themselves."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from concurrent.futures import ThreadPoolExecutor
+from typing import TypeVar
+
+from metalswarm.context import Context
+from metalswarm.errors import HostError
+from metalswarm.volumes.census_spec import Census, Copy, Stock, Usage
+from metalswarm.volumes.copies import Volume, off_limits, read_stock
+
+__all__ = ["in_parallel", "measure_copies", "take_census"]
+
+A = TypeVar("A")
+T = TypeVar("T")
+
+_AT_ONCE = 32
+
+
+def in_parallel(call: Callable[[A], T], items: Collection[A]) -> dict[A, T]:
+    with ThreadPoolExecutor(_AT_ONCE) as pool:
+        return dict(zip(items, pool.map(call, items), strict=True))
+
+
+def take_census(ctx: Context, hosts: Collection[str]) -> Census:
+    """Ask hosts for their volumes. Those on hold or lost are not contacted."""
+
+    def ask(host: str) -> Stock | str:
+        try:
+            return off_limits(ctx, host) or read_stock(ctx, ctx.access(host))
+        except HostError as error:
+            ctx.run.progress(f"{host}: cannot list its volumes ({error.brief})")
+            return "unreachable"
+
+    answers = in_parallel(ask, sorted({*hosts}))
+    return Census(
+        {host: one for host, one in answers.items() if isinstance(one, Stock)},
+        {host: one for host, one in answers.items() if isinstance(one, str)},
+    )
+
+
+def measure_copies(ctx: Context, copies: Collection[Copy]) -> dict[Copy, Usage]:
+    """Read size and last write, which takes as long as `du`. A copy that cannot be measured is left out."""
+
+    def measure(copy: Copy) -> Usage | None:
+        try:
+            return Volume(ctx, copy.host, copy.volume).measure(copy.directory)
+        except HostError as error:
+            ctx.run.progress(f"{copy.host}: cannot measure volume {copy.volume} ({error.brief})")
+            return None
+
+    return {copy: usage for copy, usage in in_parallel(measure, copies).items() if usage}

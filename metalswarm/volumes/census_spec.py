@@ -1,0 +1,152 @@
+"""Copies of volumes as their hosts report them, and the marker that says where each copy came from."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from enum import StrEnum
+from functools import cached_property
+
+from metalswarm.settings.requirements import spell_size
+
+__all__ = ["DATA", "Census", "Copy", "Kind", "Marker", "Stock", "Usage"]
+
+
+class Kind(StrEnum):
+    """Name of a copy's directory, up to the first hyphen. Docker mounts only `_data`."""
+
+    DATA = "_data"
+    INCOMING = "incoming"  # a move writes it
+    STALE = "stale"  # a move has left it behind
+    ABANDONED = "abandoned"  # given up by `limits.abandon`
+    KEPT = "kept"  # of unknown origin, and was in the way
+
+
+DATA = Kind.DATA
+
+
+@dataclass(frozen=True)
+class Marker:
+    """Identity of a copy, in a file beside its directory.
+
+    :ivar lineage: IDs of the copies that it came from, then its own. The first one identifies the data.
+    :ivar origin: host from which the last move brought it.
+    """
+
+    lineage: tuple[str, ...] = ()
+    origin: str = ""
+
+    @property
+    def id(self) -> str:
+        return self.lineage[-1]
+
+    def successor(self, origin: str = "") -> Marker:
+        """Return the marker of a copy that starts with all data of this one. That of `Marker()` is new data."""
+        return Marker((*self.lineage, secrets.token_hex(6)), origin or self.origin)
+
+
+@dataclass(frozen=True)
+class Usage:
+    """Bytes of a copy on the disk, and its last write in seconds since 1970."""
+
+    size: int
+    written: int
+
+    @property
+    def time(self) -> str:
+        return f"{datetime.fromtimestamp(self.written, UTC):%Y-%m-%d %H:%M:%S} UTC"
+
+    def __str__(self) -> str:
+        return f"{spell_size(self.size)}, last write {self.time}"
+
+
+@dataclass(frozen=True)
+class Copy:
+    """A directory with the data of a volume.
+
+    :ivar filled: the directory is not empty.
+    :ivar marker: None if the copy was made by Docker, by hand, or by release 0.3.
+    """
+
+    host: str
+    volume: str
+    directory: str = DATA
+    filled: bool = True
+    marker: Marker | None = None
+
+    @property
+    def kind(self) -> Kind:
+        return Kind(self.directory.partition("-")[0])
+
+    @property
+    def id(self) -> str:
+        return self.marker.id if self.marker else ""
+
+    def comes_from(self, id_: str) -> bool:
+        """Return True if this is the copy with that ID, or has started with all of its data."""
+        return self.marker is not None and id_ in self.marker.lineage
+
+
+@dataclass(frozen=True)
+class Stock:
+    """The named volumes of one host.
+
+    :ivar remote: those with another driver or with mount options, whose data is not in Docker's directory.
+    :ivar running: its Docker Engine answers.
+    :ivar in_swarm: its engine has not left its swarm.
+    :ivar closed: volumes without `_data`, with which no container starts.
+    """
+
+    copies: tuple[Copy, ...] = ()
+    remote: frozenset[str] = frozenset()
+    running: bool = True
+    in_swarm: bool = False
+    closed: frozenset[str] = frozenset()
+
+
+@dataclass(frozen=True)
+class Census:
+    """Answers of hosts.
+
+    :ivar stocks: by host. Nothing is known about any other host.
+    :ivar silent: why a host has not answered.
+    """
+
+    stocks: Mapping[str, Stock] = field(default_factory=dict)
+    silent: Mapping[str, str] = field(default_factory=dict)
+
+    @property
+    def volumes(self) -> list[str]:
+        return sorted(self._copies)
+
+    def copies(self, volume: str, *kinds: Kind) -> list[Copy]:
+        """Return the copies of a volume, by host; default: all kinds."""
+        return [one for one in self._copies.get(volume, ()) if not kinds or one.kind in kinds]
+
+    def usable(self, volume: str, host: str) -> Copy | None:
+        """Return the copy that containers on a host mount."""
+        return next((one for one in self.copies(volume, DATA) if one.host == host), None)
+
+    def is_remote(self, volume: str, hosts: Collection[str]) -> bool:
+        return any(volume in self.stocks[host].remote for host in hosts if host in self.stocks)
+
+    def is_running(self, host: str) -> bool:
+        return host in self.stocks and self.stocks[host].running
+
+    def superseding(self, copy: Copy) -> Copy | None:
+        """Return the copy that proves another one to be outdated.
+
+        A move renames its source before the target can be used, so a stale copy has no write that its successors lack.
+        """
+        usable = (one for one in self.copies(copy.volume, DATA) if one.filled or not copy.filled)
+        return next((one for one in usable if copy.kind is Kind.STALE and one.comes_from(copy.id)), None)
+
+    @cached_property
+    def _copies(self) -> dict[str, list[Copy]]:
+        found: dict[str, list[Copy]] = {}
+        for host in sorted(self.stocks):
+            for copy in self.stocks[host].copies:
+                found.setdefault(copy.volume, []).append(copy)
+        return found

@@ -1,0 +1,117 @@
+"""The guard before each drain, departure and erase of a host. It asks the host and the live swarm, never the state."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from pathlib import Path
+
+from metalswarm.compose.volumes import Consumer
+from metalswarm.context import Context
+from metalswarm.errors import SILENT, ClusterError, HostError
+from metalswarm.machine.observe import is_off
+from metalswarm.settings.access import Access
+from metalswarm.settings.spec import PowerState
+from metalswarm.swarm.managers import ReachableManagers
+from metalswarm.volumes.binding import bind, volumes_lock
+from metalswarm.volumes.census import take_census
+from metalswarm.volumes.census_spec import Census, Kind
+from metalswarm.volumes.copies import off_limits, read_stock
+from metalswarm.volumes.doubts import Doubt
+from metalswarm.volumes.hosts import RunNotes, wanted_services
+from metalswarm.volumes.observe import Seen, observe
+from metalswarm.volumes.record import Record
+from metalswarm.volumes.review import Review, groups_of, refuse
+from metalswarm.volumes.risks import Erasure, at_risk
+
+__all__ = ["before_drain", "before_erase", "erased_data", "roaming"]
+
+
+def before_drain(ctx: Context, cluster: str, host: str, swarm: str | None) -> None:
+    """Make the services with data on a host wait for it, whoever has deployed them. Waits for a move in progress.
+
+    :param swarm: ID of the host's swarm.
+    :raises PlanRefused: such a service cannot be bound, because its volume has several copies.
+    """
+    if cluster not in ctx.fleet.clusters:
+        return
+    with volumes_lock(ctx, cluster, host):
+        record = Record(ctx, cluster, swarm, (host,))
+        seen = record.look()
+        groups = groups_of(ctx, cluster, seen, seen.managed(None, [host]))
+        # Most hosts have no such service. A census for each of them would take quadratic time.
+        if any(host in seen.used_on([one.name]) for group in groups for one in group.consumers):
+            refuse(ctx, roaming(bind(record, hosts=[host]), host))
+
+
+def roaming(now: Review, host: str) -> list[Doubt]:
+    """Return the doubts that keep services on a host from being bound. A drain would start those elsewhere."""
+    seen, doubts = now.seen, []
+    for group in now.groups:
+        for name in group.volumes:
+            free = {one for one in seen.unconstrained(group, name) if host in seen.running_on(one)}
+            if free and name in now.doubts:
+                doubts.append(now.doubts[name])
+            elif free & seen.writers_of(name) and name not in seen.bindings:
+                why = f"cannot be bound, because the Docker Engine of {host} does not answer"
+                cure = "run `pulumi up --refresh`, which starts it"
+                doubts.append(Doubt(why, cure, (host,), (), what=group.describe([name])))
+    return doubts
+
+
+def before_erase(ctx: Context, host: str, access: Access | None, root: Path) -> None:
+    """Refuse to install a host that has data which no other host has.
+
+    :param access: None if the host is off or silent. Then only the swarms can be asked.
+    :param root: the project's folder.
+    :raises PlanRefused: `limits.abandon` does not name that data.
+    """
+    if host not in ctx.shared(RunNotes).cleared:
+        refuse(ctx, erased_data(ctx, host, access, root, _swarms(ctx)))
+
+
+def erased_data(
+    ctx: Context, host: str, access: Access | None, root: Path, swarms: Collection[Seen], *, leaving: bool = False
+) -> list[Doubt]:
+    """Return the data that an installation of a host would destroy.
+
+    :param swarms: those of the settings that answer.
+    :param leaving: the host is about to leave its swarm, and the preview has named the data that does not move.
+    """
+    census = Census()
+    if access and not off_limits(ctx, host):
+        try:
+            census = Census({host: read_stock(ctx, access)})
+        except HostError as error:
+            if error.fault not in SILENT:
+                raise
+    stock = census.stocks.get(host)
+    if stock and any(one.kind in (Kind.STALE, Kind.INCOMING) for one in stock.copies):
+        others = [name for name, one in ctx.fleet.hosts.items() if one.cluster and one.power is PowerState.ON]
+        census = Census({**take_census(ctx, {*others} - {host}).stocks, host: stock})
+    wanted = _wanted(ctx, root) if stock and stock.copies else []
+    return at_risk(Erasure(host, census, swarms, wanted, leaving), ctx.fleet)
+
+
+def _wanted(ctx: Context, root: Path) -> list[Consumer] | None:
+    """Return the services of all Compose files; None if only a manager can read them, and none answers."""
+    try:
+        return [one for cluster in ctx.fleet.clusters for one in wanted_services(ctx, cluster, root)]
+    except ClusterError:
+        return None
+
+
+def _swarms(ctx: Context) -> list[Seen]:
+    """Ask the managers of each cluster. One that is silent is not asked again for the other hosts of this run."""
+    notes, found = ctx.shared(RunNotes), []
+    for name, cluster in ctx.fleet.clusters.items():
+        with volumes_lock(ctx, name):
+            if name in notes.silent:
+                continue
+            managers = (ctx.fleet.hosts[one] for one in cluster.managers)
+            running = tuple(one.name for one in managers if not (one.hold or (one.bmc and is_off(ctx, one.bmc))))
+            with ReachableManagers(ctx, "", peers=running).open(None) as answer:
+                if answer:
+                    found.append(observe(answer[0], ctx.fleet, name))
+                else:
+                    notes.silent.add(name)
+    return found

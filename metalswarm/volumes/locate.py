@@ -1,0 +1,179 @@
+"""Decision about the current copy of a volume, from the answers of the hosts. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass
+
+from metalswarm.settings.limits import Limits
+from metalswarm.volumes.census_spec import DATA, Census, Copy, Kind
+from metalswarm.volumes.doubts import Choice, Doubt, entries, give_up, is_abandoned
+from metalswarm.volumes.spec import Binding
+
+__all__ = ["Evidence", "Found", "fall_back_choices", "locate", "older_copies"]
+
+
+@dataclass(frozen=True)
+class Evidence:
+    """What the swarm and the settings know about a volume.
+
+    :ivar nodes: hosts that are in the swarm.
+    :ivar running: hosts on which a service writes it now.
+    :ivar history: hosts on which the swarm remembers a task of such a service.
+    :ivar possible: hosts that may have it, although nothing points to them.
+    :ivar shared: services that are not bound have volumes of this name on other hosts.
+    :ivar rejoined: the host of its binding has another node now, so it may have been reinstalled.
+    """
+
+    volume: str
+    binding: Binding | None = None
+    nodes: Collection[str] = ()
+    running: Collection[str] = ()
+    history: Collection[str] = ()
+    possible: Collection[str] = ()
+    shared: bool = False
+    rejoined: bool = False
+
+
+@dataclass(frozen=True)
+class Found:
+    """The host of a volume.
+
+    :ivar copy: the current one, or an older one that replaces it. None if the host is silent or has none.
+    :ivar given_up: hosts whose copy is set aside.
+    :ivar lost: the current data is gone, and the settings give it up.
+    """
+
+    host: str
+    copy: Copy | None = None
+    given_up: tuple[str, ...] = ()
+    lost: bool = False
+
+
+def older_copies(census: Census, volume: str) -> list[Copy]:
+    """Return the latest complete copy on each host that no container can mount."""
+    found = [one for one in census.copies(volume, Kind.STALE, Kind.KEPT) if one.filled]
+    found.sort(key=lambda one: (len(one.marker.lineage) if one.marker else 0, one.directory == "stale", one.directory))
+    return sorted({one.host: one for one in found}.values(), key=lambda one: one.host)
+
+
+def fall_back_choices(volume: str, older: Collection[Copy], abandoned: Collection[str]) -> list[Choice]:
+    return [
+        Choice(f"continue with the older copy on {one.host}", entries(abandoned, [volume]), (f"{one.host}/{volume}",))
+        for one in older
+    ]
+
+
+def locate(known: Evidence, census: Census, limits: Limits) -> Found | Doubt | None:
+    """Return the host with the current copy; None if the volume has never had data, or has no binding to keep."""
+    name, binding = known.volume, known.binding
+    claims = {one.host for one in census.copies(name, DATA) if one.filled} | {*known.running}
+    if binding is None:
+        claims |= {host for host in known.history if host not in census.stocks}
+        if known.shared:
+            claims = claims & {*known.running} or claims
+        return _choose(known, census, limits, claims) if claims else _unclaimed(known, census, limits)
+    home, heirs = binding.host, _heirs(name, binding, census)
+    intact = _is_intact(known, binding, census) and not (heirs and home not in census.stocks)
+    dismissed = {*binding.abandoned} - {*known.running} - heirs
+    claims = (set() if known.shared else claims - dismissed - {home}) | heirs | ({home} if intact else set())
+    if not (intact or heirs or is_abandoned(limits.abandon, home, [name])):
+        return _lost(name, census, [home], sorted(claims))
+    if claims:
+        return _choose(known, census, limits, claims, dismissed)
+    return _fall_back(known, census, limits) or Found(home, given_up=tuple(sorted(dismissed)), lost=True)
+
+
+def _heirs(name: str, binding: Binding, census: Census) -> set[str]:
+    """Return the hosts to which the data has moved since the binding, as in a swarm from an older backup."""
+    others = [one for one in census.copies(name, DATA) if one.host != binding.host]
+    if binding.copy:
+        return {one.host for one in others if one.comes_from(binding.copy)}
+    own = census.usable(name, binding.host)
+    moved = any(one.host == binding.host for one in census.copies(name, Kind.STALE)) and not (own and own.filled)
+    return {one.host for one in others if moved and one.filled and one.host not in binding.stale}
+
+
+def _is_intact(known: Evidence, binding: Binding, census: Census) -> bool:
+    """Return False if the host of a binding answers, and no longer has the data."""
+    name, home = known.volume, binding.host
+    if home not in census.stocks or census.is_remote(name, [home]):
+        return True
+    own = census.usable(name, home)
+    if own and (own.filled or own.marker):
+        return True
+    # Release 0.3 left the creation of a volume to its first container, and wrote no marker.
+    moved = any(one.host == home for one in census.copies(name, Kind.STALE))
+    return not (binding.copy or moved or (own is None and (known.rejoined or home in known.history)))
+
+
+def _choose(
+    known: Evidence, census: Census, limits: Limits, claims: set[str], dismissed: Collection[str] = ()
+) -> Found | Doubt | None:
+    name, binding = known.volume, known.binding
+    kept = {host for host in claims if not is_abandoned(limits.abandon, host, [name])}
+    if len(claims) > 1 and len(kept) != 1:
+        return _diverged(name, census, sorted(claims))
+    (host,) = kept or claims
+    if host not in known.nodes and not (binding and binding.host == host):
+        if not (kept or binding):
+            return None
+        why, cure = f"may be on {host}, which is not in the swarm", "run `pulumi up --refresh`, which joins it"
+        return Doubt(why, cure, (host,), (give_up([host], [name]),))
+    if binding is None and host not in census.stocks:
+        return _silent(name, census, [host]) if kept else None
+    return Found(host, census.usable(name, host), tuple(sorted({*claims, *dismissed} - {host})))
+
+
+def _unclaimed(known: Evidence, census: Census, limits: Limits) -> Found | Doubt | None:
+    """Decide on a volume that has no binding, and no data on a host that answers."""
+    name = known.volume
+    kept = [host for host in sorted(known.possible) if not is_abandoned(limits.abandon, host, [name])]
+    if silent := [host for host in kept if host not in census.stocks]:
+        return _silent(name, census, silent)
+    if older := _fall_back(known, census, limits):
+        return older
+    hosts = [one.host for one in older_copies(census, name)]
+    if all(is_abandoned(limits.abandon, host, [name]) for host in hosts):
+        return None
+    return _lost(name, census, hosts, [])
+
+
+def _fall_back(known: Evidence, census: Census, limits: Limits) -> Found | None:
+    older = (one for one in older_copies(census, known.volume) if one.host in known.nodes)
+    copy = next((one for one in older if f"{one.host}/{one.volume}" in limits.fall_back), None)
+    return Found(copy.host, copy, lost=True) if copy else None
+
+
+def _silent(name: str, census: Census, hosts: Collection[str]) -> Doubt:
+    why = f"may be on {', '.join(hosts)}, which does not answer"
+    others = (one.host for one in census.copies(name, DATA) if one.filled)
+    return Doubt(why, "run `pulumi up --refresh`, which starts it", (*hosts, *others), (give_up(hosts, [name]),))
+
+
+def _keep_choices(name: str, hosts: Collection[str], gone: Collection[str] = ()) -> list[Choice]:
+    return [
+        Choice(f"continue with the copy on {host}", entries(sorted({*hosts, *gone} - {host}), [name])) for host in hosts
+    ]
+
+
+def _diverged(name: str, census: Census, hosts: Collection[str]) -> Doubt:
+    copies = tuple(census.usable(name, host) or Copy(host, name) for host in hosts)
+    cure = "compare the copies, and decide which one is current. The others are set aside, not deleted"
+    why = f"has different copies on {', '.join(hosts)}"
+    return Doubt(why, cure, tuple(hosts), tuple(_keep_choices(name, hosts)), copies)
+
+
+def _lost(name: str, census: Census, hosts: Collection[str], rivals: Collection[str]) -> Doubt:
+    """Return the doubt about data that is gone.
+
+    :param hosts: those that had it last.
+    :param rivals: hosts with a usable copy that did not come from it.
+    """
+    older = [] if rivals else older_copies(census, name)
+    choices = _keep_choices(name, rivals, hosts) or [*fall_back_choices(name, older, hosts), give_up(hosts, [name])]
+    copies = (*(census.usable(name, host) or Copy(host, name) for host in rivals), *older)
+    cure = f"restore it on {min(hosts)} from a backup"
+    if silent := sorted(census.silent) if any(one.host in hosts for one in older) else ():
+        cure = f"bring back {', '.join(silent)}, to which it may have moved; or {cure}"
+    return Doubt(f"is no longer on {', '.join(hosts)}", cure, (*hosts, *rivals), tuple(choices), copies, missing=True)

@@ -1,0 +1,132 @@
+"""Comparison of a swarm's records with the census of its hosts, for updates and for `status`. Nothing is changed."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+
+from metalswarm.compose.volumes import VOLUME_LABEL, Consumer
+from metalswarm.context import Context
+from metalswarm.errors import PlanRefused
+from metalswarm.volumes.census import measure_copies, take_census
+from metalswarm.volumes.census_spec import DATA, Census
+from metalswarm.volumes.copies import off_limits
+from metalswarm.volumes.doubts import Doubt, refusal
+from metalswarm.volumes.hosts import RunNotes, list_hosts
+from metalswarm.volumes.locate import Evidence, Found, locate
+from metalswarm.volumes.observe import Seen
+from metalswarm.volumes.plan import find_groups
+from metalswarm.volumes.spec import Group, Host
+
+__all__ = ["Review", "explain", "groups_of", "refuse", "review"]
+
+
+@dataclass(frozen=True)
+class Review:
+    """The volumes of a cluster at one moment.
+
+    :ivar groups: of the volumes that are bound, or have to be.
+    :ivar found, doubts: by volume. One that is in neither has no data yet.
+    """
+
+    seen: Seen
+    census: Census
+    groups: Sequence[Group]
+    found: Mapping[str, Found]
+    doubts: Mapping[str, Doubt]
+
+    def group_of(self, volume: str) -> Group:
+        return next(group for group in self.groups if volume in group.volumes)
+
+    def doubts_about(self, host: str) -> list[Doubt]:
+        return [one for one in self.doubts.values() if host in one.hosts]
+
+    def is_deleted(self, volume: str) -> bool:
+        """Return True if a bound volume has no service any more, and the hosts have nothing of it."""
+        binding = self.seen.bindings.get(volume)
+        if not binding or binding.host not in self.census.stocks or binding.is_moving:
+            return False
+        is_used = any(volume in one.volumes for one in self.seen.consumers)
+        return not (is_used or any(one.filled or one.marker for one in self.census.copies(volume)))
+
+    def unsettled(self, volume: str) -> str:
+        """Return why the swarm does not keep the services of a volume on its current copy; empty if it does."""
+        found, binding = self.found.get(volume), self.seen.bindings.get(volume)
+        if found is None:
+            return ""
+        if binding is None:
+            return "is not bound"
+        if found.lost or found.host != binding.host:
+            return f"is no longer on {binding.host}"
+        if found.copy and binding.copy and not found.copy.comes_from(binding.copy):
+            return f"was deleted on {found.host}, and has other data now"
+        if given_up := [host for host in found.given_up if self.census.usable(volume, host)]:
+            return f"has a copy on {', '.join(given_up)} that was given up, and can still be mounted"
+        node = self.seen.node_of(found.host)
+        if node and (node.id != binding.node or f"{VOLUME_LABEL}{volume}" not in node.labels):
+            return f"has no label on the node of {found.host}"
+        if free := self.seen.unconstrained(self.group_of(volume), volume):
+            return f"is not bound to service {', '.join(free)}"
+        return ""
+
+
+def groups_of(ctx: Context, cluster: str, seen: Seen, consumers: Collection[Consumer]) -> list[Group]:
+    remote = ctx.shared(RunNotes).remote.get(cluster, ())
+    return find_groups(consumers, seen.bindings, list_hosts(ctx, cluster, seen), remote)
+
+
+def review(ctx: Context, cluster: str, seen: Seen, consumers: Collection[Consumer]) -> Review:
+    """Find the current copy of each volume of these services, and of each bound one."""
+    groups = groups_of(ctx, cluster, seen, consumers)
+    if not groups:
+        return Review(seen, Census(), groups, {}, {})
+    hosts = list_hosts(ctx, cluster, seen)
+    former = {host for one in seen.bindings.values() for host in (one.host, *one.abandoned)}
+    census = take_census(ctx, {*(host.name for host in hosts), *former})
+    for name in {name for group in groups for name in group.volumes} - {*seen.bindings}:
+        local = {one.host for one in census.copies(name, DATA) if one.filled}
+        if census.is_remote(name, census.stocks) and local.isdisjoint(seen.used_on(seen.writers_of(name))):
+            ctx.shared(RunNotes).remote.setdefault(cluster, set()).add(name)
+    groups, found, doubts = groups_of(ctx, cluster, seen, consumers), {}, {}
+    unbound = [one for one in (*consumers, *seen.foreign(beside=consumers)) if one.obstacle]
+    for group in groups:
+        for name in group.volumes:
+            answer = locate(_evidence(ctx, seen, hosts, unbound, group, name), census, ctx.fleet.limits)
+            if isinstance(answer, Doubt):
+                doubts[name] = answer.about(group.describe([name]))
+            elif answer:
+                found[name] = answer
+    return Review(seen, census, groups, found, doubts)
+
+
+def _evidence(
+    ctx: Context, seen: Seen, hosts: Collection[Host], unbound: Iterable[Consumer], group: Group, name: str
+) -> Evidence:
+    binding, writers = seen.bindings.get(name), seen.writers_of(name)
+    writers = writers & {one.name for one in group.consumers} or writers
+    node = seen.node_of(binding.host) if binding else None
+    # A deployment waits for the hosts that are about to join.
+    members = (host for host in hosts if host.node or (host.keeps and not host.comes))
+    return Evidence(
+        name,
+        binding,
+        nodes={node.host for node in seen.nodes},
+        running={host for service in writers for host in seen.running_on(service)},
+        history=seen.ever_on(writers),
+        possible=[host.name for host in members if host.fits(group.consumers) and not off_limits(ctx, host.name)],
+        shared=any(name in one.volumes for one in unbound),
+        rejoined=bool(binding and (node is None or node.id != binding.node)),
+    )
+
+
+def refuse(ctx: Context, doubts: Sequence[Doubt]) -> None:
+    """Raise one error for all doubts, with the size and the last write of their copies.
+
+    :raises PlanRefused: there is a doubt.
+    """
+    if doubts:
+        raise explain(ctx, doubts)
+
+
+def explain(ctx: Context, doubts: Sequence[Doubt]) -> PlanRefused:
+    return refusal(doubts, measure_copies(ctx, [copy for one in doubts for copy in one.copies]), ctx.fleet.limits)

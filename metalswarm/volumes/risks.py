@@ -1,0 +1,122 @@
+"""Decision about the data that the installation of a host would destroy. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass
+from functools import cached_property
+
+from metalswarm.compose.volumes import Consumer
+from metalswarm.settings.spec import Fleet
+from metalswarm.volumes.census_spec import DATA, Census, Copy, Kind
+from metalswarm.volumes.doubts import Doubt, give_up, is_abandoned
+from metalswarm.volumes.observe import Seen
+from metalswarm.volumes.plan import find_groups, released
+
+__all__ = ["Erasure", "at_risk"]
+
+
+@dataclass(frozen=True)
+class Erasure:
+    """The installation of a host.
+
+    :ivar census: of the host if it answers, and of the hosts to which its stale copies may have moved.
+    :ivar swarms: those that answer.
+    :ivar wanted: services of the Compose files; None if unknown.
+    :ivar leaving: the host leaves its swarm in an orderly way.
+    """
+
+    host: str
+    census: Census
+    swarms: Collection[Seen] = ()
+    wanted: Collection[Consumer] | None = ()
+    leaving: bool = False
+
+    @cached_property
+    def bound(self) -> set[str]:
+        """Volumes that a swarm expects on the host."""
+        found = {name for seen in self.swarms for name, one in seen.bindings.items() if one.host == self.host}
+        return found - self._released
+
+    def destroys(self, copy: Copy) -> bool:
+        """Return True if a copy on the host has data that is nowhere else, and that nobody has given up."""
+        name = copy.volume
+        bindings = [seen.bindings[name] for seen in self.swarms if name in seen.bindings]
+        if copy.kind is Kind.ABANDONED or not copy.filled or name in self._disposable:
+            return False
+        if copy.kind is DATA:
+            if any(self.host in one.abandoned for one in bindings):
+                return False
+            if self._is_unprepared or self.wanted is None:
+                return True
+            return name in self.bound or (name not in self._released and bool(copy.marker or name in self._bindable))
+        if copy.kind is Kind.KEPT:
+            return True
+        if name in self._released or self.census.superseding(copy):
+            return False
+        # Without a marker, it is the beginning of a copy, or release 0.3 has moved it.
+        elsewhere = any(one.filled and one.host != self.host for one in self.census.copies(name, DATA))
+        if copy.kind is Kind.INCOMING:
+            return copy.marker is not None and not elsewhere
+        return copy.marker is not None or not elsewhere
+
+    @cached_property
+    def _is_unprepared(self) -> bool:
+        """True if the host is still in its swarm, so no preview has named the data that cannot be bound."""
+        listed = not self.swarms or any(seen.node_of(self.host) for seen in self.swarms)
+        return self.census.stocks[self.host].in_swarm and listed and not self.leaving
+
+    @cached_property
+    def _consumers(self) -> list[Consumer]:
+        live = [one for seen in self.swarms for one in seen.managed((), [self.host])]
+        return [*(self.wanted or ()), *live]
+
+    @cached_property
+    def _released(self) -> set[str]:
+        return released(self._consumers)
+
+    @cached_property
+    def _bindable(self) -> set[str]:
+        return {name for group in find_groups(self._consumers, (), ()) for name in group.volumes} - self._apart
+
+    @cached_property
+    def _apart(self) -> set[str]:
+        """Volumes that several services have on different hosts on purpose."""
+        written = ((seen, name) for seen in self.swarms for one in self._consumers for name in one.written)
+        return {name for seen, name in written if name not in seen.bindings and len(seen.writers_of(name)) > 1}
+
+    @cached_property
+    def _disposable(self) -> set[str]:
+        return {name for one in self._consumers for name in one.disposable}
+
+
+def at_risk(erasure: Erasure, fleet: Fleet) -> list[Doubt]:
+    """Return a doubt for each volume with data that only the host has, unless `limits.abandon` names it."""
+    host, census = erasure.host, erasure.census
+    stock = census.stocks.get(host)
+    copies = [one for one in stock.copies if erasure.destroys(one)] if stock else []
+    # A host that does not answer may have all that is bound to it.
+    names = {one.volume for one in copies} | (erasure.bound & stock.remote if stock else erasure.bound)
+    doubts = []
+    for name in sorted(names):
+        own = tuple(one for one in copies if one.volume == name)
+        if is_abandoned(fleet.limits.abandon, host, [name]):
+            continue
+        if own and all(one.kind is not DATA for one in own):
+            why = f"has an older copy on {host} that is not proved to be outdated, so {host} is not installed"
+            cure = "run `metalswarm volume ls`, and save the copy if you need it"
+        else:
+            why = f"has its data on {host}, which an installation would erase"
+            cure = _cure(host, fleet)
+        doubts.append(Doubt(why, cure, (host,), (give_up([host], [name]),), own, what=f"volume {name}"))
+    return doubts
+
+
+def _cure(host: str, fleet: Fleet) -> str:
+    facts = fleet.facts(host)
+    if facts and facts.blank and host in fleet.hosts and fleet.hosts[host].generation == 1:
+        return f"remove `hosts.{host}.blank` from the inventory, so that {host} is started from its disk"
+    return (
+        f"undo the edit that reinstalls {host}, keep it in its cluster, and run `pulumi up`. Then repeat the edit: "
+        "the volumes of a member move before it is erased"
+    )
