@@ -80,6 +80,14 @@ def describe_choices(choices: Iterable[Choice], limits: Limits) -> str:
     sentences = []
     for aim, same in by_aim.items():
         abandon = [entry for one in same for entry in one.abandon]
+        if any(one.fall_back for one in same):  # the other volumes of that host have no older copy
+            hosts = {entry.partition("/")[0] for entry in abandon}
+            abandon += [
+                entry
+                for host in sorted(hosts)
+                for one in by_aim.get(give_up([host], ()).aim, ())
+                for entry in one.abandon
+            ]
         decided = {entry.partition("/")[2] for entry in abandon} if aim.startswith("continue") else set()
         kept = [entry for entry in limits.abandon if entry.partition("/")[2] not in decided]
         edits = [_edit("abandon", (*kept, *abandon))]

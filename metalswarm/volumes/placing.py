@@ -44,13 +44,9 @@ def _cannot_move(
     """Return the doubt about those of the volumes that the settings do not give up."""
     kept = [name for name in volumes if not is_abandoned(ctx.fleet.limits.abandon, host, [name])]
     older = [] if host in census.stocks else [one for name in kept for one in older_copies(census, name)]
-    # An older copy of one volume is of use only if the others are given up too.
-    last = give_up([host], kept)
-    choices = [
-        replace(each, abandon=last.abandon) for one in older for each in fall_back_choices(one.volume, [one], ())
-    ]
+    choices = [each for one in older for each in fall_back_choices(one.volume, [one], [host])]
     why, what = f"cannot move from {host}: {why}", group.describe(kept)
-    return [Doubt(why, cure, (host,), (*choices, last), tuple(older), what=what)] if kept else []
+    return [Doubt(why, cure, (host,), (*choices, give_up([host], kept)), tuple(older), what=what)] if kept else []
 
 
 def _readable(

@@ -100,6 +100,11 @@ class Database:
     def volumes(self) -> list[dict[str, Any]]:
         return list(json.loads(self.stack.metalswarm("status", "--json", "--stack", "dev").stdout)["volumes"])
 
+    def copies(self) -> set[tuple[str, str]]:
+        """Return host and state of each copy in `metalswarm volume ls`."""
+        listed = json.loads(self.stack.metalswarm("volume", "ls", VOLUME, "--json", "--stack", "dev").stdout)
+        return {(one["host"], one["state"]) for one in listed["copies"]}
+
     def unbind(self) -> None:
         """Remove constraints and labels, which leaves the swarm as release 0.2 deploys it."""
         docker = self.stack.docker

@@ -68,4 +68,4 @@ def test_a_dead_host_is_refused_until_its_data_is_given_up_and_no_stale_copy_is_
     stack.up().expect()
     assert db.host() == other
     assert db.rows()[0] != first
-    assert stack.ssh(other, f"head -n 1 {DATA}/../kept-*/rows").split() == first
+    assert stack.ssh(other, f"head -n 1 {DATA}/../stale/rows").split() == first

@@ -100,11 +100,11 @@ def test_a_member_outside_the_swarm_that_has_a_volume_is_a_doubt_until_it_is_giv
 
 def test_diverged_copies_are_shown_with_size_last_write_and_an_edit_for_each():
     doubt = located(None, "data data:a absent").about("volume data")
-    usage = {doubt.copies[0]: Usage(4096, 1_800_000_000), doubt.copies[1]: Usage(3 * 2**30, 1_800_000_060)}
+    usage = {doubt.copies[0]: Usage(2**20, 1_800_000_000), doubt.copies[1]: Usage(3 * 2**30, 1_800_000_060)}
     error = refusal([doubt], usage, Limits(abandon=("n9/other", "n2/data")))
     assert error.what.splitlines() == [
         "volume data has different copies on n1, n2",
-        "    n1: 4 KiB, last write 2027-01-15 08:00:00 UTC; was never bound",
+        "    n1: 1 MiB, last write 2027-01-15 08:00:00 UTC; was never bound",
         "    n2: 3 GiB, last write 2027-01-15 08:01:00 UTC; was bound",
     ]
     assert error.next_step.split(". ")[2:] == [
