@@ -1,0 +1,144 @@
+"""Random histories: how they are made, played and shrunk."""
+
+from __future__ import annotations
+
+import random
+import traceback
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from tests.simulator.ledger import Violation
+from tests.simulator.steps import Operator, started
+
+# Weight and steps. S is a stack, H a host, W a placement. An update follows a line that ends with `up`.
+_MOVES = (
+    (8, "avoid S, up"),
+    (5, "place S W, up"),
+    (3, "place S H, up"),
+    (3, "place S W, replicas S 2, up"),
+    (4, "replicas S 1, up"),
+    (2, "replicas S 2, up, replicas S 1, up"),
+    (1, "replicas S 0, up"),
+    (2, "image S, up"),
+    (2, "start-first S, image S, up"),
+    (3, "label H, up"),
+    (1, "availability H drain, up"),
+    (1, "availability H pause, up"),
+    (1, "availability H active, up"),
+    (4, "remove H, up"),
+    (3, "add, up"),
+    (4, "reinstall H, up"),
+    (3, "patch web, up"),
+    (1, "patch core, up"),
+    (1, "rename-stack S, up"),
+    (1, "rename-volume S, up"),
+    (1, "keep-names S, rename-stack S, up"),
+    (2, "remove-stack S, up"),
+    (2, "add-stack S, up"),
+    (1, "hold H, up"),
+    (2, "hold H evict, up"),
+    (2, "unhold, up"),
+    (2, "lose H, up"),
+    (1, "abandon H S, up"),
+    (2, "forget, up"),
+    (4, "by-hand S"),
+    (3, "lose-state"),
+    (2, "replicas S 0, up, delete-volume S, replicas S 1"),
+    (1, "fill H"),
+    (1, "fill others"),
+    (1, "back-up"),
+    (3, "restore"),
+    (3, "die H"),
+    (1, "off H"),
+    (2, "cut H"),
+    (6, "repair"),
+    (1, "registry-fails"),
+    (3, "workstation"),
+    (3, "up"),
+    (8, "follow C"),
+    (3, "status"),
+)
+
+
+def generate(seed: int) -> list[str]:
+    """Return a history of 5 to 8 events, each of one or a few steps. Its first line names the cluster."""
+    pick = random.Random(seed)
+    steps = [f"start {pick.choice(['small'] * 5 + ['mixed'] * 2 + ['large'])} {seed}"]
+    if pick.random() < 0.25:
+        steps.append(f"release {pick.choice(['0.2', '0.3'])}")
+
+    def host(stack: str) -> str:
+        return f"@{stack}" if pick.random() < 0.6 else pick.choice(["n2", "n3", "n4", "n5", "n2", "n3", "n4", "n1"])
+
+    def update(stack: str) -> str:
+        options = ["refresh"] if pick.random() < 0.2 else []
+        if pick.random() < 0.3:
+            at = pick.randint(1, pick.choice([12, 40, 80]))
+            kind = pick.choice(["kill"] * 4 + ["interrupt", "die", "die", "cut", "fill"])
+            victim = {"kill": "", "interrupt": "", "fill": ":others"}.get(kind, f":{host(stack)}")
+            options.append(f"{kind}={at}{victim}")
+        return " ".join(["up", *options])
+
+    for move in pick.choices([text for _, text in _MOVES], [weight for weight, _ in _MOVES], k=pick.randint(5, 8)):
+        stack = pick.choice("aab")
+        values = {"S": stack, "H": host(stack), "W": pick.choice(["web", "web", "any", "manager"])}
+        values["C"] = str(pick.randint(0, 3))
+        for step in move.split(", "):
+            if step != "up":
+                steps.append(" ".join(values.get(word, word) for word in step.split()))
+            elif pick.random() < 0.9:
+                steps.append(update(stack))
+    return [*steps, "status"]
+
+
+@dataclass(frozen=True)
+class Result:
+    """A history up to its first violation, and what has happened in it."""
+
+    steps: list[str]
+    violation: Violation | None
+    trace: list[str]
+
+
+def play(steps: Sequence[str]) -> Result:
+    """Play a history that begins with `start SHAPE SEED`. The seed decides Swarm's choices and the order of threads."""
+    _, shape, seed = steps[0].split()
+    simulation = started(shape)
+    world, done = simulation.world, [steps[0]]
+    world.clock.random.seed(int(seed))
+    with simulation.running():
+        operator = Operator(simulation)
+        for step in steps[1:]:
+            done.append(step)
+            try:
+                operator.do(step)
+            except Exception as error:
+                frame = traceback.extract_tb(error.__traceback__)[-1]
+                world.trace.append("".join(traceback.format_exception(error, limit=-8)))
+                world.ledger.report(f"{type(error).__name__} in {Path(frame.filename).name}, {frame.name}", str(error))
+            if world.ledger.violations:
+                break
+    return Result(done, next(iter(world.ledger.violations), None), world.trace)
+
+
+def _simpler(steps: list[str]) -> Iterator[list[str]]:
+    for size in (4, 2, 1):
+        for at in range(len(steps) - size, 0, -1):
+            yield steps[:at] + steps[at + size :]
+    if " small " not in steps[0]:
+        yield [f"start small {steps[0].split()[2]}", *steps[1:]]
+    for at, (name, *options) in enumerate(map(str.split, steps)):
+        for option in options if name == "up" else ():
+            yield [*steps[:at], " ".join([name, *(one for one in options if one != option)]), *steps[at + 1 :]]
+
+
+def shrink(result: Result) -> Result:
+    """Return a history with the same kind of violation, from which no step or option can be left out."""
+    kind = result.violation.kind
+    while True:
+        tried = map(play, _simpler(result.steps))
+        simpler = next((one for one in tried if one.violation and one.violation.kind == kind), None)
+        if simpler is None:
+            return result
+        result = simpler

@@ -1,0 +1,126 @@
+"""Servers with their power, disks, volumes and containers."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from tests.simulator.swarm import Swarm
+
+DATA = "_data"
+MIB = 2**20
+
+
+@dataclass(eq=False)
+class Directory:
+    """A copy of a volume.
+
+    :ivar rows: a set of numbers, one bit for each row.
+    :ivar written: time of the last write.
+    """
+
+    rows: int = 0
+    written: float = 0.0
+    marker: Any = None
+
+    @property
+    def size(self) -> int:
+        return 60 * MIB if self.rows else 4096
+
+
+@dataclass(eq=False)
+class Container:
+    """The container of a task.
+
+    :ivar mounts: by volume. A mount follows its directory through a rename.
+    :ivar single: its service had one replica when it started.
+    :ivar stops_at: when it ends after its SIGTERM. It writes until then.
+    """
+
+    task: str
+    service: str
+    template: dict[str, Any]
+    mounts: dict[str, Directory]
+    single: bool
+    stops_at: float | None = None
+
+
+@dataclass(eq=False)
+class Host:
+    """A server.
+
+    :ivar system: number of installations; 0 for empty disks.
+    :ivar up: its system has booted.
+    :ivar cut: its network cable is out. Its BMC has its own.
+    :ivar unplugged: it has no power supply, so its BMC is silent too.
+    :ivar broken: error with which every container fails to start.
+    :ivar breaks: value of `broken` after its next boot.
+    :ivar volumes: directories by volume and name.
+    :ivar engine: Docker Engine is installed and enabled.
+    :ivar running: Docker Engine runs.
+    """
+
+    name: str
+    address: str
+    power: bool = False
+    boot_target: str = "default"
+    boot_once: bool = False
+    system: int = 0
+    boots: int = 0
+    up: bool = False
+    up_at: float | None = None
+    cut: bool = False
+    unplugged: bool = False
+    broken: str = ""
+    breaks: str = ""
+    capacity: int = 1024 * MIB
+    files: dict[str, bytes] = field(default_factory=dict)
+    volumes: dict[str, dict[str, Directory]] = field(default_factory=dict)
+    volume_labels: dict[str, dict[str, str]] = field(default_factory=dict)
+    images: set[str] = field(default_factory=set)
+    containers: dict[str, Container] = field(default_factory=dict)
+    engine: bool = False
+    running: bool = False
+    engine_at: float | None = None
+    consul: bool = False
+    swarm: Swarm | None = None
+    node: str = ""
+    manager: bool = False
+
+    @property
+    def reachable(self) -> bool:
+        return self.up and not self.cut
+
+    @property
+    def key(self) -> str:
+        return f"ssh-ed25519 {self.name}-{self.system}"
+
+    @property
+    def free(self) -> int:
+        return max(0, self.capacity - sum(directory.size for _, _, directory in self.copies()))
+
+    def copies(self) -> Iterator[tuple[str, str, Directory]]:
+        """Yield volume, name and content of each directory."""
+        return ((volume, *each) for volume, found in self.volumes.items() for each in found.items())
+
+    def rows(self, volume: str) -> int:
+        """Return the rows in all directories of a volume."""
+        rows = 0
+        for directory in self.volumes.get(volume, {}).values():
+            rows |= directory.rows
+        return rows
+
+    def stop_engine(self) -> None:
+        self.running = False
+        self.containers.clear()
+
+    def halt(self) -> None:
+        self.stop_engine()
+        self.up, self.up_at, self.engine_at = False, None, None
+
+    def erase(self) -> None:
+        self.system += 1
+        self.files, self.volumes, self.volume_labels, self.images = {}, {}, {}, set()
+        self.engine, self.consul, self.swarm, self.node, self.manager, self.broken = False, False, None, "", False, ""

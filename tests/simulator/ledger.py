@@ -1,0 +1,176 @@
+"""The rows that clients have had acknowledged, and the invariants that hold at every moment."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from metalswarm.actions import Action, Verb
+from tests.simulator.hosts import DATA, Container, Host
+from tests.simulator.swarm import replicas_of
+
+if TYPE_CHECKING:
+    from tests.simulator.world import World
+
+# Words of a preview line about a volume whose data stays on a host that goes, and about one that starts without data.
+_LEFT = re.compile(r"does not move|DOES NOT MOVE")
+_EMPTY = re.compile(r"\bstarts? empty|STARTS? EMPTY")
+
+
+@dataclass(frozen=True)
+class Violation:
+    """A broken invariant. `kind` is the same for all histories that break it in the same way."""
+
+    kind: str
+    detail: str
+
+    def __str__(self) -> str:
+        return f"{self.kind}: {self.detail}"
+
+
+@dataclass
+class Command:
+    """A command of the product while it runs, and until the world has come to rest after it.
+
+    :ivar abandon: the setting `limits.abandon`.
+    :ivar lines, actions: of its preview.
+    :ivar disturbed: a host or the registry has failed meanwhile, which may interrupt and move services.
+    :ivar serving: services that have run since it began.
+    """
+
+    abandon: Collection[str] = ()
+    lines: Sequence[str] = ()
+    actions: Collection[Action] = ()
+    disturbed: bool = False
+    serving: set[str] = field(default_factory=set)
+    has_quorum: bool = False
+
+    def says(self, words: re.Pattern[str], *names: str) -> bool:
+        return any(words.search(line) and {*names} <= {*re.findall(r"[\w-]+", line)} for line in self.lines)
+
+
+def spell(rows: int) -> str:
+    return f"{rows.bit_count()} rows"
+
+
+class Ledger:
+    """The clients' view.
+
+    :ivar owed: by volume, the rows that a service with one replica has acknowledged, and that nobody has given up.
+    :ivar had_data: volumes whose service had data that is deleted or has another name. They may not start empty
+        unannounced.
+    :ivar command: None while only the world and its users act.
+    """
+
+    def __init__(self, world: World) -> None:
+        self.owed: dict[str, int] = defaultdict(int)
+        self.had_data: set[str] = set()
+        self.command: Command | None = None
+        self.violations: list[Violation] = []
+        self._world, self._row = world, 1
+
+    def report(self, kind: str, detail: str) -> None:
+        self._world.log(f"VIOLATION {kind}: {detail}")
+        self.violations.append(Violation(kind, detail))
+
+    def write(self, host: Host, container: Container) -> None:
+        if not container.mounts or host.cut:  # no client reaches it
+            return
+        entry = host.swarm and host.swarm.service(container.service)
+        container.single &= not entry or replicas_of(entry["Spec"]) in (0, 1)
+        for volume, directory in container.mounts.items():
+            self._row <<= 1
+            directory.rows, directory.written = directory.rows | self._row, self._world.clock.now
+            if container.single:
+                self.owed[volume] |= self._row
+
+    def stored(self, volume: str) -> int:
+        """Return the rows on all disks."""
+        rows = 0
+        for host in self._world.hosts.values():
+            rows |= host.rows(volume)
+        return rows
+
+    def give_up(self, volume: str, rows: int) -> None:
+        self.owed[volume] &= ~rows
+
+    def lacking(self, volume: str, rows: int) -> int:
+        """Return the owed rows that a copy lacks, except those that the running command may give up."""
+        missing = self.owed[volume] & ~rows
+        for host in self._world.hosts.values() if missing and self.command else ():
+            if f"{host.name}/{volume}" in self.command.abandon:
+                self.give_up(volume, missing & host.rows(volume))
+        return self.owed[volume] & ~rows
+
+    def check_destroyed(self, host: Host, volume: str, rows: int, cause: str) -> None:
+        """Judge the deletion of a copy by the product."""
+        lost, command = rows & self.owed[volume] & ~self.stored(volume), self.command or Command()
+        self.give_up(volume, lost)
+        if lost and f"{host.name}/{volume}" not in command.abandon and not command.says(_LEFT, volume, host.name):
+            self.report(f"rows are destroyed by {cause}", f"{spell(lost)} of {volume} on {host.name}")
+
+    def check_start(self, host: Host, container: Container) -> None:
+        """Judge a container that starts. What Swarm does by itself to an unbound service is no fault of a command."""
+        for volume, directory in container.mounts.items():
+            had_data, command = volume in self.had_data, self.command
+            self.had_data.discard(volume)
+            if not container.single or command is None:
+                continue
+            where = f"{container.service} with {volume} on {host.name}"
+            if any(one.single and directory in one.mounts.values() for one in host.containers.values()):
+                self.report("two containers write one volume", where)
+            is_bound = any(f".volume.{volume} " in one for one in container.template["Placement"]["Constraints"])
+            if command.disturbed and not is_bound:
+                continue
+            missing = self.lacking(volume, directory.rows)
+            if not directory.rows and command.says(_EMPTY, volume) and not missing & self.stored(volume):
+                continue
+            if missing and missing.bit_length() == self.owed[volume].bit_length():
+                self.report("a service starts without its latest rows", f"{where} lacks {spell(missing)}")
+            elif had_data and not directory.rows and not any(one.endswith(f"/{volume}") for one in command.abandon):
+                self.report("a service that had data starts empty unannounced", where)
+
+    def begin(self, command: Command) -> None:
+        self.command = command
+        self.watch()
+
+    def watch(self) -> None:
+        """Look for outages that the preview has not named."""
+        command, world = self.command, self._world
+        if command is None or command.disturbed or not world.swarms:
+            return
+        running = {one.service for host in world.hosts.values() if not host.cut for one in host.containers.values()}
+        for service in sorted(command.serving - running):
+            entry = world.swarm.service(service)
+            ends = [Action(verb, "blue", service) for verb in (Verb.OUTAGE, Verb.REMOVE_SERVICE)]
+            if not any(one.covers(end) for one in command.actions for end in ends) and _is_promised(entry):
+                self.report("an outage that the preview did not name", service)
+        command.serving = running
+        if command.has_quorum and not world.swarm.leader:
+            self.report("the managers lose their quorum", "during an update")
+        command.has_quorum = bool(world.swarm.leader) and sum(one.is_manager for one in world.swarm.nodes.values()) > 2
+
+    def end(self, bound: dict[str, str]) -> None:
+        """End a command. What `limits.abandon` has given up stays so, also if the setting is removed.
+
+        :param bound: the host of each bound volume.
+        """
+        command, self.command = self.command, None
+        for name, _, volume in (one.partition("/") for one in command.abandon):
+            if bound.get(volume) != name:
+                rows = self._world.hosts[name].rows(volume)
+                current = self._world.hosts[bound[volume]].volumes.get(volume, {}) if volume in bound else {}
+                self.give_up(volume, rows & ~current[DATA].rows if DATA in current else rows)
+
+
+def _is_promised(entry: dict | None) -> bool:
+    """Return False for services whose outages no preview names: those that Swarm moves, with no replica to spare."""
+    if entry is None:
+        return True
+    replicas, template = replicas_of(entry["Spec"]), entry["Spec"]["TaskTemplate"]
+    if replicas in (0, 1):
+        return any(mount["Type"] == "volume" for mount in template["ContainerSpec"]["Mounts"])
+    return not template["Placement"]["Constraints"]

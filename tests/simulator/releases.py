@@ -1,0 +1,38 @@
+"""Clusters as earlier releases have left them."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from dataclasses import replace
+
+from metalswarm.compose.volumes import VOLUME_LABEL, with_volumes
+from tests.simulator.simulation import Simulation
+
+_BINDING = ("host", "node", "stale", "target", "source", "stopped")
+
+
+def go_back(simulation: Simulation, version: str) -> None:
+    """Remove what release 0.3 or 0.2 did not have. The cluster must be at rest, and for 0.2 have had no move."""
+    swarm, state = simulation.world.swarm, simulation.engine.state
+    for host in simulation.world.hosts.values():
+        for _, _, directory in host.copies():
+            directory.marker = None
+    labels = {
+        key: json.dumps({name: value for name, value in json.loads(text).items() if name in _BINDING})
+        for key, text in swarm.spec["Labels"].items()
+    }
+    swarm.spec = {**swarm.spec, "Labels": labels if version == "0.3" else {}}
+    if stacks := state.get("DockerStacks blue"):
+        outputs = {key: value for key, value in stacks.outputs.items() if key != "marked"}
+        state["DockerStacks blue"] = replace(stacks, outputs=outputs)
+    if version == "0.3":
+        return
+    for entry in [*swarm.services.values()]:
+        template = entry["Spec"]["TaskTemplate"]
+        placement = {"Constraints": [*with_volumes(template["Placement"]["Constraints"])]}
+        swarm.put_service({**entry["Spec"], "TaskTemplate": {**template, "Placement": placement}})
+    for node in swarm.nodes.values():
+        own = {key: value for key, value in node.spec["Labels"].items() if not key.startswith(VOLUME_LABEL)}
+        swarm.update_node(node, {**node.spec, "Labels": own})
+    shutil.rmtree(".metalswarm/ledger/shop.dev/volumes", ignore_errors=True)

@@ -1,0 +1,407 @@
+"""The managers of a swarm, and the agents of its nodes. Source: swarmkit, design/orchestrators.md and task_model.md.
+
+Specs and the entries that the API returns are never changed in place.
+"""
+
+from __future__ import annotations
+
+import copy
+import re
+import time
+from dataclasses import dataclass
+from functools import cache, lru_cache
+from typing import TYPE_CHECKING, Any
+
+from tests.simulator.hosts import DATA, Container, Directory, Host
+
+if TYPE_CHECKING:
+    from tests.simulator.world import World
+
+EPOCH = 1_767_225_600
+VERSION = "26.1.5"
+ENDED = frozenset({"complete", "failed", "shutdown", "rejected", "orphaned"})
+_LIVE = ("ready", "running")
+_DOWN_SECONDS, _RESTART_SECONDS, _STOP_SECONDS, _START_SECONDS = 15.0, 5.0, 4.0, 1.0
+_HISTORY = 5
+
+
+@dataclass(eq=False)
+class Node:
+    id: str
+    host: str
+    spec: dict[str, Any]
+    version: int
+    state: str = "ready"
+    down_at: float | None = None
+
+    @property
+    def is_manager(self) -> bool:
+        return self.spec["Role"] == "manager"
+
+    def meets(self, template: dict[str, Any]) -> bool:
+        facts = {"node.id": self.id, "node.hostname": self.host, "node.role": self.spec["Role"]}
+        for text in template["Placement"].get("Constraints") or ():
+            key, operator, value = _constraint(text)
+            found = facts.get(key) or self.spec["Labels"].get(key.removeprefix("node.labels."), "")
+            if (found.lower() == value.lower()) != (operator == "=="):
+                return False
+        return True
+
+
+@lru_cache(maxsize=16)
+def date_of(seconds: int) -> str:
+    return time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(EPOCH + seconds))
+
+
+@cache
+def _constraint(text: str) -> list[str]:
+    return re.split(r"\s*(==|!=)\s*", text.strip())
+
+
+@dataclass(eq=False)
+class Task:
+    """A task.
+
+    :ivar slot: 0 in a global service.
+    :ivar after: tasks that have to end before it starts.
+    :ivar ends: tasks that are stopped when it runs.
+    :ivar updates: an update of its service waits for it.
+    :ivar failures: of its predecessors in a row.
+    """
+
+    id: str
+    service: str
+    slot: int
+    template: dict[str, Any]
+    created: str
+    starts_at: float
+    node: str = ""
+    state: str = "pending"
+    desired: str = "ready"
+    error: str = ""
+    after: tuple[Task, ...] = ()
+    ends: tuple[Task, ...] = ()
+    updates: bool = False
+    failures: int = 0
+    changed: str = ""
+
+    def entry(self) -> dict[str, Any]:
+        return {
+            "ID": self.id,
+            "ServiceID": self.service,
+            "Slot": self.slot,
+            "NodeID": self.node,
+            "CreatedAt": self.created,
+            "DesiredState": self.desired,
+            "Spec": self.template,
+            "Status": {"State": self.state, "Err": self.error, "Timestamp": self.changed or self.created},
+        }
+
+
+def replicas_of(spec: dict[str, Any]) -> int | None:
+    """Return None for a global service."""
+    return spec["Mode"]["Replicated"]["Replicas"] if "Replicated" in spec["Mode"] else None
+
+
+class Swarm:
+    """The store of the managers.
+
+    :ivar index: grows with each change.
+    :ivar services, networks: entries of the API by ID.
+    """
+
+    def __init__(self, world: World) -> None:
+        self.world, self.id = world, world.new_id("swarm")
+        self.index = self.version = 1
+        self.spec: dict[str, Any] = {"Name": "default", "Labels": {}}
+        self.nodes: dict[str, Node] = {}
+        self.services: dict[str, dict[str, Any]] = {}
+        self.networks: dict[str, dict[str, Any]] = {}
+        self.tasks: dict[str, Task] = {}
+        self.leader = ""
+
+    def next(self) -> int:
+        self.index += 1
+        return self.index
+
+    def stamp(self) -> str:
+        return f"{date_of(int(self.world.clock.now))}.{self.next():09}Z"
+
+    def is_connected(self, node: Node) -> bool:
+        host = self.world.hosts[node.host]
+        return host.running and not host.cut and host.node == node.id
+
+    def service(self, name: str) -> dict[str, Any] | None:
+        """Return a service by its ID or name."""
+        return self.services.get(name) or next((s for s in self.services.values() if s["Spec"]["Name"] == name), None)
+
+    def join(self, host: Host, role: str, availability: str) -> Node:
+        spec = {"Labels": {}, "Role": role, "Availability": availability}
+        node = Node(self.world.new_id(f"node-{host.name}"), host.name, spec, self.next())
+        self.nodes[node.id] = node
+        host.swarm, host.node, host.manager = self, node.id, node.is_manager
+        return node
+
+    def update_node(self, node: Node, spec: dict[str, Any]) -> None:
+        node.spec, node.version = {"Labels": {}, **spec}, self.next()
+        self._enforce(node)
+
+    def remove_node(self, node: Node) -> None:
+        del self.nodes[node.id]
+        self.next()
+
+    def put_service(self, spec: dict[str, Any]) -> None:
+        """Create a service, or update the one with this name."""
+        old, now = self.service(spec["Name"]), self.stamp()
+        entry = {"Version": {"Index": self.index}, "UpdatedAt": now, "Spec": spec}
+        if old:
+            entry |= {"ID": old["ID"], "CreatedAt": old["CreatedAt"], "PreviousSpec": old["Spec"]}
+        else:
+            entry |= {"ID": self.world.new_id("service"), "CreatedAt": now}
+        self.services[entry["ID"]] = entry
+
+    def remove_service(self, id_: str) -> None:
+        del self.services[id_]
+        self.next()
+
+    def back_up(self) -> Any:
+        return copy.deepcopy((self.spec, self.nodes, self.services, self.networks, self.tasks))
+
+    def restore(self, backup: Any) -> None:
+        """Go back to a backup. The present managers stay members; workers that have joined since are unknown."""
+        managers = {id_: node for id_, node in self.nodes.items() if node.is_manager}
+        self.spec, nodes, self.services, self.networks, self.tasks = copy.deepcopy(backup)
+        self.nodes = {id_: node for id_, node in nodes.items() if id_ in managers or not node.is_manager}
+        for id_, node in managers.items():
+            labels = {key: value for key, value in node.spec["Labels"].items() if ".volume." not in key}
+            node.spec = {
+                **(self.nodes[id_].spec if id_ in nodes else {**node.spec, "Labels": labels}),
+                "Role": "manager",
+            }
+            self.nodes[id_] = node
+        self.version = self.next()
+
+    def hurry(self) -> None:
+        """Retry failed tasks soon, because the cause may be over."""
+        for task in self.tasks.values():
+            if task.starts_at > self.world.clock.now + _RESTART_SECONDS:
+                task.starts_at = self.world.clock.alarm(_RESTART_SECONDS)
+
+    def act(self) -> None:
+        """Do everything that is due."""
+        managers = [node for node in self.nodes.values() if node.is_manager]
+        present = [node.id for node in managers if self.is_connected(node)]
+        leader = "" if 2 * len(present) <= len(managers) else self.leader if self.leader in present else present[0]
+        if leader != self.leader:
+            self.leader = leader
+            self.next()
+        before = 0
+        while self.leader and before != self.index:
+            before = self.index
+            for node in self.nodes.values():
+                self._watch(node)
+            for entry in [*self.services.values()]:
+                self._orchestrate(entry)
+            for task in [*self.tasks.values()]:
+                self._advance(task)
+
+    def _set(self, task: Task, **values: Any) -> None:
+        now = self.stamp()
+        vars(task).update(values, changed=now if "state" in values else task.changed)
+
+    def _watch(self, node: Node) -> None:
+        clock, host = self.world.clock, self.world.hosts[node.host]
+        if self.is_connected(node):
+            node.down_at, host.manager = None, node.is_manager
+            if node.state != "ready":
+                node.state, node.version = "ready", self.next()
+                self._enforce(node)
+            for container in host.containers.values():
+                task = self.tasks.get(container.task)
+                if container.stops_at is None and (task is None or task.desired != "running" or task.state in ENDED):
+                    container.stops_at = clock.alarm(_STOP_SECONDS)
+        elif node.down_at is None:
+            node.down_at = clock.alarm(_DOWN_SECONDS)
+        elif node.down_at <= clock.now and node.state != "down":
+            node.state, node.version = "down", self.next()
+
+    def _enforce(self, node: Node) -> None:
+        """Reject the tasks whose constraints an active node no longer meets."""
+        for task in self.tasks.values() if node.spec["Availability"] == "active" else ():
+            if task.node == node.id and task.desired in _LIVE and task.state not in ENDED:
+                entry = self.services.get(task.service)
+                if entry and not node.meets(entry["Spec"]["TaskTemplate"]):
+                    self._set(task, state="rejected", error="assigned node no longer meets constraints")
+
+    def _is_evicted(self, task: Task) -> bool:
+        node = self.nodes.get(task.node)
+        return bool(task.node) and (node is None or node.state == "down" or node.spec["Availability"] == "drain")
+
+    def _orchestrate(self, entry: dict[str, Any]) -> None:
+        replicas, template = replicas_of(entry["Spec"]), entry["Spec"]["TaskTemplate"]
+        places: dict[int | str, list[Task]] = {}
+        for task in self.tasks.values():
+            if task.service == entry["ID"] and task.desired in _LIVE:
+                places.setdefault(task.slot or task.node, []).append(task)
+        for place, tasks in places.items():
+            for task in [one for one in tasks if one.state in ENDED or self._is_evicted(one)]:
+                tasks.remove(task)
+                self._set(task, desired="shutdown")
+                if task.updates and task.state in ENDED and _update_state(entry) == "updating":
+                    entry = self._note_update(entry, "paused", "update paused due to failure of a task")
+                if not tasks and (task.slot or not self._is_evicted(task)):
+                    tasks.append(self._restart(entry, place, task))
+        places = {place: tasks for place, tasks in places.items() if tasks}
+        wanted: list[int | str]
+        if replicas is None:
+            nodes = (node for node in self.nodes.values() if node.state == "ready" and node.meets(template))
+            wanted = [node.id for node in nodes if node.spec["Availability"] == "active" or node.id in places]
+        else:
+            kept = sorted(places, key=lambda slot: (all(task.state != "running" for task in places[slot]), slot))
+            wanted = [*kept, *(slot for slot in range(1, replicas + 1) if slot not in places)][:replicas]
+        for place in [place for place in places if place not in wanted]:
+            for task in places.pop(place):
+                self._set(task, desired="shutdown" if replicas is None else "remove")
+        for place in wanted:
+            if place not in places:
+                places[place] = [self._add(entry, place)]
+        if _update_state(entry) != "paused":
+            self._update(entry, places)
+
+    def _restart(self, entry: dict[str, Any], place: int | str, old: Task) -> Task:
+        failures = old.failures + 1 if old.state in ENDED else 0
+        # Swarm's delay is constant. A longer one after many failures saves time, and `hurry` ends it.
+        delay = _RESTART_SECONDS * 4 ** max(0, min(failures, 8) - 4) if failures else _START_SECONDS
+        return self._add(entry, place, delay, after=(old,), failures=failures)
+
+    def _update(self, entry: dict[str, Any], places: dict[int | str, list[Task]]) -> None:
+        """Replace outdated tasks, one at a time."""
+        template = entry["Spec"]["TaskTemplate"]
+        outdated = [place for place, tasks in places.items() if self._is_outdated(tasks[-1], template)]
+        if any(tasks[-1].updates for place, tasks in places.items() if place not in outdated):
+            return
+        if outdated:
+            if _update_state(entry) != "updating":
+                entry = self._note_update(entry, "updating", "update in progress")
+            old = tuple(places[outdated[0]])
+            if entry["Spec"].get("UpdateConfig", {}).get("Order") == "start-first":
+                self._add(entry, outdated[0], updates=True, ends=old)
+            else:
+                for task in old:
+                    self._set(task, desired="shutdown")
+                self._add(entry, outdated[0], updates=True, after=(*old, *(one for task in old for one in task.after)))
+        elif _update_state(entry) == "updating":
+            self._note_update(entry, "completed", "update completed")
+
+    def _is_outdated(self, task: Task, template: dict[str, Any]) -> bool:
+        """Return True unless only the placement differs, and the task's node meets the new one."""
+        if task.template is template or task.template == template:
+            return False
+        node = self.nodes.get(task.node)
+        return not (node and {**task.template, "Placement": template["Placement"]} == template and node.meets(template))
+
+    def _note_update(self, entry: dict[str, Any], state: str, message: str) -> dict[str, Any]:
+        now = self.stamp()
+        status = {"StartedAt": now, **entry.get("UpdateStatus", {}), "State": state, "Message": message}
+        entry = {**entry, "UpdateStatus": status, "UpdatedAt": now, "Version": {"Index": self.index}}
+        self.services[entry["ID"]] = entry
+        return entry
+
+    def _add(self, entry: dict[str, Any], place: int | str, delay: float = _START_SECONDS, **more: Any) -> Task:
+        slot, node = (place, "") if isinstance(place, int) else (0, place)
+        same = [one for one in self.tasks.values() if one.service == entry["ID"] and (one.slot or one.node) == place]
+        for old in same[: 1 - _HISTORY]:
+            if old.desired not in _LIVE and (old.state in ENDED or not old.node):
+                del self.tasks[old.id]
+        template, starts = entry["Spec"]["TaskTemplate"], self.world.clock.alarm(delay)
+        task = Task(self.world.new_id("task"), entry["ID"], slot, template, self.stamp(), starts, node, **more)
+        task.state = "assigned" if node else "pending"
+        self.tasks[task.id] = task
+        return task
+
+    def _advance(self, task: Task) -> None:
+        node = self.nodes.get(task.node)
+        if task.service not in self.services and task.desired != "remove":
+            self._set(task, desired="remove")
+        is_over = task.state in ENDED or not task.node
+        if (task.desired == "remove" and is_over) or (task.node and not node and task.desired not in _LIVE):
+            del self.tasks[task.id]
+            self.index += 1
+            return
+        if task.state in ENDED:
+            return
+        if task.desired == "ready" and task.starts_at <= self.world.clock.now and all(map(self._is_over, task.after)):
+            self._set(task, desired="running", after=())
+        if not task.node:
+            if task.desired in _LIVE:
+                self._schedule(task)
+        elif node and self.is_connected(node):
+            self._execute(task, self.world.hosts[node.host])
+
+    def _is_over(self, task: Task) -> bool:
+        return task.state in ENDED or task.node not in self.nodes or self.nodes[task.node].state == "down"
+
+    def _schedule(self, task: Task) -> None:
+        open_ = [
+            node for node in self.nodes.values() if node.state == "ready" and node.spec["Availability"] == "active"
+        ]
+        fitting = [node for node in open_ if node.meets(task.template)]
+        if not fitting:
+            closed = f"{len(self.nodes) - len(open_)} nodes not available for new tasks; " * (
+                len(open_) < len(self.nodes)
+            )
+            error = f"no suitable node ({closed}scheduling constraints not satisfied on {len(open_)} nodes)"
+            if task.error != error:
+                self._set(task, error=error)
+            return
+
+        def load(node: Node) -> tuple[int, int, float]:
+            own = [one for one in self.tasks.values() if one.node == node.id and one.desired in _LIVE]
+            return sum(one.service == task.service for one in own), len(own), self.world.clock.random.random()
+
+        self._set(task, node=min(fitting, key=load).id, state="assigned", error="")
+
+    def _execute(self, task: Task, host: Host) -> None:
+        """Do what the node's agent does."""
+        image = task.template["ContainerSpec"]["Image"]
+        if task.id in host.containers:
+            if task.state != "running":  # the managers were restored
+                self._set(task, state="running")
+        elif task.desired not in _LIVE:
+            self._set(task, state="shutdown")
+        elif task.state == "running":
+            self._set(task, state="failed", error="task: non-zero exit (255)", failures=0)
+        elif task.desired == "ready":
+            if task.state != "ready":
+                self._set(task, state="ready")
+        elif image not in host.images and not self.world.registry:
+            self._set(task, state="rejected", error=f"No such image: {image}")
+        elif error := self._start(task, host):
+            self._set(task, state="failed", error=f"starting container failed: {error}")
+        else:
+            self._set(task, state="running", updates=False, failures=0)
+            for old in task.ends:
+                self._set(old, desired="shutdown")
+            task.ends = ()
+
+    def _start(self, task: Task, host: Host) -> str:
+        """Start a container. Return Docker's error, or an empty string."""
+        spec, mounts = self.services[task.service]["Spec"], {}
+        host.images.add(task.template["ContainerSpec"]["Image"])
+        if host.broken:
+            return host.broken
+        for mount in task.template["ContainerSpec"]["Mounts"]:
+            if mount["Type"] == "volume":
+                name = mount["Source"]
+                if name not in host.volumes:
+                    host.volumes[name], host.volume_labels[name] = {DATA: Directory()}, mount["VolumeOptions"]["Labels"]
+                if DATA not in host.volumes[name]:
+                    return f"open /var/lib/docker/volumes/{name}/_data: no such file or directory"
+                if not mount.get("ReadOnly"):
+                    mounts[name] = host.volumes[name][DATA]
+        self.world.start(host, Container(task.id, spec["Name"], task.template, mounts, replicas_of(spec) == 1))
+        return ""
+
+
+def _update_state(entry: dict[str, Any]) -> str:
+    return entry.get("UpdateStatus", {}).get("State", "")

@@ -1,0 +1,330 @@
+"""The replacement of everything that leaves the process: connections, scripts on hosts, the clock and threads."""
+
+from __future__ import annotations
+
+import json
+import secrets
+import sys
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future
+from contextlib import contextmanager, nullcontext
+from functools import cache, lru_cache
+from importlib import import_module
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+from metalswarm.consul.connect import leader_api
+from metalswarm.consul.register import SERF_CHECK, SWARM_CHECK
+from metalswarm.consul.state import CatalogMember, MemberStatus
+from metalswarm.context import Context
+from metalswarm.deployment.command import Answer
+from metalswarm.docker.spec import EngineStatus
+from metalswarm.errors import SILENT, Cancelled, HostError, HostFault
+from metalswarm.host.marker import Marker, MarkerState, read_marker, write_marker
+from metalswarm.host.spec import ReadyResult, ReadyStatus
+from metalswarm.locks import DRAINED_NOTE
+from metalswarm.machine.fencing import reach_leaver
+from metalswarm.pki.authority import Authority
+from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.load import load_fleet
+from metalswarm.swarm.task_errors import TaskErrors
+from metalswarm.wait import Pending, Run, wait_until
+from tests.simulator import docker, volumes
+from tests.simulator.connections import BmcPool, Consul, Ssh, SshPool
+from tests.simulator.swarm import VERSION
+
+# The simulation that runs.
+now = SimpleNamespace(simulation=None, world=None)
+
+_LATER = "2100-01-01T00:00:00+00:00"
+_FUNCTIONS: dict[str, Callable[..., Any]] = {}
+
+
+def _replaces(*paths: str) -> Callable[[Any], Any]:
+    def note(function: Any) -> Any:
+        _FUNCTIONS.update(dict.fromkeys(paths, function))
+        return function
+
+    return note
+
+
+def _connect(ctx: Context, access: Any, seconds: float | None = None) -> Ssh:
+    return ctx.ssh.connect(access, deadline=ctx.run.deadline(seconds or ctx.fleet.deadlines.ssh))
+
+
+for _path, _result in {
+    "backup.backup.back_up_at_risk": (),
+    "compose.normal_form.has_docker": True,
+    "consul.state.keep_quorum": False,
+    "consul.stopped.start_stopped": False,
+    "docker.config.ensure_swarm_port": None,
+    "docker.config.remove_swarm_port": None,
+    "docker.data.refuse_lost_membership": None,
+    "docker.package.renew_runtime": None,
+    "docker.packet_filter.find_lost_rules": None,
+    "host.facts.observe_facts": SimpleNamespace(reboot="a new kernel is installed"),
+    "host.failure.find_failure": None,
+    "machine.console_log.showing_console": nullcontext(),
+    "project.locks.is_held_by_killed_run": False,
+    "swarm.addresses.observe_move": "",
+}.items():
+    _FUNCTIONS[_path] = lambda *given, _result=_result, **named: _result
+
+_FUNCTIONS |= {
+    "cli.interrupt.begin_run": lambda: Run(),
+    "compose.normal_form.normalise_here": lambda source: json.loads(next(iter(source.files.values()))),
+    "project.stack.open_stack": lambda stack=None: now.simulation.open_stack(),
+    "project.stack.project_folder": Path.cwd,
+    "runtime.command.saved_state._export": lambda owner: now.simulation.engine.export(),
+    "swarm.state._subject": lambda certificate: certificate.decode().split(),
+}
+
+
+@_replaces("project.stack.Stack")
+class _Stack:
+    name = "dev"
+
+    def __init__(self, name: str | None = None) -> None:
+        self.folder = Path.cwd()
+
+    def state(self) -> dict[str, Any]:
+        return now.simulation.engine.export()
+
+
+@_replaces("settings.load.load_fleet")
+def _load_fleet(document: Any, *, root: Path, owner: str) -> Any:
+    return _fleet(json.dumps(document), now.simulation.files["inventory.yaml"], root, owner)
+
+
+@lru_cache(maxsize=2000)
+def _fleet(document: str, inventory: str, root: Path, owner: str) -> Any:
+    return load_fleet(json.loads(document), root=root, owner=owner)
+
+
+def _report(ssh: Ssh, generation: int, incarnation: str) -> ReadyResult:
+    machine = f"{ssh.host.name}-{ssh.host.system}"
+    facts = ("debian-12", "debian", "6.1", "x86_64", 2, 4096, None, None)
+    return ReadyResult(ssh.host_key, machine, *facts, generation, incarnation)
+
+
+@_replaces("host.ready.make_ready")
+def _make_ready(ctx: Context, access: Any, spec: Any, *, prove: Any = None) -> ReadyResult:
+    ssh = _connect(ctx, access, ctx.fleet.deadlines.boot)
+    marker, report = read_marker(ssh), _report(ssh, spec.generation, spec.incarnation)
+    if marker and marker.generation < spec.generation:
+        raise HostError("the old system answers", fault=HostFault.OLD_SYSTEM, host=spec.host)
+    if prove:
+        prove(report)
+    generation = max(spec.generation, marker.generation if marker else 0)
+    claim = Marker(spec.owner, spec.host, generation, spec.incarnation, MarkerState.CLAIMED, False, report.machine_id)
+    write_marker(ssh, claim)
+    return _report(ssh, generation, spec.incarnation)
+
+
+@_replaces("host.ready.release_host")
+def _release_host(ctx: Context, access: Any, spec: Any, *, wipe: bool) -> bool:
+    ssh = _connect(ctx, access, ctx.fleet.deadlines.evict)
+    marker = read_marker(ssh)
+    return bool(marker) and write_marker(ssh, Marker(**vars(marker) | {"state": MarkerState.RELEASED, "wipe": wipe}))
+
+
+@_replaces("host.ready.observe_ready")
+def _observe_ready(ctx: Context, access: Any, *, owner: str, spec: Any = None) -> ReadyStatus:
+    try:
+        ssh = _connect(ctx, access, 15)
+    except HostError as error:
+        return ReadyStatus(None, "unreachable" if error.fault in SILENT else "refused", error.brief, error.next_step)
+    marker = read_marker(ssh)
+    if marker is None or marker.state is MarkerState.RELEASED:
+        return ReadyStatus(None, "unclaimed", "it has no ownership marker")
+    return ReadyStatus(_report(ssh, marker.generation, marker.incarnation), "ready")
+
+
+@_replaces("host.upgrade.upgrade_packages")
+def _upgrade_packages(ctx: Context, ssh: Ssh, label: str) -> None:
+    with ssh.change("upgrade packages"):
+        pass
+
+
+@_replaces("host.service.stop")
+def _stop(ssh: Ssh, unit: str, **_: Any) -> None:
+    if unit == "docker.service":
+        with ssh.change("stop Docker Engine"):
+            ssh.host.stop_engine()
+
+
+@_replaces("docker.engine.ensure_engine")
+def _ensure_engine(ctx: Context, spec: Any, *, disrupt: Any) -> SimpleNamespace:
+    ssh = _connect(ctx, spec.access)
+    if not ssh.host.running:
+        with disrupt("its engine starts") if ssh.host.engine else nullcontext(), ssh.change("start Docker Engine"):
+            ssh.host.engine = ssh.host.running = True
+    return SimpleNamespace(version=VERSION, endpoint=f"tcp://{spec.host}:2376", certificate="c", not_after=_LATER)
+
+
+@_replaces("docker.engine.remove_engine")
+def _remove_engine(ctx: Context, spec: Any) -> None:
+    if ssh := reach_leaver(ctx, spec.access, instead="its engine stays"):
+        with ssh.change("remove Docker Engine"):
+            ssh.host.engine = False
+            ssh.host.stop_engine()
+
+
+@_replaces("docker.config.observe_engine")
+def _observe_engine(ctx: Context, access: Any) -> EngineStatus:
+    host = _connect(ctx, access, 15).host
+    if not host.running:
+        return EngineStatus(host.engine, False)
+    swarm = "active" if host.swarm else "inactive"
+    return EngineStatus(True, True, VERSION, swarm, "c", _LATER, drained=DRAINED_NOTE in host.files)
+
+
+@_replaces("docker.probe.start_container")
+def _start_container(ssh: Ssh, *, timeout: float) -> str:
+    ssh.check()
+    return ssh.host.broken if ssh.host.running else "Cannot connect to the Docker daemon"
+
+
+@_replaces("docker.data.swarm_folder")
+def _swarm_folder(ssh: Ssh, data_root: str) -> str:
+    ssh.check()
+    return f"{docker.ROOT}/swarm"
+
+
+@_replaces("deployment.command.deploy_on")
+def _deploy_on(ssh: Ssh, deployment: Any, **_: Any) -> Answer:
+    with ssh.change(f"docker stack deploy {deployment.name}", engine=True):
+        try:
+            docker.deploy_stack(docker.leading(ssh.host), deployment.name, deployment.document, prune=True)
+        except docker.Refusal as refusal:
+            return Answer(1, "", refusal.args[1], "")
+    return Answer(0, "", "", "")
+
+
+@_replaces("consul.connect.member_api")
+@contextmanager
+def _member_api(ctx: Context, spec: Any, host: str, *, deadline: Any, explained: bool = True) -> Iterator[Consul]:
+    yield Consul(ctx.ssh.connect(spec.access if host == spec.host else ctx.access(host), deadline=deadline))
+
+
+@_replaces("consul.join.ensure_member")
+def _ensure_member(ctx: Context, spec: Any, *, disrupt: Any) -> SimpleNamespace:
+    ssh = _connect(ctx, spec.access)
+    if not ssh.host.consul or ssh.world.consul.get(spec.host) != spec.server:
+        with ssh.change("join Consul"):
+            ssh.host.consul, ssh.world.consul[spec.host] = True, spec.server
+    deadline = ctx.run.deadline(ctx.fleet.deadlines.consul)
+    wait_until("Consul has a leader", lambda: Consul(ssh).leader() or Pending("none"), deadline=deadline)
+    return SimpleNamespace(node_id=f"consul-{spec.host}", not_after=_LATER, unfinished="")
+
+
+@_replaces("consul.leave.remove_member")
+def _remove_member(ctx: Context, spec: Any, *, destroying_cluster: bool, leave: Any = None) -> None:
+    ssh = reach_leaver(ctx, spec.access, instead="the other Consul servers remove it")
+    if leave:
+        leave()
+    deadline = ctx.run.deadline(ctx.fleet.deadlines.consul)
+    with (
+        nullcontext() if destroying_cluster else leader_api(ctx, spec, without=spec.host, deadline=deadline),
+        now.world.change(f"{spec.host}: leave Consul"),
+    ):
+        now.world.consul.pop(spec.host, None)
+        if ssh:
+            ssh.host.consul = False
+
+
+@_replaces("consul.state.observe_member")
+def _observe_member(ctx: Context, spec: Any) -> MemberStatus:
+    host = _connect(ctx, spec.access, 15).host
+    server = now.world.consul.get(spec.host) if host.consul else None
+    return MemberStatus(spec.host, host.consul, None if server is None else "passing", server=server, not_after=_LATER)
+
+
+@_replaces("consul.state.read_catalog")
+def _read_catalog(api: Consul, run: Run) -> dict[str, CatalogMember]:
+    leader, found = api.need_leader(), {}
+    for name, server in api.world.consul.items():
+        checks, address = api.checks(name), api.world.hosts[name].address
+        found[name] = CatalogMember(
+            name, address, checks[SERF_CHECK], server, name == leader, True, checks[SWARM_CHECK], True
+        )
+    return found
+
+
+def _pause(run: Run, seconds: float, *, host: str | None = None) -> None:
+    now.world.check_alive()
+    if not run.cancel.is_set():
+        now.world.clock.pause(max(seconds, 0.1))
+    if run.cancel.is_set():
+        raise Cancelled("cancelled while waiting", host=host, next_step="run the same command again; it resumes")
+
+
+def _time() -> float:
+    return now.world.clock.now
+
+
+class _Pool:
+    """A pool of threads that does each job at once."""
+
+    def __init__(self, *given: Any, **named: Any) -> None:
+        self.map = lambda job, *lists: [*map(job, *lists)]
+
+    def __enter__(self) -> _Pool:
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        pass
+
+    def submit(self, job: Callable[..., Any], *given: Any) -> Future[Any]:
+        future: Future[Any] = Future()
+        try:
+            future.set_result(job(*given))
+        except Exception as error:
+            future.set_exception(error)
+        return future
+
+
+@cache
+def _replacements() -> list[tuple[Any, str, Any]]:
+    """Return holder, name and new value of each attribute. Functions are replaced wherever they were imported."""
+    for name in ("runtime.provider.acts", "status.observe", "cli.status", "components.inputs"):
+        import_module(f"metalswarm.{name}")
+    new = {id(old): function for old, function in volumes.FUNCTIONS.items()}
+    for path, function in _FUNCTIONS.items():
+        module, _, name = path.rpartition(".")
+        new[id(getattr(import_module(f"metalswarm.{module}"), name))] = function
+    new[id(import_module("concurrent.futures").ThreadPoolExecutor)] = _Pool
+    new[id(import_module("concurrent.futures").wait)] = lambda futures, timeout: None
+    modules = [module for name, module in sys.modules.items() if name.startswith("metalswarm.")]
+    return [
+        *((module, name, new[id(old)]) for module in modules for name, old in vars(module).items() if id(old) in new),
+        *(
+            (real, name, method)
+            for real, ours in volumes.CLASSES.items()
+            for name, method in vars(ours).items()
+            if not name.startswith("_")
+        ),
+        (Context, "ssh", property(lambda ctx: SshPool(now.world))),
+        (Context, "bmcs", property(lambda ctx: BmcPool(now.world))),
+        (Run, "pause", _pause),
+        (Run, "clock", property(lambda run: _time, lambda run, value: None)),
+        (TaskErrors, "_ask", lambda *given: ""),
+        (Credentials, "check", lambda *given: None),
+        (Authority, "of", staticmethod(cache(Authority.of))),
+        (secrets, "token_hex", lambda size: now.world.new_id("id")),
+    ]
+
+
+@contextmanager
+def wired() -> Iterator[None]:
+    """Connect the product to the world of :data:`now` while the block runs."""
+    replacements = _replacements()
+    before = [(holder, name, vars(holder)[name]) for holder, name, _ in replacements]
+    for each in replacements:
+        setattr(*each)
+    try:
+        yield
+    finally:
+        for each in before:
+            setattr(*each)
