@@ -14,7 +14,7 @@ from metalswarm.consul.api import ConsulSilent
 from metalswarm.consul.register import SERF_CHECK, SWARM_CHECK
 from metalswarm.errors import BmcError, BmcFault, Cancelled, HostError, HostFault
 from metalswarm.ssh.session import Completed
-from tests.simulator import docker
+from tests.simulator import docker, volumes
 from tests.simulator.world import World
 
 
@@ -126,8 +126,10 @@ class Ssh:
                 raise NotImplementedError(f"the simulator has no command {argv}")
         return Completed(0, output, "")
 
-    def script(self, text: str, *args: str, **_: Any) -> Completed:
-        raise NotImplementedError(f"the simulator has no script {text[:200]!r}")
+    def script(self, text: str, *args: str, stdin: str | None = None, **_: Any) -> Completed:
+        self.check()
+        title = text.lstrip("\n# ").partition("\n")[0]
+        return Completed(0, volumes.run_script(self, title, args, stdin), "")
 
     def _unit(self, name: str) -> str:
         there, active = (self.host.consul,) * 2 if "consul" in name else (self.host.engine, self.host.running)

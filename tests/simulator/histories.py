@@ -58,6 +58,7 @@ _MOVES = (
     (3, "up"),
     (8, "follow C"),
     (3, "status"),
+    (4, "prune"),
 )
 
 
@@ -89,7 +90,7 @@ def generate(seed: int) -> list[str]:
                 steps.append(" ".join(values.get(word, word) for word in step.split()))
             elif pick.random() < 0.9:
                 steps.append(update(stack))
-    return [*steps, "status"]
+    return [*steps, "status", "ls"]
 
 
 @dataclass(frozen=True)

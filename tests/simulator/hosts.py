@@ -19,11 +19,12 @@ class Directory:
 
     :ivar rows: a set of numbers, one bit for each row.
     :ivar written: time of the last write.
+    :ivar marker: content of the file beside it.
     """
 
     rows: int = 0
     written: float = 0.0
-    marker: Any = None
+    marker: str = ""
 
     @property
     def size(self) -> int:

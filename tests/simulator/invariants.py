@@ -6,9 +6,10 @@ import re
 from collections.abc import Iterator
 
 from metalswarm.status.report import FleetStatus
+from metalswarm.volumes.listing import Listing
 from tests.simulator.engine import Outcome
 from tests.simulator.hosts import DATA
-from tests.simulator.ledger import spell
+from tests.simulator.ledger import Command, spell
 from tests.simulator.simulation import Simulation
 from tests.simulator.swarm import replicas_of
 
@@ -32,21 +33,28 @@ def _answering(simulation: Simulation) -> list:
     return [host for name, host in simulation.world.hosts.items() if name in members and host.reachable]
 
 
-def _services(simulation: Simulation) -> dict[str, dict]:
-    return {
-        f"{stack}_{name}": service
-        for stack, document in simulation.stacks.items()
-        for name, service in document["services"].items()
-    }
+def _services(stacks: dict[str, dict]) -> dict[str, dict]:
+    return {f"{stack}_{name}": one for stack, document in stacks.items() for name, one in document["services"].items()}
+
+
+def _is_deployed(simulation: Simulation, name: str, service: dict) -> bool:
+    if (entry := simulation.world.swarm.service(name)) is None:
+        return False
+    spec, deploy = entry["Spec"], service["deploy"]
+    return (
+        spec["TaskTemplate"]["ContainerSpec"]["Image"] == service["image"]
+        and replicas_of(spec) == deploy.get("replicas")
+        and {*spec["TaskTemplate"]["Placement"]["Constraints"]} >= {*deploy.get("placement", {}).get("constraints", ())}
+    )
 
 
 def check_success(simulation: Simulation, outcome: Outcome) -> None:
     """After exit status 0, the services run as their files say, with all their rows."""
     world, report = simulation.world, simulation.world.ledger.report
-    wanted = _services(simulation)
+    wanted = _services(simulation.stacks)
     for name, service in wanted.items():
         entry = world.swarm.service(name)
-        if entry is None or entry["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"] != service["image"]:
+        if not _is_deployed(simulation, name, service):
             report("exit status 0, but a service is not deployed", name)
         elif "update DockerStacks blue" in outcome.operations and (replicas := replicas_of(entry["Spec"])):
             running = [one for host, one in world.containers(name) if not host.cut]
@@ -54,6 +62,43 @@ def check_success(simulation: Simulation, outcome: Outcome) -> None:
                 report("exit status 0, but a service does not run", f"{name}: {len(running)} of {replicas}")
     for line in _hidden(simulation, [*wanted]):
         report("exit status 0, but a service lacks rows", line)
+
+
+def check_departed(simulation: Simulation, outcome: Outcome) -> None:
+    """No host has left with the only copy of a row, unless the user has read that or given it up."""
+    world, ledger = simulation.world, simulation.world.ledger
+    members = {name for pool in simulation.fleet["pools"].values() for name in pool["hosts"]}
+    command = Command(simulation.fleet["limits"].get("abandon", ()), outcome.report.lines)
+    for name, host in world.hosts.items():
+        for volume in host.volumes if name not in members else ():
+            rows = host.rows(volume) & ledger.owed[volume]
+            for member in members:
+                rows &= ~world.hosts[member].rows(volume)
+            ledger.give_up(volume, rows)
+            if rows and not command.leaves(name, volume) and f"delete SwarmNode {name}" in outcome.operations:
+                ledger.report("a host leaves with the only copy of rows", f"{spell(rows)} of {volume} on {name}")
+
+
+def incoming(simulation: Simulation) -> set[tuple[str, str]]:
+    """Return host and volume of each unfinished copy that takes space."""
+    copies = ((host.name, *copy) for host in _answering(simulation) for copy in host.copies())
+    return {(host, volume) for host, volume, name, directory in copies if name == "incoming" and directory.rows}
+
+
+def check_remains(simulation: Simulation, before: set[tuple[str, str]]) -> None:
+    """A move that fails removes its copy."""
+    for host, volume in sorted(incoming(simulation) - before):
+        simulation.world.ledger.report("a failed move leaves its copy", f"{volume} on {host}")
+
+
+def check_listing(simulation: Simulation, listing: Listing) -> None:
+    """Each copy with a row is listed, or the listing says that its host has not answered."""
+    listed = {(one.copy.host, one.copy.volume, one.copy.directory) for one in listing.copies}
+    for name in (name for pool in simulation.fleet["pools"].values() for name in pool["hosts"]):
+        for volume, directory, found in simulation.world.hosts[name].copies():
+            is_gap = any(gap.startswith(f"{name}:") for gap in listing.gaps)
+            if found.rows and (name, volume, directory) not in listed and not is_gap:
+                simulation.world.ledger.report("a copy is not listed", f"{volume}/{directory} on {name}")
 
 
 def check_errors(simulation: Simulation, outcome: Outcome) -> None:
@@ -71,11 +116,17 @@ def check_errors(simulation: Simulation, outcome: Outcome) -> None:
                 simulation.world.ledger.report("the advice chooses among diverged copies", f"it gives up {entry}")
 
 
-def check_status(simulation: Simulation, status: FleetStatus) -> None:
-    """A green status means that the services run with all their rows."""
+def check_status(simulation: Simulation, status: FleetStatus, tried: dict[str, dict]) -> None:
+    """A green status means that the services run with all their rows.
+
+    :param tried: the stacks of the last deployment that the state knows.
+    """
     world, report = simulation.world, simulation.world.ledger.report
-    if not status.good:
+    if not status.good or not any(host.swarm.good for host in status.hosts.values()):
         return
+    for name, service in _services(tried).items():
+        if not _is_deployed(simulation, name, service):
+            report("status is green, but a service is not deployed", name)
     names = [service.name for stack in status.stacks if stack.in_settings for service in stack.services]
     for name in names:
         replicas = replicas_of(world.swarm.service(name)["Spec"])

@@ -51,6 +51,10 @@ class Command:
     def says(self, words: re.Pattern[str], *names: str) -> bool:
         return any(words.search(line) and {*names} <= {*re.findall(r"[\w-]+", line)} for line in self.lines)
 
+    def leaves(self, host: str, volume: str) -> bool:
+        """Return True if the user has agreed that this data goes with its host."""
+        return f"{host}/{volume}" in self.abandon or self.says(_LEFT, volume, host)
+
 
 def spell(rows: int) -> str:
     return f"{rows.bit_count()} rows"
@@ -109,7 +113,7 @@ class Ledger:
         """Judge the deletion of a copy by the product."""
         lost, command = rows & self.owed[volume] & ~self.stored(volume), self.command or Command()
         self.give_up(volume, lost)
-        if lost and f"{host.name}/{volume}" not in command.abandon and not command.says(_LEFT, volume, host.name):
+        if lost and not command.leaves(host.name, volume):
             self.report(f"rows are destroyed by {cause}", f"{spell(lost)} of {volume} on {host.name}")
 
     def check_start(self, host: Host, container: Container) -> None:

@@ -17,7 +17,7 @@ def go_back(simulation: Simulation, version: str) -> None:
     swarm, state = simulation.world.swarm, simulation.engine.state
     for host in simulation.world.hosts.values():
         for _, _, directory in host.copies():
-            directory.marker = None
+            directory.marker = ""
     labels = {
         key: json.dumps({name: value for name, value in json.loads(text).items() if name in _BINDING})
         for key, text in swarm.spec["Labels"].items()

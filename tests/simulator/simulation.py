@@ -2,25 +2,29 @@
 
 from __future__ import annotations
 
+import io
 import json
 import os
 import pickle
 import shutil
 import tempfile
 from collections.abc import Callable, Iterator
-from contextlib import chdir, contextmanager
+from contextlib import chdir, contextmanager, redirect_stderr, redirect_stdout, suppress
 from functools import cache
 from multiprocessing.util import Finalize
 from pathlib import Path
 from typing import Any
 
-from metalswarm.cli import status
+import typer
+
+from metalswarm.cli import status, volume
 from metalswarm.errors import MetalError
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings import load
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.spec import Fleet
 from metalswarm.status.report import FleetStatus
+from metalswarm.volumes.listing import Listing
 from tests.simulator import wiring
 from tests.simulator.clock import Killed
 from tests.simulator.engine import OWNER, Engine, Outcome, program
@@ -178,6 +182,18 @@ class Simulation:
     def status(self) -> FleetStatus:
         """Run `metalswarm status`."""
         return status.observe_stack(None)[1]
+
+    def list_volumes(self) -> Listing:
+        """Run `metalswarm volume ls`."""
+        with volume._listed(None, ()) as (_, listing):
+            return listing
+
+    def prune(self) -> None:
+        """Run `metalswarm volume prune`."""
+        with self.command(Command()), redirect_stdout(io.StringIO()) as output, redirect_stderr(output):
+            with suppress(typer.Exit, MetalError):
+                volume.prune(None, False, None)
+            self.world.log(output.getvalue())
 
     @property
     def bound(self) -> dict[str, str]:

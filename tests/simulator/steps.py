@@ -62,6 +62,7 @@ class Operator:
         self._names = {"a": "shop", "b": "blog" if "blog" in simulation.stacks else "shop"}
         self._documents = dict(simulation.stacks)
         self._deployed = json.loads(json.dumps(simulation.stacks))
+        self._tried = self._deployed
         self._backup = self.world.swarm.back_up()
         self._advice = ""
 
@@ -285,7 +286,7 @@ class Operator:
         self._disturb()
 
     def lose_state(self) -> None:
-        self.simulation.engine.state = {}
+        self.simulation.engine.state, self._tried = {}, {}
 
     def workstation(self) -> None:
         self.simulation.change_workstation()
@@ -303,11 +304,16 @@ class Operator:
             at, _, host = rest.partition(":")
             stops = {"kill": self.world.kill, "interrupt": self.simulation.interrupt}
             faults[int(at)] = stops.get(kind) or partial(getattr(self, kind), host)
-        drifted, self.drifted = self.drifted, False
+        drifted, self.drifted, incoming = self.drifted, False, invariants.incoming(self.simulation)
         outcome = self.outcome = self.simulation.up(refresh=refresh, faults=faults)
         self._advice = advice_of(str(outcome.errors[0])) if outcome.errors else ""
         invariants.check_errors(self.simulation, outcome)
+        if outcome.errors and not (outcome.stopped or self.drifted):
+            invariants.check_remains(self.simulation, incoming)
+        if "update DockerStacks blue" in outcome.operations or outcome.ok or outcome.stopped:
+            self._tried = {} if outcome.stopped else json.loads(json.dumps(self.simulation.stacks))
         if outcome.ok:
+            invariants.check_departed(self.simulation, outcome)
             self._deployed = json.loads(json.dumps(self.simulation.stacks))
             if not self.drifted and (refresh or not drifted):
                 invariants.check_success(self.simulation, outcome)
@@ -316,8 +322,14 @@ class Operator:
     def status(self) -> None:
         found = self.simulation.status()
         self.world.log(f"status: {'good' if found.good else found.next_step}")
-        invariants.check_status(self.simulation, found)
+        invariants.check_status(self.simulation, found, self._tried)
         self._advice = "" if found.good else found.next_step
+
+    def ls(self) -> None:
+        invariants.check_listing(self.simulation, self.simulation.list_volumes())
+
+    def prune(self) -> None:
+        self.simulation.prune()
 
     def follow(self, choice: str = "0") -> None:
         """Follow the advice of the last error, or else of `status`, and run `pulumi up`.

@@ -1,107 +1,98 @@
-"""Stand-ins for the scripts that read, copy and rename the directories of volumes on a host."""
+"""Stand-ins for the scripts of metalswarm/volumes/copies.py, and for rsync."""
 
 from __future__ import annotations
 
-from metalswarm.errors import HostError
-from metalswarm.volumes import copies, transfer
-from metalswarm.volumes.spec import Copy
-from tests.simulator.hosts import DATA, Directory
+from typing import TYPE_CHECKING, Any
+
+from tests.simulator.hosts import DATA, Directory, Host
+from tests.simulator.swarm import EPOCH
+
+if TYPE_CHECKING:
+    from tests.simulator.connections import Ssh
 
 
-def find_copies(ctx, hosts, volumes):
-    def state(host, name):
-        try:
-            if copies.off_limits(ctx, host):
-                return Copy.UNKNOWN
-            ssh = copies.connect(ctx, host)
-            ssh.check(engine=True)
-        except HostError:
-            return Copy.UNKNOWN
-        found = ssh.host.volumes.get(name)
-        if found is None:
-            return Copy.ABSENT
-        if DATA in found and found[DATA].rows:
-            return Copy.DATA
-        return Copy.STALE if DATA not in found or "stale" in found else Copy.EMPTY
-
-    return {name: {host: state(host, name) for host in sorted(hosts)} for name in sorted(volumes)}
-
-
-class Volume:
-    """Methods that replace those of the real class."""
-
-    def size(self):
-        self.ssh.check(engine=True)
-        return self.ssh.host.volumes[self.name][DATA].size
-
-    def space(self):
-        self.ssh.check(engine=True)
-        found = self.ssh.host.volumes.get(self.name, {})
-        return self.ssh.host.free, sum(found[name].size for name in ("incoming", "stale") if name in found)
-
-    def receive(self, labels):
-        with self.ssh.change(f"receive {self.name}", engine=True):
-            found = self.ssh.host.volumes.setdefault(self.name, {})
-            _keep(self, found, DATA)
-            if stale := found.pop("stale", None):
-                self.ssh.world.ledger.check_destroyed(self.ssh.host, self.name, stale.rows, "a deletion")
-            found.setdefault("incoming", Directory())
-        return f"/var/lib/docker/volumes/{self.name}/incoming"
-
-    def activate(self):
-        with self.ssh.change(f"activate {self.name}", engine=True):
-            found = self.ssh.host.volumes.get(self.name)
+def run_script(ssh: Ssh, title: str, args: tuple[str, ...], stdin: str | None) -> str:
+    """Return the output of a script, which is known by the comment in its first line."""
+    host = ssh.host
+    match title:
+        case "list the copies of volumes":
+            return _stock(host)
+        case "measure a volume":
+            found = host.volumes.get(args[0], {}).get(args[1].rpartition("/")[2])
             if found is None:
-                raise self.ssh.failed("no such volume")
-            if "incoming" in found:
-                _keep(self, found, DATA)
-                found[DATA] = found.pop("incoming")
-
-    def retire(self):
-        with self.ssh.change(f"retire {self.name}", engine=True):
-            found = self.ssh.host.volumes.get(self.name, {})
-            if DATA in found:
-                _keep(self, found, "stale")
-                found["stale"] = found.pop(DATA)
-
-    def reopen(self):
-        with self.ssh.change(f"reopen {self.name}", engine=True):
-            self.ssh.host.volumes.get(self.name, {}).setdefault(DATA, Directory())
-
-    def clear(self):
-        with self.ssh.change(f"clear {self.name}", engine=True):
-            found = self.ssh.host.volumes.get(self.name, {})
-            for name in ("stale", "incoming", DATA):
-                _keep(self, found, name)
-            found[DATA] = Directory()
+                raise ssh.failed("du: No such file or directory")
+            return f"{found.size} {EPOCH + int(found.written)} {args[1]}"
+        case "find space for a volume":
+            ssh.check(engine=True)
+            return str(host.free)
+        case "end a move":
+            return ""
+    if not title.endswith(" a volume"):
+        raise NotImplementedError(f"the simulator has no script {title!r}")
+    verb = title.removesuffix(" a volume")
+    with ssh.change(" ".join((verb, *args[:3], stdin or "")), engine=True):
+        return _change(ssh, verb, args[0], args[1:], stdin)
 
 
-def _keep(volume, found, name):
-    if (directory := found.pop(name, None)) and directory.rows:
-        found[volume.ssh.world.new_id("kept")] = directory
+def _stock(host: Host) -> str:
+    lines = ["swarm"] if host.swarm else []
+    for volume, found in sorted(host.volumes.items()):
+        lines += [] if DATA in found else [f"closed {volume}"]
+        lines += [
+            f"copy {volume}/{name}/{'filled' * bool(found[name].rows)}/{found[name].marker}" for name in sorted(found)
+        ]
+    return "\n".join(lines)
 
 
-def end_transfer(ssh):
-    ssh.check()
+def _change(ssh: Ssh, verb: str, volume: str, args: tuple[str, ...], stdin: str | None) -> str:
+    host, world = ssh.host, ssh.world
+    if verb == "create" and volume not in host.volumes:
+        host.volumes[volume] = {DATA: Directory(written=world.clock.now)}
+        host.volume_labels[volume] = dict(one.removeprefix("--label=").split("=", 1) for one in args[1:])
+    if volume not in host.volumes:
+        if verb == "reopen":
+            return ""
+        raise ssh.failed(f"get {volume}: no such volume")
+    found = host.volumes[volume]
+    match verb, *args:
+        case "create", name, *_:
+            found.setdefault(name, Directory(written=world.clock.now))
+            return f"/var/lib/docker/volumes/{volume}/{name}"
+        case ("reopen",):
+            found.setdefault(DATA, Directory(written=world.clock.now))
+        case "mark" | "rename" | "set aside" | "delete", name, *_ if name not in found:
+            pass
+        case "mark", name:
+            found[name].marker = stdin
+        case "rename", old, new:
+            if new in found and found[new].rows:
+                raise ssh.failed(f"rmdir: failed to remove '{new}': Directory not empty")
+            found[new] = found.pop(old)
+        case "set aside", name, kind:
+            if (directory := found.pop(name)).rows:
+                found[world.new_id(kind)] = directory
+        case "delete", name:
+            world.ledger.check_destroyed(host, volume, found.pop(name).rows, "a deletion")
+            if not found:
+                found[DATA] = Directory(written=world.clock.now)
+        case _:
+            raise NotImplementedError(f"the simulator cannot {verb} a volume")
+    return ""
 
 
-class Transfer:
-    """Methods that replace those of the real class. Containers go on writing after each copy."""
-
-    def open(self):
-        self._source.check()
-        self._target.check()
-
-    def copy_live(self):
-        _copy(self, "live")
-        self._source.world.clock.spend(2)
-        self._source.world.write()
-
-    def copy_rest(self):
-        _copy(self, "the rest of")
+def _open(transfer: Any) -> None:
+    transfer._source.check()
+    transfer._target.check()
 
 
-def _copy(transfer, part):
+def _copy_live(transfer: Any) -> None:
+    """Copy the rows. Containers go on writing afterwards."""
+    _copy(transfer, "the live")
+    transfer._source.world.clock.spend(2)
+    transfer._source.world.write()
+
+
+def _copy(transfer: Any, part: str = "the rest of") -> None:
     source, target = transfer._source, transfer._target
     for name, paths in transfer._paths.items():
         with target.change(f"copy {part} {name} from {source.host.name}"):
@@ -110,12 +101,12 @@ def _copy(transfer, part):
             if not (source.is_open and original and copy):
                 raise transfer._failure(f"rsync could not copy volume {name}", "connection closed", "check the hosts")
             fits, before = original.size - copy.size <= target.host.free, copy.rows
-            # A full disk takes the first row.
+            # A full disk takes only the first row.
             copy.rows, copy.written = original.rows if fits else original.rows & -original.rows, original.written
             target.world.ledger.check_destroyed(target.host, name, before, "rsync")
             if not fits:
                 raise transfer._failure(f"rsync could not copy volume {name}", "No space left", "free some space")
 
 
-FUNCTIONS = {copies.find_copies: find_copies, transfer.end_transfer: end_transfer}
-CLASSES = {copies.Volume: Volume, transfer.Transfer: Transfer}
+# The methods of `Transfer`.
+TRANSFER = {"open": _open, "copy_live": _copy_live, "copy_rest": _copy}

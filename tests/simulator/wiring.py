@@ -29,6 +29,7 @@ from metalswarm.pki.authority import Authority
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.load import load_fleet
 from metalswarm.swarm.task_errors import TaskErrors
+from metalswarm.volumes.transfer import Transfer
 from metalswarm.wait import Pending, Run, wait_until
 from tests.simulator import docker, volumes
 from tests.simulator.connections import BmcPool, Consul, Ssh, SshPool
@@ -288,9 +289,16 @@ class _Pool:
 @cache
 def _replacements() -> list[tuple[Any, str, Any]]:
     """Return holder, name and new value of each attribute. Functions are replaced wherever they were imported."""
-    for name in ("runtime.provider.acts", "status.observe", "cli.status", "components.inputs"):
+    for name in (
+        "runtime.provider.acts",
+        "status.observe",
+        "cli.status",
+        "cli.volume",
+        "volumes.listing",
+        "components.inputs",
+    ):
         import_module(f"metalswarm.{name}")
-    new = {id(old): function for old, function in volumes.FUNCTIONS.items()}
+    new = {}
     for path, function in _FUNCTIONS.items():
         module, _, name = path.rpartition(".")
         new[id(getattr(import_module(f"metalswarm.{module}"), name))] = function
@@ -299,12 +307,7 @@ def _replacements() -> list[tuple[Any, str, Any]]:
     modules = [module for name, module in sys.modules.items() if name.startswith("metalswarm.")]
     return [
         *((module, name, new[id(old)]) for module in modules for name, old in vars(module).items() if id(old) in new),
-        *(
-            (real, name, method)
-            for real, ours in volumes.CLASSES.items()
-            for name, method in vars(ours).items()
-            if not name.startswith("_")
-        ),
+        *((Transfer, name, method) for name, method in volumes.TRANSFER.items()),
         (Context, "ssh", property(lambda ctx: SshPool(now.world))),
         (Context, "bmcs", property(lambda ctx: BmcPool(now.world))),
         (Run, "pause", _pause),
