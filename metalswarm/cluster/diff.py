@@ -39,6 +39,8 @@ def plain(value: Any) -> Any:
 
     Whole floats become integers. Members that are None, and keys that begin with ``__``, are dropped.
     """
+    if isinstance(value, str):  # most values, and much faster to test for than Mapping
+        return value
     if isinstance(value, Mapping):
         return {
             str(key): plain(member)

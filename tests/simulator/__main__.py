@@ -51,6 +51,7 @@ def main() -> int:
     with ProcessPoolExecutor(given.jobs, get_context("fork"), _prepare) as pool:
         for found in pool.map(_failure, range(given.seed, given.seed + given.histories), chunksize=10):
             if found:
+                print(f"{found.steps[0].split()[2]}: {found.violation}".partition("\n")[0], file=sys.stderr)
                 kinds.setdefault(found.violation.kind, []).append(found)
         seconds = time.monotonic() - began
         for kind, results in sorted(kinds.items()):

@@ -184,12 +184,17 @@ class Engine:
             for name, one in self.state.items()
         }
 
-    def preview(self, wanted: dict[str, Wanted], state: dict[str, Stored], outcome: Outcome) -> bool:
-        """Note the report or the refusal. Return True if an update would store anything."""
+    def preview(self, wanted: dict[str, Wanted], state: dict[str, Stored], outcome: Outcome, *, keep: bool) -> bool:
+        """Note the report or the refusal. Return True if an update has anything to do.
+
+        :param keep: otherwise, store the state as that update would.
+        """
         run = _Run(self.world, wanted, dict(state), outcome, dry=True)
         run.run()
         if not outcome.errors:
             outcome.report = process.preview.report(read_built(OWNER), is_update=True)
+            if keep and not run.changes:
+                self.state = run.state
         return run.changes
 
     def update(self, wanted: dict[str, Wanted], state: dict[str, Stored], outcome: Outcome) -> None:

@@ -63,7 +63,7 @@ _MOVES = (
 
 
 def generate(seed: int) -> list[str]:
-    """Return a history of 5 to 8 events, each of one or a few steps. Its first line names the cluster."""
+    """Return a history of 4 to 7 events, each of one or a few steps. Its first line names the cluster."""
     pick = random.Random(seed)
     steps = [f"start {pick.choice(['small'] * 5 + ['mixed'] * 2 + ['large'])} {seed}"]
     if pick.random() < 0.25:
@@ -81,7 +81,7 @@ def generate(seed: int) -> list[str]:
             options.append(f"{kind}={at}{victim}")
         return " ".join(["up", *options])
 
-    for move in pick.choices([text for _, text in _MOVES], [weight for weight, _ in _MOVES], k=pick.randint(5, 8)):
+    for move in pick.choices([text for _, text in _MOVES], [weight for weight, _ in _MOVES], k=pick.randint(4, 7)):
         stack = pick.choice("aab")
         values = {"S": stack, "H": host(stack), "W": pick.choice(["web", "web", "any", "manager"])}
         values["C"] = str(pick.randint(0, 3))
@@ -120,7 +120,9 @@ def play(steps: Sequence[str]) -> Result:
                 world.ledger.report(f"{type(error).__name__} in {Path(frame.filename).name}, {frame.name}", str(error))
             if world.ledger.violations:
                 break
-    return Result(done, next(iter(world.ledger.violations), None), world.trace)
+    # An outage often comes first, and would hide a loss in the same step.
+    worst = min(world.ledger.violations, key=lambda one: "outage" in one.kind, default=None)
+    return Result(done, worst, world.trace)
 
 
 def _simpler(steps: list[str]) -> Iterator[list[str]]:

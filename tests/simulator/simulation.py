@@ -34,6 +34,7 @@ from tests.simulator.world import World
 
 _SECRETS = {"metalswarm:seed": "QUJD" * 10 + "QUI="}
 _DATA = Path(".metalswarm")
+_program = wiring.remembered(program, wiring.with_stacks)
 
 
 def database(*constraints: str) -> dict[str, Any]:
@@ -131,19 +132,21 @@ class Simulation:
         """
         world, engine, outcome = self.world, self.engine, Outcome()
         try:
-            wanted = program(*self.open_stack())
+            wanted = _program(*self.open_stack())
         except MetalError as error:
             outcome.errors.append(error)
             return self._shown(outcome)
         config = self._config()
         with engine.provider(config, outcome):
             state = engine.refreshed() if refresh else engine.state
-            engine.preview(wanted, state, outcome)
+            changes = engine.preview(wanted, state, outcome, keep=not preview)
         if preview or outcome.report is None:
             return self._shown(outcome)
         report = outcome.report
         for line in report.lines:
             world.log(f"preview: {line}")
+        if not changes:
+            return self._shown(outcome)
         command = Command(self.fleet["limits"].get("abandon", ()), report.lines, (*report.will, *report.may))
         with self.command(command, faults), engine.provider(config, outcome):
             try:

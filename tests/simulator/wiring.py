@@ -8,7 +8,7 @@ import sys
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from contextlib import contextmanager, nullcontext
-from functools import cache, lru_cache
+from functools import cache
 from importlib import import_module
 from pathlib import Path
 from types import SimpleNamespace
@@ -27,7 +27,6 @@ from metalswarm.locks import DRAINED_NOTE
 from metalswarm.machine.fencing import reach_leaver
 from metalswarm.pki.authority import Authority
 from metalswarm.settings.credentials import Credentials
-from metalswarm.settings.load import load_fleet
 from metalswarm.swarm.task_errors import TaskErrors
 from metalswarm.volumes.transfer import Transfer
 from metalswarm.wait import Pending, Run, wait_until
@@ -93,14 +92,41 @@ class _Stack:
         return now.simulation.engine.export()
 
 
-@_replaces("settings.load.load_fleet")
-def _load_fleet(document: Any, *, root: Path, owner: str) -> Any:
-    return _fleet(json.dumps(document), now.simulation.files["inventory.yaml"], root, owner)
+def remembered(function: Callable[..., Any], key: Callable[..., Any]) -> Callable[..., Any]:
+    """Return a pure function that keeps its results. It keeps the arguments too, so a key may have their `id`."""
+    results: dict[Any, Any] = {}
+
+    def call(*given: Any, **named: Any) -> Any:
+        if (found := key(*given, **named)) not in results:
+            if len(results) > 500:
+                del results[next(iter(results))]
+            result = function(*given, **named)
+            results[found] = [*result] if isinstance(result, Iterator) else result, given
+        results[found] = results.pop(found)
+        return results[found][0]
+
+    return call
 
 
-@lru_cache(maxsize=2000)
-def _fleet(document: str, inventory: str, root: Path, owner: str) -> Any:
-    return load_fleet(json.loads(document), root=root, owner=owner)
+def with_stacks(fleet: Any, *given: Any, **named: Any) -> tuple[Any, ...]:
+    """Return a key for the settings and their Compose files."""
+    return id(fleet), *(now.simulation.files[f"{name}.yml"] for name in fleet.clusters["blue"].stacks)
+
+
+def _by_identity(*given: Any, **named: Any) -> tuple[Any, ...]:
+    return *map(id, given), *named.values()
+
+
+# Parsing and printing of settings, which most histories share, with the key of each call.
+_REMEMBERED = {
+    "compose.document.read_document": lambda text: text,
+    "compose.prepare.prepare_stacks": with_stacks,
+    "review.quiet_settings.describe_quiet_settings": _by_identity,
+    "review.report.changed_settings": _by_identity,
+    "settings.codec.plain_values": _by_identity,
+    "settings.codec.unpack": lambda kind, line: (kind, line),
+    "settings.load.load_fleet": lambda fleet, root, owner: (json.dumps(fleet), now.simulation.files["inventory.yaml"], root),
+}
 
 
 def _report(ssh: Ssh, generation: int, incarnation: str) -> ReadyResult:
@@ -299,9 +325,10 @@ def _replacements() -> list[tuple[Any, str, Any]]:
     ):
         import_module(f"metalswarm.{name}")
     new = {}
-    for path, function in _FUNCTIONS.items():
+    for path in (*_FUNCTIONS, *_REMEMBERED):
         module, _, name = path.rpartition(".")
-        new[id(getattr(import_module(f"metalswarm.{module}"), name))] = function
+        real = getattr(import_module(f"metalswarm.{module}"), name)
+        new[id(real)] = _FUNCTIONS.get(path) or remembered(real, _REMEMBERED[path])
     new[id(import_module("concurrent.futures").ThreadPoolExecutor)] = _Pool
     new[id(import_module("concurrent.futures").wait)] = lambda futures, timeout: None
     modules = [module for name, module in sys.modules.items() if name.startswith("metalswarm.")]
