@@ -7,7 +7,7 @@ TOOLS := $(PYTHON) -m tools
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help venv test test-integration test-long test-full test-lab lint demo demo-metal demo-down bench bench-ansible bench-bmc bench-lifecycle bench-netboot bench-scale bench-volumes lock
+.PHONY: help venv test test-integration test-long test-full test-lab test-histories lint demo demo-metal demo-down bench bench-ansible bench-bmc bench-lifecycle bench-netboot bench-scale bench-volumes lock
 
 help:  ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -24,7 +24,7 @@ demo-down: venv  ## destroy the demos and remove them; downloads and builds stay
 venv:  ## the Python environment, from requirements.lock
 	@$(TOOLS) venv >/dev/null
 
-test:  ## lint, unit and BMC tests, and the main engine tests; needs no root
+test:  ## lint, unit, BMC and simulator tests, and the main engine tests; needs no root
 	@$(TOOLS) test $(if $(MINUTES),--minutes $(MINUTES))
 
 test-integration:  ## the other engine tests, the browser, and the main path on virtual servers (as root)
@@ -39,6 +39,9 @@ test-full:  ## every test (as root); resumes after an interruption
 test-lab:  ## tests on virtual servers of one folder: make test-lab FOLDER=metalswarm/swarm
 	$(if $(FOLDER),,$(error name a folder of the source: make test-lab FOLDER=metalswarm/swarm))
 	@$(TOOLS) test --folder $(FOLDER)
+
+test-histories: venv  ## 10,000 random histories of a simulated cluster; SEED=10000 takes the next ones
+	@$(VENV)/python -m tests.simulator --histories 10000 --seed $(or $(SEED),0) --jobs 2
 
 lint: venv  ## format, lint, types, import rules, workflows
 	@$(VENV)/ruff check .

@@ -69,5 +69,5 @@ def main() -> int:
 if __name__ == "__main__":
     # The product iterates over sets of names, so a seed gives the same history only with the same hashes.
     if os.environ.get("PYTHONHASHSEED") != "0":
-        os.execve(sys.executable, sys.orig_argv, {**os.environ, "PYTHONHASHSEED": "0"})  # noqa: S606
+        os.execve(sys.executable, sys.orig_argv, {**os.environ, "PYTHONHASHSEED": "0"})
     sys.exit(main())

@@ -6,7 +6,7 @@ import json
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from tests.simulator.hosts import Host
+from tests.simulator.hosts import DATA, Directory, Host
 from tests.simulator.swarm import VERSION, Node, Swarm, date_of
 
 if TYPE_CHECKING:
@@ -66,6 +66,17 @@ def _local(world: World, host: Host, method: str, path: str, params: dict[str, A
             return {"Volumes": [_volume(host, name) for name in host.volumes]}
         case "GET", "volumes", name:
             return _volume(host, name)
+        case "POST", "volumes", "create":
+            if (name := body["Name"]) not in host.volumes:
+                host.volumes[name] = {DATA: Directory(written=world.clock.now)}
+                host.volume_labels[name], host.volume_options[name] = body.get("Labels", {}), body.get("DriverOpts", {})
+            return _volume(host, name)
+        case "DELETE", "volumes", name:
+            _found(host.volumes.get(name))
+            if any(name in one.mounts for one in host.containers.values()):
+                raise Refusal(409, f"remove {name}: volume is in use")
+            for each in (host.volumes, host.volume_labels, host.volume_options):
+                each.pop(name, None)
         case "POST", "swarm", "init" | "join" if host.swarm:
             raise Refusal(503, "This node is already part of a swarm.")
         case "POST", "swarm", "init":
@@ -158,8 +169,8 @@ def _check_version(params: dict[str, Any], version: int) -> None:
 
 def _volume(host: Host, name: str) -> dict[str, Any]:
     _found(host.volumes.get(name))
-    labels = host.volume_labels.get(name)
-    return {"Name": name, "Driver": "local", "Labels": labels, "Mountpoint": f"{ROOT}/volumes/{name}/_data"}
+    given = {"Labels": host.volume_labels.get(name), "Options": host.volume_options.get(name) or None}
+    return {"Name": name, "Driver": "local", **given, "Mountpoint": f"{ROOT}/volumes/{name}/_data"}
 
 
 def _cluster(swarm: Swarm) -> dict[str, Any]:

@@ -80,6 +80,7 @@ class Host:
     files: dict[str, bytes] = field(default_factory=dict)
     volumes: dict[str, dict[str, Directory]] = field(default_factory=dict)
     volume_labels: dict[str, dict[str, str]] = field(default_factory=dict)
+    volume_options: dict[str, dict[str, str]] = field(default_factory=dict)
     images: set[str] = field(default_factory=set)
     containers: dict[str, Container] = field(default_factory=dict)
     engine: bool = False
@@ -123,5 +124,5 @@ class Host:
 
     def erase(self) -> None:
         self.system += 1
-        self.files, self.volumes, self.volume_labels, self.images = {}, {}, {}, set()
+        self.files, self.volumes, self.volume_labels, self.volume_options, self.images = {}, {}, {}, {}, set()
         self.engine, self.consul, self.swarm, self.node, self.manager, self.broken = False, False, None, "", False, ""

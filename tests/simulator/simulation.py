@@ -85,7 +85,7 @@ class Simulation:
 
     def copy(self) -> Simulation:
         """Return an independent simulation at the same point. This one must not be running."""
-        return pickle.loads(pickle.dumps(self))  # noqa: S301
+        return pickle.loads(pickle.dumps(self))
 
     @contextmanager
     def running(self) -> Iterator[Simulation]:

@@ -269,9 +269,8 @@ class Operator:
     def delete_volume(self, stack: str) -> None:
         """Run `docker volume rm`, which refuses a volume in use."""
         host, volume, ledger = self._host(f"@{stack}"), self._volumes(stack)[0], self.world.ledger
-        if host.running and not any(volume in one.mounts for one in host.containers.values()):
-            rows = host.rows(volume)
-            host.volumes.pop(volume, None)
+        rows = host.rows(volume)
+        if host.running and not docker.answer(self.world, host, "DELETE", f"/volumes/{volume}", {}, None).is_error:
             if rows & ledger.owed[volume]:
                 ledger.had_data.add(volume)
             ledger.give_up(volume, rows & ~ledger.stored(volume))

@@ -37,6 +37,7 @@ def run_script(ssh: Ssh, title: str, args: tuple[str, ...], stdin: str | None) -
 def _stock(host: Host) -> str:
     lines = ["swarm"] if host.swarm else []
     for volume, found in sorted(host.volumes.items()):
+        lines += [f"remote {volume}"] if host.volume_options.get(volume) else []
         lines += [] if DATA in found else [f"closed {volume}"]
         lines += [
             f"copy {volume}/{name}/{'filled' * bool(found[name].rows)}/{found[name].marker}" for name in sorted(found)

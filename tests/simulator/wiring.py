@@ -125,7 +125,11 @@ _REMEMBERED = {
     "review.report.changed_settings": _by_identity,
     "settings.codec.plain_values": _by_identity,
     "settings.codec.unpack": lambda kind, line: (kind, line),
-    "settings.load.load_fleet": lambda fleet, root, owner: (json.dumps(fleet), now.simulation.files["inventory.yaml"], root),
+    "settings.load.load_fleet": lambda fleet, root, owner: (
+        json.dumps(fleet),
+        now.simulation.files["inventory.yaml"],
+        root,
+    ),
 }
 
 

@@ -26,7 +26,7 @@ SUITES = ("quick", "integration", "long")
 _RESULTS = ROOT / ".metalswarm" / "results"
 _DURATIONS = ROOT / "tests" / "durations.json"
 _PYTEST = (PYTHON, "-m", "pytest", "-q")
-_UNIT = ("tests/unit", "tests/bmc")
+_UNIT = ("tests/unit", "tests/bmc", "tests/simulator")
 _UNKNOWN = 240.0
 _RETRY = 360
 """Seconds after the time budget in which failed long tests may run again."""

@@ -131,7 +131,7 @@ def test_a_job_that_has_passed_on_edited_code_is_not_resumed(run, tmp_path):
 
 def test_every_test_module_is_in_a_directory_that_the_suites_run():
     folders = {path.relative_to(ROOT / "tests").parts[0] for path in (ROOT / "tests").rglob("test_*.py")}
-    assert folders == {"bmc", "engine", "lab", "unit"}
+    assert folders == {"bmc", "engine", "lab", "simulator", "unit"}
 
 
 def test_a_job_that_hangs_fails(run, monkeypatch):

@@ -1,0 +1,82 @@
+"""Histories that have lost or hidden data, and a sample of random ones."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.simulator.engine import program
+from tests.simulator.histories import play
+from tests.simulator.steps import started
+from tests.unit.previewing import registered
+
+# The steps, and words of the trace which show that the situation has come about.
+HISTORIES = {
+    "a reinstall after a lost state": ("lose-state; reinstall @a; up", "limits.abandon: [n"),
+    "a patch after a deployment by hand": ("by-hand a; patch web; up; up refresh", "upgrade packages"),
+    "one replica, two, and one again": ("replicas a 2; up; replicas a 1; up; follow 2; forget; up", "status: good"),
+    "a host fails after the upgrade from 0.2": (
+        "release 0.2; up; die @a; up; repair; up refresh; prune",
+        "status: good",
+    ),
+    "a move after the upgrade from 0.3": ("avoid a; up; release 0.3; up; avoid a; up; prune", "moved here"),
+    "start-first": ("start-first a; image a; up", "status: good"),
+    "a disk fills up during a move": ("avoid a; up fill=3:others", "No space left"),
+    "the host of a database dies": ("avoid a; up; lose @a; up; follow 1; forget; up", "limits.fall_back"),
+    "a renamed stack": ("rename-stack a; up", "`name: shop_data`"),
+    "a renamed volume": ("rename-volume a; up", "`name: shop_data`"),
+    "a renamed stack with the old volume": ("keep-names a; rename-stack a; up", "shopx_db starts"),
+    "a deleted volume": ("replicas a 0; up; delete-volume a; status; replicas a 1; up", "limits.abandon: [n"),
+    "a swarm from before a move": ("avoid a; up; restore; follow", "status: good"),
+}
+
+
+@pytest.mark.parametrize(("steps", "words"), HISTORIES.values(), ids=HISTORIES)
+def test_no_invariant_breaks(steps, words):
+    result = play(f"start small 0; {steps}; status; ls".split("; "))
+    trace = "\n".join(result.trace)
+    assert result.violation is None, trace
+    assert words in trace, trace
+
+
+def test_a_move_is_finished_after_a_kill_at_any_boundary():
+    at, trace = 0, ["the update is killed"]
+    while any("the update is killed" in line for line in trace):
+        at += 1
+        result = play(["start small 0", "avoid a", f"up kill={at}", "up", "status"])
+        trace = result.trace
+        assert result.violation is None, "\n".join(trace)
+        assert trace[-1].endswith("status: good"), "\n".join(trace)
+    assert at > 20
+
+
+@pytest.mark.parametrize("seed", [0, 25, 50, 75])
+def test_random_histories(seed):
+    command = [sys.executable, "-m", "tests.simulator", "--histories=25", f"--seed={seed}"]
+    root, variables = Path(__file__).parents[2], {**os.environ, "PYTHONHASHSEED": "0"}
+    done = subprocess.run(command, cwd=root, env=variables, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert "25 histories passed" in done.stdout
+
+
+def test_a_history_has_the_same_trace_each_time():
+    steps = ["start large 3", "patch core", "avoid a", "up kill=30", "up"]
+    assert play(steps).trace == play(steps).trace
+
+
+def test_the_engine_gets_the_resources_of_the_real_program():
+    with started("large").running() as simulation:
+        simulation.stacks.clear()  # the real program reads the seed from Pulumi
+        fleet, credentials = simulation.open_stack()
+        ours, real = program(fleet, credentials), registered(fleet)
+    plan = real.pop("FleetPlan dev")
+    assert ours.pop("FleetPlan dev").inputs == plan.inputs
+    assert ours.keys() - real.keys() == {"AppliedSettings settings"}
+    for name, one in real.items():
+        assert {key: [source] for key, source in ours[name].edges.items()} == one.edges
+        assert ours[name].inputs == {key: value for key, value in one.inputs.items() if key not in one.edges}
+        assert ours[name].needs - {"FleetPlan dev"} == {*one.after}
