@@ -212,7 +212,7 @@ def _node(swarm: Swarm, node: Node) -> dict[str, Any]:
 
 
 def deploy_stack(swarm: Swarm, stack: str, document: dict[str, Any], *, prune: bool = False) -> None:
-    """Do what `docker stack deploy` does with a document in the long syntax. Source: docker/cli, cli/compose/convert."""
+    """Run `docker stack deploy` for a document in the long syntax. Source: docker/cli, cli/compose/convert."""
     document, own = _received(document), {NAMESPACE: stack}
     network = f"{stack}_default"
     if network not in swarm.networks:
