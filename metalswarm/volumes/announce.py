@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from metalswarm.actions import Action, Line, Verb
+from metalswarm.actions import Action, Line, Verb, named
 from metalswarm.compose.changes import Plans, StacksUpdate
 from metalswarm.compose.volumes import Consumer, is_pin
 from metalswarm.settings.codec import decode
@@ -39,6 +39,11 @@ def describe_new_volumes(
         used |= {name for plan in update.last.values() if "data" not in plan for name in plan.get("volumes", ())}
         wanted = {name for one in consumers_of(update.now) for name in one.volumes}
         unused = sorted(name for name in {*before, *own.hosts} - wanted if not is_pin(name))
+        if now and not update.last:  # the state may be lost
+            services = sorted({one.name for one in now.values()})
+            text = f"{cluster.name}: a service with a volume that runs already may restart, and the volume may move"
+            may = [*named(services, Verb.OUTAGE), *named(now, Verb.MOVE_VOLUME)]
+            yield Line(text, may=may).about([id_], text)
         for name in sorted(now.keys() - used):
             what = f"{cluster.name}: service {now[name].name}"
             if name in own.hosts:

@@ -77,7 +77,8 @@ def groups_of(ctx: Context, cluster: str, seen: Seen, consumers: Collection[Cons
 
 def review(ctx: Context, cluster: str, seen: Seen, consumers: Collection[Consumer]) -> Review:
     """Find the current copy of each volume of these services, and of each bound one."""
-    groups = groups_of(ctx, cluster, seen, consumers)
+    has_volumes = seen.bindings or any(one.written for one in consumers)
+    groups = groups_of(ctx, cluster, seen, consumers) if has_volumes else []
     if not groups:
         return Review(seen, Census(), groups, {}, {})
     hosts = list_hosts(ctx, cluster, seen)
