@@ -104,7 +104,9 @@ def _swarms(ctx: Context) -> list[Seen]:
     """Ask the managers of each cluster. One that is silent is not asked again for the other hosts of this run."""
     notes, found = ctx.shared(RunNotes), []
     for name, cluster in ctx.fleet.clusters.items():
-        with volumes_lock(ctx, name):
+        if name in notes.silent:
+            continue
+        with volumes_lock(ctx, name):  # another host may be asking now
             if name in notes.silent:
                 continue
             managers = (ctx.fleet.hosts[one] for one in cluster.managers)

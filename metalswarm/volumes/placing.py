@@ -78,7 +78,7 @@ def stranded(record: Record, now: Review, group: Group, *, leaving: str = "") ->
     staying = {host.name for host in hosts if host.keeps and not host.erased} - {leaving}
     for source, volumes in _by_host(seen, group).items():
         targets = choose_hosts(group, seen.bindings, hosts, leaving="" if source in staying else source)
-        if source not in [host.name for host in targets]:
+        if source not in staying or not targets:
             readable, doubts = _readable(ctx, now, group, volumes, source)
             found += doubts + ([] if targets else _cannot_move(ctx, now.census, group, readable, source, *_NOWHERE))
     return found
@@ -98,6 +98,9 @@ def place_group(record: Record, now: Review, group: Group, *, leaving: str = "")
         return None
     if busy := [host for host in sources if is_busy(ctx, host)]:
         return Pending(f"{group.describe()}: {', '.join(busy)} is being changed")
+    silent = [host for host in (*sources, *(one.name for one in targets if one.takes)) if not census.is_running(host)]
+    if back := [host for host, stock in take_census(ctx, silent).stocks.items() if stock.running]:
+        return Pending(f"{group.describe()}: {', '.join(back)} has just come back")
     found = {host: _readable(ctx, now, group, volumes, host) for host, volumes in sources.items()}
     older = {one.host for name in group.volumes for one in older_copies(census, name) if _is_chosen(ctx, one)}
     obstacles = []
