@@ -70,11 +70,17 @@ def stacks_to_deploy(
 
 
 def service_actions(
-    cluster: str, stacks: Iterable[Deployment], before: Sequence[Entry], after: Sequence[Entry], seed: bytes
+    cluster: str,
+    stacks: Iterable[Deployment],
+    before: Sequence[Entry],
+    after: Sequence[Entry],
+    seed: bytes,
+    deployed: Collection[str] = (),
 ) -> Iterator[Action]:
     """Yield what the deployment of these stacks has done to their services.
 
     :param before, after: the services, as the API lists them.
+    :param deployed: services of the last update. `docker stack deploy` by hand removes their owner.
     """
     names = [stack.name for stack in stacks]
     was, now = (digest_services([*map(_without_platforms, services)], names, seed) for services in (before, after))
@@ -82,7 +88,7 @@ def service_actions(
     # A service that is taken over is new to this Pulumi stack.
     ours = {name_of(entry) for entry in before if OWNER_LABEL in (entry["Spec"].get("Labels") or {})}
     for name, digest in now.items():
-        if name not in was or name not in ours:
+        if name not in was or not (name in ours or name in deployed):
             yield Action(Verb.CREATE_SERVICE, cluster, name)
         elif digest != was[name] or name in jobs:
             yield Action(Verb.UPDATE_SERVICE, cluster, name)

@@ -122,7 +122,7 @@ def deploy_stacks(
         refused = _deploy(ctx, cluster, managers, changed)
         if changed:
             with managers() as api:
-                for action in service_actions(cluster, changed, found.services, api.services(), seed):
+                for action in service_actions(cluster, changed, found.services, api.services(), seed, last.services):
                     ctx.run.record(action)
     failed = await_services(ctx, cluster, managers, _services_of(managers, names))
     for stack, follow in (after or {}).items():
