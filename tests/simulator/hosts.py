@@ -36,7 +36,7 @@ class Container:
     """The container of a task.
 
     :ivar mounts: by volume. A mount follows its directory through a rename.
-    :ivar single: its service had one replica when it started.
+    :ivar single: it is the one replica of its service.
     :ivar stops_at: when it ends after its SIGTERM. It writes until then.
     """
 

@@ -20,6 +20,8 @@ def _hidden(simulation: Simulation, services: list[str]) -> Iterator[str]:
     for service in services:
         for host, container in world.containers(service):
             for volume, directory in container.mounts.items() if container.single and host.reachable else ():
+                if directory is not host.volumes[volume].get(DATA):
+                    yield f"{service} on {host.name} writes to a copy of {volume} that is set aside"
                 for other in _answering(simulation):
                     if missing := world.ledger.owed[volume] & ~directory.rows & other.rows(volume):
                         yield f"{service} on {host.name} lacks {spell(missing)} of {volume}, which {other.name} has"
@@ -61,7 +63,7 @@ def check_success(simulation: Simulation, outcome: Outcome) -> None:
             if len(running) != replicas and not outcome.operations[-1].startswith("delete"):
                 report("exit status 0, but a service does not run", f"{name}: {len(running)} of {replicas}")
     for line in _hidden(simulation, [*wanted]):
-        report("exit status 0, but a service lacks rows", line)
+        report("exit status 0, but a service has the wrong copy", line)
 
 
 def check_departed(simulation: Simulation, outcome: Outcome) -> None:
@@ -133,4 +135,4 @@ def check_status(simulation: Simulation, status: FleetStatus, tried: dict[str, d
         if replicas and not world.containers(name):
             report("status is green, but a service does not run", name)
     for line in _hidden(simulation, names):
-        report("status is green, but a service lacks rows", line)
+        report("status is green, but a service has the wrong copy", line)

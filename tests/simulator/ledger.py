@@ -84,7 +84,10 @@ class Ledger:
         if not container.mounts or host.cut:  # no client reaches it
             return
         entry = host.swarm and host.swarm.service(container.service)
-        container.single &= not entry or replicas_of(entry["Spec"]) in (0, 1)
+        if entry and replicas_of(entry["Spec"]) not in (0, 1):
+            container.single = False
+        elif not container.single and container.stops_at is None:
+            container.single = len(self._world.containers(container.service)) == 1
         for volume, directory in container.mounts.items():
             self._row <<= 1
             directory.rows, directory.written = directory.rows | self._row, self._world.clock.now
