@@ -11,7 +11,7 @@ from pathlib import Path
 from tests.simulator.ledger import Violation
 from tests.simulator.steps import Operator, started
 
-# Weight and steps. S is a stack, H a host, W a placement. An update follows a line that ends with `up`.
+# Weight and steps. S is a stack, H a host, W a placement. C is a choice, and `up!` an update with a fault.
 _MOVES = (
     (8, "avoid S, up"),
     (5, "place S W, up"),
@@ -58,6 +58,19 @@ _MOVES = (
     (3, "up"),
     (8, "follow C"),
     (3, "status"),
+    (5, "revert, up"),
+    (4, "repair, unhold, follow C"),
+    (4, "avoid S, up!, follow C"),
+    (2, "avoid S, up!, die H"),
+    (1, "avoid S, up!, lose-state"),
+    (1, "avoid S, up!, restore"),
+    (1, "avoid S, up!, prune"),
+    (2, "avoid S, up, lose H, up, follow C"),
+    (2, "remove H, up!"),
+    (2, "reinstall H, up!"),
+    (1, "lose-state, reinstall H, up"),
+    (1, "by-hand S, patch web, up"),
+    (1, "by-hand S, off H, repair, up"),
     (4, "prune"),
 )
 
@@ -72,11 +85,11 @@ def generate(seed: int) -> list[str]:
     def host(stack: str) -> str:
         return f"@{stack}" if pick.random() < 0.6 else pick.choice(["n2", "n3", "n4", "n5", "n2", "n3", "n4", "n1"])
 
-    def update(stack: str) -> str:
+    def update(stack: str, *, fails: bool) -> str:
         options = ["refresh"] if pick.random() < 0.2 else []
-        if pick.random() < 0.3:
-            at = pick.randint(1, pick.choice([12, 40, 80]))
-            kind = pick.choice(["kill"] * 4 + ["interrupt", "die", "die", "cut", "fill"])
+        if fails or pick.random() < 0.25:
+            at = pick.randint(1, pick.choice([40, 40, 80] if fails else [4, 12, 40]))
+            kind = pick.choice(["kill"] * 4 + ["interrupt", "die", "die", "off", "cut", "fill"])
             victim = {"kill": "", "interrupt": "", "fill": ":others"}.get(kind, f":{host(stack)}")
             options.append(f"{kind}={at}{victim}")
         return " ".join(["up", *options])
@@ -86,10 +99,10 @@ def generate(seed: int) -> list[str]:
         values = {"S": stack, "H": host(stack), "W": pick.choice(["web", "web", "any", "manager"])}
         values["C"] = str(pick.randint(0, 3))
         for step in move.split(", "):
-            if step != "up":
+            if step not in ("up", "up!"):
                 steps.append(" ".join(values.get(word, word) for word in step.split()))
             elif pick.random() < 0.9:
-                steps.append(update(stack))
+                steps.append(update(stack, fails=step == "up!"))
     return [*steps, "status", "ls"]
 
 

@@ -135,7 +135,7 @@ class Ledger:
             missing = self.lacking(volume, directory.rows)
             if not directory.rows and command.says(_EMPTY, volume) and not missing & self.stored(volume):
                 continue
-            if missing and missing.bit_length() == self.owed[volume].bit_length():
+            if missing.bit_length() > directory.rows.bit_length():
                 self.report("a service starts without its latest rows", f"{where} lacks {spell(missing)}")
             elif had_data and not directory.rows and not any(one.endswith(f"/{volume}") for one in command.abandon):
                 self.report("a service that had data starts empty unannounced", where)

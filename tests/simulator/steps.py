@@ -5,7 +5,7 @@ Stacks are called `a` and `b`, also after a rename. `@a` is the host that has th
 
 from __future__ import annotations
 
-import json
+import copy
 import re
 from functools import cache, partial
 from typing import Any
@@ -61,7 +61,7 @@ class Operator:
         self.drifted = False
         self._names = {"a": "shop", "b": "blog" if "blog" in simulation.stacks else "shop"}
         self._documents = dict(simulation.stacks)
-        self._deployed = json.loads(json.dumps(simulation.stacks))
+        self._note_good()
         self._tried = self._deployed
         self._backup = self.world.swarm.back_up()
         self._advice = ""
@@ -217,6 +217,18 @@ class Operator:
         limits, name = self.simulation.fleet["limits"], self._host(host).name
         limits["abandon"] = sorted({*limits.get("abandon", ()), *(f"{name}/{one}" for one in self._volumes(stack))})
 
+    def revert(self) -> None:
+        """Go back to the files of the last update that succeeded."""
+        simulation = self.simulation
+        simulation.fleet, simulation.stacks, self._documents, self._names = copy.deepcopy(self._good)
+        pools = simulation.fleet["pools"].values()
+        for name in (name for pool in pools for name in pool["hosts"]):
+            simulation.inventory["hosts"][name].pop("lost", None)
+
+    def _note_good(self) -> None:
+        self._good = copy.deepcopy((self.simulation.fleet, self.simulation.stacks, self._documents, self._names))
+        self._deployed = self._good[1]
+
     def forget(self) -> None:
         self.simulation.fleet["limits"].clear()
 
@@ -310,10 +322,10 @@ class Operator:
         if outcome.errors and not (outcome.stopped or self.drifted):
             invariants.check_remains(self.simulation, incoming)
         if "update DockerStacks blue" in outcome.operations or outcome.ok or outcome.stopped:
-            self._tried = {} if outcome.stopped else json.loads(json.dumps(self.simulation.stacks))
+            self._tried = {} if outcome.stopped else copy.deepcopy(self.simulation.stacks)
         if outcome.ok:
             invariants.check_departed(self.simulation, outcome)
-            self._deployed = json.loads(json.dumps(self.simulation.stacks))
+            self._note_good()
             if not self.drifted and (refresh or not drifted):
                 invariants.check_success(self.simulation, outcome)
         self.drifted |= drifted and not (refresh and outcome.ok)
