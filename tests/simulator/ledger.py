@@ -115,7 +115,8 @@ class Ledger:
     def check_destroyed(self, host: Host, volume: str, rows: int, cause: str) -> None:
         """Judge the deletion of a copy by the product."""
         lost, command = rows & self.owed[volume] & ~self.stored(volume), self.command or Command()
-        self.give_up(volume, lost)
+        # With the current copy, the user gives up its rows in older copies too.
+        self.give_up(volume, rows if lost else 0)
         if lost and not command.leaves(host.name, volume):
             self.report(f"rows are destroyed by {cause}", f"{spell(lost)} of {volume} on {host.name}")
 
