@@ -1,0 +1,138 @@
+"""What the result of a command promises, compared with the world."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from metalswarm.status.report import FleetStatus
+from metalswarm.volumes.listing import Listing
+from tests.simulator.engine import Outcome
+from tests.simulator.hosts import DATA
+from tests.simulator.ledger import Command, spell
+from tests.simulator.simulation import Simulation
+from tests.simulator.swarm import replicas_of
+
+
+def _hidden(simulation: Simulation, services: list[str]) -> Iterator[str]:
+    """Describe the services with one replica that run without rows which a host that answers has."""
+    world = simulation.world
+    for service in services:
+        for host, container in world.containers(service):
+            for volume, directory in container.mounts.items() if container.single and host.reachable else ():
+                if directory is not host.volumes[volume].get(DATA):
+                    yield f"{service} on {host.name} writes to a copy of {volume} that is set aside"
+                for other in _answering(simulation):
+                    if missing := world.ledger.owed[volume] & ~directory.rows & other.rows(volume):
+                        yield f"{service} on {host.name} lacks {spell(missing)} of {volume}, which {other.name} has"
+
+
+def _answering(simulation: Simulation) -> list:
+    """Return the members of the cluster that the product may ask, and that answer."""
+    fleet = simulation.fleet
+    members = {name for pool in fleet["pools"].values() for name in pool["hosts"]}
+    members -= {name for name, own in fleet["hosts"].items() if own.get("hold")}
+    return [host for name, host in simulation.world.hosts.items() if name in members and host.reachable]
+
+
+def _services(stacks: dict[str, dict]) -> dict[str, dict]:
+    return {f"{stack}_{name}": one for stack, document in stacks.items() for name, one in document["services"].items()}
+
+
+def _is_deployed(simulation: Simulation, name: str, service: dict) -> bool:
+    if (entry := simulation.world.swarm.service(name)) is None:
+        return False
+    spec, deploy = entry["Spec"], service["deploy"]
+    return (
+        spec["TaskTemplate"]["ContainerSpec"]["Image"] == service["image"]
+        and replicas_of(spec) == deploy.get("replicas")
+        and {*spec["TaskTemplate"]["Placement"]["Constraints"]} >= {*deploy.get("placement", {}).get("constraints", ())}
+    )
+
+
+def check_success(simulation: Simulation, outcome: Outcome) -> None:
+    """After exit status 0, the services run as their files say, with all their rows."""
+    world, report = simulation.world, simulation.world.ledger.report
+    wanted = _services(simulation.stacks)
+    for name, service in wanted.items():
+        entry = world.swarm.service(name)
+        if not _is_deployed(simulation, name, service):
+            report("exit status 0, but a service is not deployed", name)
+        elif "update DockerStacks blue" in outcome.operations and (replicas := replicas_of(entry["Spec"])):
+            running = [one for host, one in world.containers(name) if not host.cut]
+            if len(running) != replicas and not outcome.operations[-1].startswith("delete"):
+                report("exit status 0, but a service does not run", f"{name}: {len(running)} of {replicas}")
+    for line in _hidden(simulation, [*wanted]):
+        report("exit status 0, but a service has the wrong copy", line)
+
+
+def check_departed(simulation: Simulation, outcome: Outcome) -> None:
+    """No host has left with the only copy of a row, unless the user has read that or given it up."""
+    world, ledger = simulation.world, simulation.world.ledger
+    members = {name for pool in simulation.fleet["pools"].values() for name in pool["hosts"]}
+    command = Command(simulation.fleet["limits"].get("abandon", ()), outcome.report.lines)
+    for name, host in world.hosts.items():
+        for volume in host.volumes if name not in members else ():
+            rows = host.rows(volume) & ledger.owed[volume]
+            for member in members:
+                rows &= ~world.hosts[member].rows(volume)
+            ledger.give_up(volume, rows)
+            if rows and not command.leaves(name, volume) and f"delete SwarmNode {name}" in outcome.operations:
+                ledger.report("a host leaves with the only copy of rows", f"{spell(rows)} of {volume} on {name}")
+
+
+def incoming(simulation: Simulation) -> set[tuple[str, str]]:
+    """Return host and volume of each unfinished copy that takes space."""
+    copies = ((host.name, *copy) for host in _answering(simulation) for copy in host.copies())
+    return {(host, volume) for host, volume, name, directory in copies if name == "incoming" and directory.rows}
+
+
+def check_remains(simulation: Simulation, before: set[tuple[str, str]]) -> None:
+    """A move that fails removes its copy."""
+    for host, volume in sorted(incoming(simulation) - before):
+        simulation.world.ledger.report("a failed move leaves its copy", f"{volume} on {host}")
+
+
+def check_listing(simulation: Simulation, listing: Listing) -> None:
+    """Each copy with a row is listed, or the listing says that its host has not answered."""
+    listed = {(one.copy.host, one.copy.volume, one.copy.directory) for one in listing.copies}
+    for name in (name for pool in simulation.fleet["pools"].values() for name in pool["hosts"]):
+        for volume, directory, found in simulation.world.hosts[name].copies():
+            is_gap = any(gap.startswith(f"{name}:") for gap in listing.gaps)
+            if found.rows and (name, volume, directory) not in listed and not is_gap:
+                simulation.world.ledger.report("a copy is not listed", f"{volume}/{directory} on {name}")
+
+
+def check_errors(simulation: Simulation, outcome: Outcome) -> None:
+    """An error about several copies of a volume leaves the choice to the user."""
+    for error in outcome.errors:
+        offers = [{*re.findall(r"n\d+/\w+", one)} for one in re.findall(r"`limits\.abandon: ([^`]*)`", error.next_step)]
+        if not offers or "copies" not in error.what:
+            continue
+        for entry in sorted(set.intersection(*offers) - {*simulation.fleet["limits"].get("abandon", ())}):
+            name, _, volume = entry.partition("/")
+            hosts = [one for one in _answering(simulation) if DATA in one.volumes.get(volume, ())]
+            own = sum(one.volumes[volume][DATA].rows for one in hosts if one.name == name)
+            others = [one.volumes[volume][DATA].rows for one in hosts if one.name != name]
+            if others and all(own & ~rows & simulation.world.ledger.owed[volume] for rows in others):
+                simulation.world.ledger.report("the advice chooses among diverged copies", f"it gives up {entry}")
+
+
+def check_status(simulation: Simulation, status: FleetStatus, tried: dict[str, dict]) -> None:
+    """A green status means that the services run with all their rows.
+
+    :param tried: the stacks of the last deployment that the state knows.
+    """
+    world, report = simulation.world, simulation.world.ledger.report
+    if not status.good or not any(host.swarm.good for host in status.hosts.values()):
+        return
+    for name, service in _services(tried).items():
+        if not _is_deployed(simulation, name, service):
+            report("status is green, but a service is not deployed", name)
+    names = [service.name for stack in status.stacks if stack.in_settings for service in stack.services]
+    for name in names:
+        replicas = replicas_of(world.swarm.service(name)["Spec"])
+        if replicas and not world.containers(name):
+            report("status is green, but a service does not run", name)
+    for line in _hidden(simulation, names):
+        report("status is green, but a service has the wrong copy", line)
