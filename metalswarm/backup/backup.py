@@ -52,6 +52,7 @@ __all__ = [
     "put_snapshot",
     "raft_age",
     "read_label",
+    "read_member",
     "seal",
     "split_swarm",
     "take_snapshot",
@@ -465,6 +466,13 @@ def split_swarm(content: bytes) -> tuple[str, bytes]:
         return "", content
     key, _, archive = content.removeprefix(_UNLOCK).partition(b"\n")
     return key.decode(), archive
+
+
+def read_member(archive: bytes, name: str) -> bytes:
+    """Return a file of a .tar.gz; empty if there is none of that name."""
+    with tarfile.open(fileobj=io.BytesIO(archive), mode="r|gz") as members:
+        files = (members.extractfile(each) for each in members if each.name == name)
+        return next((file.read() for file in files if file), b"")
 
 
 def _label(ctx: Context, cluster: str, kind: BackupKind, host: str, swarm: str = "") -> Label:

@@ -130,7 +130,7 @@ def decide_recovery(
         if not left:
             return Refuse(
                 f"none of the {what} is left",
-                'start one of them. If all are lost for good, restore a backup, as the section "No server left" in '
+                'start one of them. If all are lost for good, restore a backup, as the section "All managers lost" in '
                 f"{manual('recovery.md')} explains",
             )
         if len(left) >= majority(len(wanted)):

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import io
 import json
-import tarfile
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
 from metalswarm.advice import continue_or_read_log
-from metalswarm.backup.backup import BackupKind, Label, put_raft, put_snapshot, raft_age, split_swarm, unseal
+from metalswarm.backup.backup import BackupKind, put_raft, put_snapshot, raft_age, read_member, split_swarm, unseal
 from metalswarm.backup.locked_key import KEY_FILE, decrypt_key, is_encrypted
 from metalswarm.backup.plan import Recovery, RecoveryState, Voter, refuse_second_swarm
 from metalswarm.consul import spec as paths
@@ -40,11 +38,12 @@ from metalswarm.wait import Deadline, Pending, wait_until
 
 __all__ = [
     "RecoveryResult",
-    "check_restore",
     "force_new",
     "node_spec",
     "observe_recovery",
+    "open_backup",
     "recover",
+    "refuse_living_swarm",
     "rejoin",
     "restore_consul",
     "restore_swarm",
@@ -308,7 +307,7 @@ def restore_consul(ctx: Context, cluster: str, sealed: bytes) -> str:
     :raises PlanRefused: the backup is of another cluster or kind.
     :raises ClusterError: no server knows a leader; form a cluster first.
     """
-    content = _open(ctx, cluster, sealed, BackupKind.CONSUL)
+    content = open_backup(ctx, cluster, sealed, BackupKind.CONSUL)
     return put_snapshot(ctx, cluster, content, deadline=ctx.run.deadline(ctx.fleet.deadlines.consul))
 
 
@@ -321,8 +320,8 @@ def restore_swarm(ctx: Context, cluster: str, host: str, sealed: bytes, *, ask_k
     :param ask_key: returns the unlock key; called only if the backup needs one and does not have it.
     :raises PlanRefused: the backup is of another cluster or host, or the swarm may still have a leader.
     """
-    key, content = split_swarm(_open(ctx, cluster, sealed, BackupKind.SWARM, host=host))
-    _refuse_living_swarm(ctx, cluster, host)
+    key, content = split_swarm(open_backup(ctx, cluster, sealed, BackupKind.SWARM, host=host))
+    refuse_living_swarm(ctx, cluster, host)
     file = _key_file(content)
     plain = decrypt_key(file, key or ask_key(), host=host) if is_encrypted(file) else None
     limits = ctx.fleet.deadlines
@@ -341,19 +340,11 @@ def restore_swarm(ctx: Context, cluster: str, host: str, sealed: bytes, *, ask_k
 
 
 def _key_file(archive: bytes) -> bytes:
-    with tarfile.open(fileobj=io.BytesIO(archive), mode="r|gz") as members:
-        files = (members.extractfile(each) for each in members if each.name == f"swarm/{KEY_FILE}")
-        return next((file.read() for file in files if file), b"")
+    return read_member(archive, f"swarm/{KEY_FILE}")
 
 
-def check_restore(ctx: Context, cluster: str, label: Label, sealed: bytes) -> None:
-    """Raise the refusals of a restore, and change nothing."""
-    _open(ctx, cluster, sealed, label.kind)
-    if label.kind is BackupKind.SWARM:
-        _refuse_living_swarm(ctx, cluster, label.host)
-
-
-def _refuse_living_swarm(ctx: Context, cluster: str, host: str) -> None:
+def refuse_living_swarm(ctx: Context, cluster: str, host: str) -> None:
+    """Refuse a restore on `host` while the swarm may have a leader."""
     with ReachableManagers(ctx, cluster).open(None) as found:
         if found is not None and not _is_new(*found, host):
             raise PlanRefused(
@@ -371,7 +362,8 @@ def _is_new(api: DockerApi, view: View, host: str) -> bool:
     return [node.is_of(host) for node in view.nodes] == [True] and is_empty(api)
 
 
-def _open(ctx: Context, cluster: str, sealed: bytes, kind: BackupKind, *, host: str = "") -> bytes:
+def open_backup(ctx: Context, cluster: str, sealed: bytes, kind: BackupKind, *, host: str = "") -> bytes:
+    """Decrypt a backup, and refuse one of another cluster, kind or host."""
     label, content = unseal(ctx.credentials.seed(), sealed)
     if (label.owner, label.cluster, label.kind) != (ctx.fleet.owner, cluster, kind) or host not in ("", label.host):
         raise PlanRefused(

@@ -86,6 +86,7 @@ EXAMPLES = (
     "power n4 status",
     "recover blue --dead n2 --dead n3",
     "report --output prod.html",
+    "restore blue",
     "restore blue swarm.backup",
     "scale web +2",
     "schema --write schema",

@@ -1,4 +1,4 @@
-"""`metalswarm restore CLUSTER FILE` restores a backup when no manager or server is left to recover."""
+"""`metalswarm restore CLUSTER [FILE]` restores backups when no manager or server is left to recover."""
 
 from __future__ import annotations
 
@@ -14,29 +14,35 @@ __all__ = ["app"]
 app = typer.Typer()
 
 
-_HELP = "Replace the cluster's Consul data or its swarm by a backup. Read `No server left` in {page} first."
+_HELP = "Replace the cluster's Consul data and its swarm by backups. Read `All managers lost` in {page} first."
 
 
 @app.command(help=_HELP.format(page=manual("recovery.md")))
 def restore(
     cluster: Annotated[str, typer.Argument(help="Name of the cluster in the settings.")],
-    file: Annotated[Path, typer.Argument(help="A file from `metalswarm backup`.")],
+    file: Annotated[
+        Path | None, typer.Argument(help="A file from `metalswarm backup`; default: the newest of both kinds.")
+    ] = None,
     yes: Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")] = False,
     stack: Annotated[str | None, typer.Option(help="Stack; default: the selected one.")] = None,
 ) -> None:
-    from metalswarm.backup.backup import BackupKind, read_label
-    from metalswarm.backup.recover import check_restore, restore_consul, restore_swarm
+    from metalswarm.backup.backup import backup_folder
+    from metalswarm.backup.restore import Backup, newest_backups, plan_restore
+    from metalswarm.backup.restore import restore as carry_out
     from metalswarm.cli.arguments import ask_unlock_key, context_of
+    from metalswarm.machine.records import HostRecords
+    from metalswarm.project.stack import project_folder
 
     with context_of(stack, cluster) as (ctx, id_):
-        sealed = file.read_bytes()
-        label = read_label(sealed)
-        typer.echo(f"{label.kind} of {label.cluster}, taken on {label.host} at {label.taken}", err=True)
+        root, fleet = project_folder(), ctx.fleet
+        backups = [Backup.read(file)] if file else newest_backups(backup_folder(fleet, id_, root), fleet.owner, id_)
+        for label in (one.label for one in backups):
+            typer.echo(f"{label.kind} of {label.cluster}, taken on {label.host} at {label.taken}", err=True)
+        plan = plan_restore(ctx, id_, backups)
+        for line in plan.lines():
+            typer.echo(line, err=True)
         if not yes:
-            check_restore(ctx, id_, label, sealed)
-            typer.confirm(f"Replace the current {label.kind} data of {cluster}?", abort=True)
-        if label.kind is BackupKind.CONSUL:
-            typer.echo(f"Consul of {cluster} was restored through {restore_consul(ctx, id_, sealed)}")
-        else:
-            swarm = restore_swarm(ctx, id_, label.host, sealed, ask_key=ask_unlock_key)
-            typer.echo(f"{label.host} is the only manager of the swarm {swarm}")
+            kinds = " and ".join(one.label.kind for one in backups)
+            typer.confirm(f"Replace the current {kinds} data of {cluster}?", abort=True)
+        for line in carry_out(ctx, id_, plan, HostRecords(fleet.data(root).records), ask_key=ask_unlock_key):
+            typer.echo(line)

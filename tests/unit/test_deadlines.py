@@ -223,7 +223,7 @@ def test_the_port_of_a_swarm_after_a_slow_join(stage: Stage, role: Role) -> None
 
 
 def test_the_start_of_an_engine_after_its_backup_was_sent(stage: Stage) -> None:
-    stage.does(restore, _open=b"", _key_file=b"", stop=True, data_folder=SimpleNamespace(path="/var/lib/docker"))
+    stage.does(restore, open_backup=b"", _key_file=b"", stop=True, data_folder=SimpleNamespace(path="/var/lib/docker"))
     stage.does(restore.ReachableManagers, open=nullcontext())
     stage.put(restore, "put_raft", stage.long())
     stage.put(restore, "start", begins)

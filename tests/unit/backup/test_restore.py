@@ -34,7 +34,7 @@ def test_a_restore_is_refused_while_an_unreachable_manager_may_run(
     wanted = document()
     wanted["pools"]["core"]["hosts"] = wanted["clusters"]["blue"]["managers"] = ["n1", "n2", "n5"]
     monkeypatch.setattr(SshPool, "connect", connect)
-    monkeypatch.setattr(recover, "_open", lambda *_, **__: b"")
+    monkeypatch.setattr(recover, "open_backup", lambda *_, **__: b"")
     monkeypatch.setattr(recover, "_key_file", lambda _: b"")
     monkeypatch.setattr(recover.ReachableManagers, "open", lambda *_: nullcontext())
     monkeypatch.setattr(recover, "_voter", lambda ctx, cluster, name: Voter(name, True, True, answers, power))

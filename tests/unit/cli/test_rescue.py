@@ -10,10 +10,12 @@ from typer.testing import CliRunner
 
 import metalswarm.backup.backup
 import metalswarm.backup.recover
+import metalswarm.backup.restore
 import metalswarm.project.stack
 from metalswarm.backup.backup import BackupKind, BackupResult, Label, seal
 from metalswarm.backup.plan import Recovery, RecoveryState, Voter
 from metalswarm.backup.recover import RecoveryResult
+from metalswarm.backup.restore import Restore
 from metalswarm.cli.main import app
 from metalswarm.errors import MetalError, PlanRefused
 from metalswarm.settings.credentials import Credentials
@@ -100,6 +102,7 @@ def test_backup_writes_where_the_settings_say_or_where_it_is_told(
 
 def test_restore_shows_what_the_file_is_and_asks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     put: list[str] = []
+    monkeypatch.setattr(metalswarm.backup.restore, "plan_restore", lambda ctx, cluster, backups: Restore(backups))
     monkeypatch.setattr(
         metalswarm.backup.recover, "restore_consul", lambda ctx, cluster, sealed: put.append("consul") or "n1"
     )
@@ -128,7 +131,8 @@ def test_restore_refuses_before_it_asks(tmp_path: Path, monkeypatch: pytest.Monk
     def refuse(ctx, cluster, host):
         raise PlanRefused("the swarm has a leader")
 
-    monkeypatch.setattr(metalswarm.backup.recover, "_refuse_living_swarm", refuse)
+    monkeypatch.setattr(metalswarm.backup.restore, "_refuse_unprepared", lambda *_: None)
+    monkeypatch.setattr(metalswarm.backup.recover, "refuse_living_swarm", refuse)
     label = Label(OWNER, cluster, BackupKind.SWARM, "n2", "2026-01-02T03:04:05.000000Z")
     (tmp_path / "swarm.backup").write_bytes(seal(SEED, label, b"content"))
     code, said, error = run("restore", "blue", "swarm.backup", answer="y\n")
