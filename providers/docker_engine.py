@@ -7,9 +7,9 @@ from datetime import UTC, datetime
 from typing import Any
 
 import pulumi
-from pulumi.dynamic import Resource
+from pulumi.dynamic import DiffResult, Resource
 
-from metalswarm.docker.spec import EngineSpec
+from metalswarm.docker.spec import ACCEPTS_HOSTS, REFUSE_HOSTS, EngineSpec
 from metalswarm.errors import PlanRefused
 from metalswarm.pki.renewal import ENGINE_RENEW_DAYS, is_due
 from metalswarm.providers.resource import HostResource, pinned_access, spec_of
@@ -27,7 +27,11 @@ class DockerEngineProvider(HostResource):
     starts_with_host = True
     # Another authority means another cluster. The node must leave the old cluster before its engine stops.
     replaces = ("parent_id", "authority")
-    disruptive = frozenset({"access", "ca", "daemon", "edited", "lost_rules", "package", "renewal_due", "version"})
+    # The setting changes only an engine whose output `refuses_hosts` is not true.
+    quiet = (*HostResource.quiet, "refuse_host_certificates")
+    disruptive = frozenset(
+        {"access", "ca", "daemon", "edited", "lost_rules", "package", "refuses_hosts", "renewal_due", "version"}
+    )
 
     def identity(self, props: dict[str, Any]) -> str:
         return f"{props['parent_id']}/docker/{props['authority'] or '-'}"
@@ -47,6 +51,7 @@ class DockerEngineProvider(HostResource):
             "not_after": report.not_after,
             "running": True,
             "renewal_due": False,
+            "refuses_hosts": not report.accepts_hosts,
         }
 
     def refresh(self, props: dict[str, Any]) -> dict[str, Any]:
@@ -63,7 +68,23 @@ class DockerEngineProvider(HostResource):
         for name in ("lost_rules", "edited", "no_forwarding"):
             if getattr(seen, name) or name in props:
                 live[name] = getattr(seen, name)
+        if "refuses_hosts" in props:
+            live["refuses_hosts"] = not seen.accepts_hosts
         return live
+
+    def diff(self, id_: str, olds: dict[str, Any], news: dict[str, Any]) -> DiffResult:
+        seen, spec = self._full(olds), self._full(news)
+        if _accepts_hosts(seen, spec):
+            if not spec["refuse_host_certificates"]:
+                process.say_once(
+                    "host certificates",
+                    f"a Docker Engine of release 0.3 or earlier {ACCEPTS_HOSTS}; `metalswarm status` names the hosts\n"
+                    f"  next: {REFUSE_HOSTS}. These engines then restart in turn",
+                )
+            elif spec.get("hold"):
+                line = f"{spec['host']}: until its hold ends, Docker Engine {ACCEPTS_HOSTS}"
+                process.say_once(line, line)
+        return super().diff(id_, olds, news)
 
     def drift(self, olds: dict[str, Any], news: dict[str, Any]) -> tuple[str, ...]:
         stopped = ("running",) if olds.get("running") is False else ()
@@ -72,7 +93,8 @@ class DockerEngineProvider(HostResource):
         renewal = ("renewal_due",) if due and not news.get("keep") else ()
         undone = tuple(name for name in ("drained", "no_forwarding") if olds.get(name))
         changed = tuple(name for name in ("lost_rules", "edited") if olds.get(name) and not news.get("keep"))
-        return (*stopped, *undone, *renewal, *changed)
+        closes = ("refuses_hosts",) if news.get("refuse_host_certificates") and _accepts_hosts(olds, news) else ()
+        return (*stopped, *undone, *renewal, *changed, *closes)
 
     def foresee(self, olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
         was, will = (each.get("daemon") or {} for each in (olds, news))
@@ -95,6 +117,11 @@ class DockerEngineProvider(HostResource):
             process.warn(f"{props['host']}: declared lost, so its Docker Engine is not removed")
             return
         remove_engine(process.ctx(str(props["owner"])), spec_of(EngineSpec, props))
+
+
+def _accepts_hosts(olds: dict[str, Any], news: dict[str, Any]) -> bool:
+    """Return True for a managed engine that is not known to refuse hosts. States up to release 0.3 lack the output."""
+    return "engine_version" in olds and not (olds.get("refuses_hosts") or news.get("keep"))
 
 
 class DockerEngine(Resource, module="metalswarm", name="DockerEngine"):

@@ -14,9 +14,11 @@ from rich.table import Table
 from rich.text import Text
 
 from metalswarm.cli.interrupt import begin_run
+from metalswarm.docker.spec import ACCEPTS_HOSTS
 from metalswarm.errors import InputError
 from metalswarm.local_files import is_locked
 from metalswarm.settings.validate import known_names, natural
+from metalswarm.status.host_certificates import accepting_hosts
 from metalswarm.status.report import LAYERS, NOT_ASKED, Check, FleetStatus, unknown_health
 from metalswarm.status.stacks import StackStatus
 from metalswarm.status.volumes import VolumeState, VolumeStatus
@@ -148,6 +150,11 @@ def _print(found: FleetStatus) -> None:
             console.print(f"{name}: on hold: {host.hold}", soft_wrap=True)
     for line in unknown_health({name: host.hardware for name, host in hosts}):
         console.print(line, soft_wrap=True)
+    if accepting := accepting_hosts(found.hosts):
+        # With its cure, because the next step may be that of a fault.
+        cure = found.hosts[accepting[0]].engine.next_step
+        told = "" if cure in found.next_step else f"; {cure}"
+        console.print(f"warning: {', '.join(accepting)}: Docker Engine {ACCEPTS_HOSTS}{told}", soft_wrap=True)
     if not found.updating:  # otherwise the next step lists what is not finished
         for line in _faults(found):
             console.print(line, soft_wrap=True)

@@ -228,6 +228,21 @@ class DockerApi:
                 seen=str(errors[0])[:500],
             )
 
+    @contextlib.contextmanager
+    def saved_image(self, name: str, *, pause: float) -> Iterator[Iterator[bytes]]:
+        """Open the parts of an archive of `docker save`.
+
+        :param pause: longest time in seconds in which the engine sends nothing.
+        """
+        if self._client is None:
+            raise RuntimeError("DockerApi is used outside its with block")
+        try:
+            with self._client.stream("GET", "/images/get", params={"names": name}, timeout=pause) as answer:
+                yield answer.raise_for_status().iter_bytes()
+        except httpx.HTTPError as error:
+            seen = f"{type(error).__name__}: {error}"
+            raise EngineSilent(f"the Docker Engine did not send the image {name}", host=self.host, seen=seen) from error
+
     def image_remove(self, name: str) -> bool:
         """Remove an image by its name. Return False if the engine does not have it."""
         return self._remove(f"/images/{name}")

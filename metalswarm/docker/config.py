@@ -24,15 +24,17 @@ from metalswarm.docker.spec import TLS_PORT, EngineSpec, EngineStatus
 from metalswarm.errors import ClusterError, HostError, HostFault, PlanRefused
 from metalswarm.host.service import ensure_active, ensure_units, observe_unit, remove_unit, stop
 from metalswarm.locks import DRAINED_NOTE
-from metalswarm.pki.authority import Authority
-from metalswarm.pki.certificates import client_certificate
+from metalswarm.pki.authority import Authority, admits_hosts
+from metalswarm.pki.certificates import client_certificate, specimen_of_host
 from metalswarm.settings.access import Access, every_address
 from metalswarm.settings.daemon import swarm_conflicts
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import LOOK_SECONDS, Deadline, Pending, wait_until
 
 __all__ = [
+    "AUTHORITIES",
     "TLS_DIRECTORY",
+    "accepts_hosts",
     "as_text",
     "check_tls",
     "daemon_json",
@@ -51,11 +53,13 @@ __all__ = [
 
 
 TLS_DIRECTORY = "/etc/docker/metalswarm"
+AUTHORITIES = f"{TLS_DIRECTORY}/ca.pem"
+"""The engine verifies its clients with this file, and reads it only at its start."""
 
 _OURS: dict[str, Any] = {
     "tls": True,
     "tlsverify": True,
-    "tlscacert": f"{TLS_DIRECTORY}/ca.pem",
+    "tlscacert": AUTHORITIES,
     "tlscert": f"{TLS_DIRECTORY}/cert.pem",
     "tlskey": f"{TLS_DIRECTORY}/key.pem",
 }
@@ -216,11 +220,25 @@ def _proxy(ssh: Ssh) -> str:
 _CALL_SECONDS = 10.0
 
 
-def check_tls(ssh: Ssh, port: int, *, authority: Authority, deadline: Deadline) -> None:
+def accepts_hosts(started: str | None, authorities: str | None) -> bool:
+    """Return True if an engine accepts the certificates of hosts, now or after its next start.
+
+    :param started: record of its last start; None without one.
+    :param authorities: content of :data:`AUTHORITIES`; None without one.
+    """
+    try:
+        refuses = started is None or json.loads(started)["refuses_hosts"] is True
+    except (ValueError, KeyError, TypeError):
+        refuses = False
+    return not refuses or admits_hosts(authorities)
+
+
+def check_tls(ssh: Ssh, port: int, *, authority: Authority, deadline: Deadline, refuses_hosts: bool = False) -> None:
     """Check from the host itself that the port requires a client certificate of `authority`.
 
     :param port: on the host's loopback address.
-    :raises ClusterError: no answer with a certificate in time, or an answer without one.
+    :param refuses_hosts: also check that it refuses the certificate of a host.
+    :raises ClusterError: no answer with a certificate in time, or an answer to a client that must be refused.
     """
     host = ssh.access.host
     with ssh.tunnel_port(port) as path:
@@ -248,6 +266,14 @@ def check_tls(ssh: Ssh, port: int, *, authority: Authority, deadline: Deadline) 
                 next_step=f"remove other options `-H` and `--tls` of dockerd on {host}. "
                 f"{on_host(host, 'systemctl cat docker')} shows them",
             )
+        if refuses_hosts and isinstance(answer := _ask(path, _context(authority, specimen_of_host(authority))), int):
+            raise ClusterError(
+                f"port {port} accepts the certificates of hosts",
+                host=host,
+                tried=[f"GET https://localhost:{port}/_ping with a certificate like that of a host"],
+                seen=f"HTTP status {answer}",
+                next_step=restart_docker(host),
+            )
 
 
 def _answers(path: Path, context: ssl.SSLContext) -> bool | Pending:
@@ -266,9 +292,13 @@ def _ask(path: Path, context: ssl.SSLContext) -> int | str:
 
 def tls_context(authority: Authority, *, with_certificate: bool) -> ssl.SSLContext:
     """Return a TLS context that trusts only `authority`, with or without a new client certificate."""
+    return _context(authority, client_certificate(authority, "metalswarm check", 1) if with_certificate else None)
+
+
+def _context(authority: Authority, client: tuple[str, str] | None) -> ssl.SSLContext:
     context = ssl.create_default_context(cadata=authority.certificate)
-    if with_certificate:
-        certificate, key = client_certificate(authority, "metalswarm check", 1)
+    if client:
+        certificate, key = client
         # The ssl module reads keys only from files. The folder is private and deleted immediately.
         with tempfile.TemporaryDirectory(prefix="ms-") as folder:
             for name, text in (("cert.pem", certificate), ("key.pem", key)):
@@ -288,8 +318,8 @@ def observe_engine(ctx: Context, access: Access) -> EngineStatus:
     unit = observe_unit(ssh, paths.UNIT)
     if unit.load == "not-found":
         return EngineStatus(installed=False, active=False)
-    pem, note, written, found = ssh.read_all(
-        f"{TLS_DIRECTORY}/cert.pem", DRAINED_NOTE, paths.WRITTEN, paths.DAEMON_JSON
+    pem, note, written, found, started, authorities = ssh.read_all(
+        f"{TLS_DIRECTORY}/cert.pem", DRAINED_NOTE, paths.WRITTEN, paths.DAEMON_JSON, paths.STARTED, AUTHORITIES
     )
     certificate, not_after = _certificate_seen(pem)
     seen = EngineStatus(
@@ -300,6 +330,7 @@ def observe_engine(ctx: Context, access: Access) -> EngineStatus:
         drained=note is not None,
         # Without our copy, Metalswarm has not written the file.
         edited=written is not None and written != found,
+        accepts_hosts=accepts_hosts(as_text(started), as_text(authorities)),
     )
     if not unit.up:
         return seen

@@ -6,7 +6,7 @@ import hashlib
 import json
 from collections.abc import Sequence
 from contextlib import ExitStack
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from types import TracebackType
 
 from metalswarm.actions import Action, Verb
@@ -16,7 +16,9 @@ from metalswarm.docker import spec as paths
 from metalswarm.docker.api import DockerApi, EngineSilent
 from metalswarm.docker.cleanup import ensure_cleanup
 from metalswarm.docker.config import (
+    AUTHORITIES,
     TLS_DIRECTORY,
+    accepts_hosts,
     as_text,
     check_tls,
     daemon_json,
@@ -44,7 +46,7 @@ from metalswarm.host.service import (
 )
 from metalswarm.locks import Disrupt, at_once
 from metalswarm.machine.observe import is_off
-from metalswarm.pki.authority import BOTH, Authority, trusted
+from metalswarm.pki.authority import BOTH, Authority, trusted, trusted_for_users
 from metalswarm.pki.certificates import CertificateResult, ensure_host_certificate, remove_host_certificate
 from metalswarm.settings.access import with_port
 from metalswarm.ssh.session import File, Ssh
@@ -59,6 +61,8 @@ class Started:
 
     They are stored on the host after a successful start. After an interrupted run, the next run compares them and
     restarts the engine if they differ.
+
+    :ivar refuses_hosts: the engine refuses the certificates of hosts. This alone is no reason for a restart.
     """
 
     package: str
@@ -66,6 +70,7 @@ class Started:
     unit: str
     certificate: str
     authority: str
+    refuses_hosts: bool = False
 
     @classmethod
     def of(cls, *, package: str, configuration: str, unit: str, certificate: str, authority: str) -> Started:
@@ -93,7 +98,8 @@ def restart_reasons(found: str | None, now: Started) -> tuple[str, ...]:
         before = None
     if not isinstance(before, dict):
         return ("record of the last start is unreadable",)
-    return tuple(f"{key} changed" for key, value in asdict(now).items() if before.get(key) != value)
+    files = {key: value for key, value in asdict(now).items() if key != "refuses_hosts"}
+    return tuple(f"{key} changed" for key, value in files.items() if before.get(key) != value)
 
 
 def _package_of(started: str | None) -> str:
@@ -115,7 +121,7 @@ def ensure_engine(ctx: Context, spec: EngineSpec, *, disrupt: Disrupt = at_once)
     """Install, pin, configure and start the engine, with mutual TLS on its port.
 
     Idempotent. The engine restarts only if its package, configuration, unit or certificate changed since its last
-    start.
+    start. One that accepts the certificates of hosts refuses them from its next start, which the spec can ask for.
 
     :param disrupt: entered before a running engine is replaced or restarted.
     :raises HostError: a step failed on the host, or the engine's data is gone.
@@ -203,7 +209,13 @@ def _configured(
     seed = ctx.credentials.seed()
     authority = Authority.of(seed, spec.authority_name, spec.ca)
     unit = listening_drop_in(_fragment(ssh, spec.package), host=spec.host, address=spec.access.address)
-    certificate = _certificate(ssh, spec, seed, authority, deadline)
+    before, authorities, *files = map(
+        as_text, ssh.read_all(paths.STARTED, AUTHORITIES, paths.DAEMON_JSON, f"{UNIT_FOLDER}/{paths.DROP_IN}")
+    )
+    accepted = accepts_hosts(before, authorities)
+    # Both include the next CA. An engine reads CAs only at its start, so a rotation then needs one restart.
+    for_all, for_users = (bundle(seed, spec.authority_name, spec.ca) for bundle in (trusted, trusted_for_users))
+    certificate = _certificate(ssh, spec, authority, for_all if accepted else for_users, deadline)
     now = Started.of(
         package=package,
         configuration=configuration,
@@ -211,18 +223,23 @@ def _configured(
         certificate=certificate.fingerprint,
         authority=authority.fingerprint,
     )
-    before, *files = map(as_text, ssh.read_all(paths.STARTED, paths.DAEMON_JSON, f"{UNIT_FOLDER}/{paths.DROP_IN}"))
     # The engine may have read a file that was changed by hand.
     drifted = files != [configuration, unit]
     reasons = restart_reasons(before, now) or (("files were changed by hand",) if drifted else ())
     if not reasons and working.serves and find_lost_rules(ssh):
         reasons = ("its firewall rules were removed",)
+    closes = accepted and (bool(reasons) or spec.refuse_host_certificates or not working.serves)
+    if closes:
+        reasons = (*reasons, "it accepts the certificates of hosts")
+    now = replace(now, refuses_hosts=closes or not accepted)
     if reasons:
         # Before the files are written: a restart during this wait must still use the old ones.
         working.begin(f"engine restart: {', '.join(reasons)}")
     if drifted and before is not None:
         ssh.remove(paths.STARTED)
     written = [File(paths.WRITTEN, configuration, 0o600), File(paths.DAEMON_JSON, configuration, 0o644)]
+    if closes:
+        written.append(File(AUTHORITIES, for_users, 0o644))
     ensure_units(ssh, {paths.DROP_IN: unit}, written)
     if reasons:
         run.progress(f"{spec.host}: starting Docker Engine: {', '.join(reasons)}")
@@ -240,7 +257,7 @@ def _configured(
     data = data_folder(ssh, spec.data_root).path
     ensure_active(ssh, paths.UNIT, deadline=deadline, restarted=bool(reasons), data=data)
     version = _answering(ssh, deadline)
-    check_tls(ssh, TLS_PORT, authority=authority, deadline=deadline)
+    check_tls(ssh, TLS_PORT, authority=authority, deadline=deadline, refuses_hosts=now.refuses_hosts)
     ssh.write(paths.STARTED, now.to_json(), mode=0o600)
     return EngineResult(
         version=version,
@@ -250,6 +267,7 @@ def _configured(
         authority=authority.fingerprint,
         endpoint=f"tcp://{with_port(spec.access.address, TLS_PORT)}",
         restarted=reasons,
+        accepts_hosts=not now.refuses_hosts,
     )
 
 
@@ -277,11 +295,12 @@ def _kept(ctx: Context, ssh: Ssh, spec: EngineSpec) -> EngineResult:
     if not unit.up:
         ctx.run.progress(f"{host}: starting the kept engine, which was stopped")
         start(ssh, paths.UNIT, deadline=deadline, data=data_folder(ssh, spec.data_root).path)
-    return EngineResult(_answering(ssh, deadline), "", "", "", "", "")
+    accepted = accepts_hosts(*map(as_text, ssh.read_all(paths.STARTED, AUTHORITIES)))
+    return EngineResult(_answering(ssh, deadline), "", "", "", "", "", accepts_hosts=accepted)
 
 
 def _certificate(
-    ssh: Ssh, spec: EngineSpec, seed: bytes, authority: Authority, deadline: Deadline
+    ssh: Ssh, spec: EngineSpec, authority: Authority, authorities: str, deadline: Deadline
 ) -> CertificateResult:
     names, addresses = spec.subjects()
     return ensure_host_certificate(
@@ -294,8 +313,7 @@ def _certificate(
         days=_CERTIFICATE_DAYS,
         renew_before_days=RENEW_BEFORE_DAYS,
         directory=TLS_DIRECTORY,
-        # Includes the next CA. An engine reads CAs only at its start, so a rotation then needs one restart.
-        trusted=trusted(seed, spec.authority_name, spec.ca),
+        trusted=authorities,
         in_service=in_swarm(ssh, spec),
         deadline=deadline,
     )

@@ -11,7 +11,16 @@ from metalswarm.settings.access import Access
 from metalswarm.settings.codec import LOCAL
 from metalswarm.settings.spec import DockerSpec, EngineRule, Fleet
 
-__all__ = ["FLEET", "RENEW_BEFORE_DAYS", "TLS_PORT", "EngineResult", "EngineSpec", "EngineStatus"]
+__all__ = [
+    "ACCEPTS_HOSTS",
+    "FLEET",
+    "REFUSE_HOSTS",
+    "RENEW_BEFORE_DAYS",
+    "TLS_PORT",
+    "EngineResult",
+    "EngineSpec",
+    "EngineStatus",
+]
 
 
 TLS_PORT = 2376
@@ -22,6 +31,11 @@ RENEW_BEFORE_DAYS = ENGINE_RENEW_DAYS
 
 FLEET = "fleet"
 """Name of the authority for hosts that run Docker but belong to no cluster."""
+
+ACCEPTS_HOSTS = "accepts the certificates of other hosts, which gives each of them root access"
+"""What is wrong with an engine that release 0.3 or earlier has started."""
+REFUSE_HOSTS = "set `docker.refuse_host_certificates: true` in the stack file"
+"""The edit that restarts such engines."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -72,7 +86,7 @@ class EngineSpec(DockerSpec):
 class EngineResult:
     """Running engine.
 
-    With `keep`, all fields except `version` are empty.
+    With `keep`, all fields except `version` and `accepts_hosts` are empty.
 
     :ivar version: reported by the engine.
     :ivar package_version: of the engine's package.
@@ -81,6 +95,7 @@ class EngineResult:
     :ivar authority: SHA-256 of the CA certificate, 64 hex digits.
     :ivar endpoint: URL for clients with a certificate of the same CA.
     :ivar restarted: reasons for a restart by this call; empty without a restart.
+    :ivar accepts_hosts: see :data:`ACCEPTS_HOSTS`.
     """
 
     version: str
@@ -90,6 +105,7 @@ class EngineResult:
     authority: str
     endpoint: str
     restarted: tuple[str, ...] = ()
+    accepts_hosts: bool = False
 
 
 @dataclass(frozen=True)
@@ -106,6 +122,7 @@ class EngineStatus:
     :ivar lost_rules: the packet filter has lost rules of the engine.
     :ivar edited: daemon.json is no longer the file that Metalswarm wrote.
     :ivar no_forwarding: IP forwarding was switched off after the engine's start.
+    :ivar accepts_hosts: see :data:`ACCEPTS_HOSTS`.
     """
 
     installed: bool
@@ -118,6 +135,7 @@ class EngineStatus:
     lost_rules: bool = False
     edited: bool = False
     no_forwarding: bool = False
+    accepts_hosts: bool = False
 
     def renewal_due(self, now: datetime) -> bool:
         """Return True if the certificate ends within :data:`RENEW_BEFORE_DAYS`."""

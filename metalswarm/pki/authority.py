@@ -17,7 +17,17 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from metalswarm.pki.secrets import derive_ec_key, derive_serial
 
-__all__ = ["BOTH", "Authority", "Usage", "generation_of", "generations_in", "joined", "trusted"]
+__all__ = [
+    "BOTH",
+    "Authority",
+    "Usage",
+    "admits_hosts",
+    "generation_of",
+    "generations_in",
+    "joined",
+    "trusted",
+    "trusted_for_users",
+]
 
 
 _EPOCH = datetime(2024, 1, 1, tzinfo=UTC)
@@ -34,6 +44,16 @@ class Usage(StrEnum):
 BOTH: frozenset[Usage] = frozenset(Usage)
 
 _OIDS = {Usage.SERVER: ExtendedKeyUsageOID.SERVER_AUTH, Usage.CLIENT: ExtendedKeyUsageOID.CLIENT_AUTH}
+
+# Each certificate of an engine or a Consul agent names `localhost` and an address. Those of users name neither.
+_NO_HOSTS = x509.NameConstraints(
+    permitted_subtrees=None,
+    excluded_subtrees=[
+        x509.DNSName("localhost"),
+        x509.IPAddress(ipaddress.ip_network("0.0.0.0/0")),
+        x509.IPAddress(ipaddress.ip_network("::/0")),
+    ],
+)
 
 
 @dataclass(frozen=True)
@@ -132,6 +152,25 @@ class Authority:
         certificate = builder.sign(self._key, hashes.SHA256(), ecdsa_deterministic=True)
         return certificate.public_bytes(serialization.Encoding.PEM).decode()
 
+    def for_users(self) -> str:
+        """Return the authority's certificate (PEM) with constraints that exclude the certificates of hosts.
+
+        Name and key are the same, so it applies to everything that the authority has ever signed.
+        Source: RFC 5280, 4.2.1.10; Go's crypto/x509 enforces the constraints of a root since Go 1.10.
+        """
+        whole = self.parsed
+        builder = x509.CertificateBuilder(
+            issuer_name=whole.issuer,
+            subject_name=whole.subject,
+            public_key=self._key.public_key(),
+            serial_number=whole.serial_number + 1,
+            not_valid_before=whole.not_valid_before_utc,
+            not_valid_after=whole.not_valid_after_utc,
+            extensions=list(whole.extensions),
+        ).add_extension(_NO_HOSTS, critical=True)
+        certificate = builder.sign(self._key, hashes.SHA256(), ecdsa_deterministic=True)
+        return certificate.public_bytes(serialization.Encoding.PEM).decode()
+
     @property
     def parsed(self) -> x509.Certificate:
         """Parsed certificate."""
@@ -182,6 +221,16 @@ def trusted(seed: bytes, cluster: str, generation: int) -> str:
     nothing yet, and its key is not stored anywhere, so trusting it early is safe.
     """
     return _authority(seed, cluster, generation).certificate + _authority(seed, cluster, generation + 1).certificate
+
+
+def trusted_for_users(seed: bytes, cluster: str, generation: int) -> str:
+    """Return the authorities of :func:`trusted` for a server that accepts users and refuses hosts."""
+    return "".join(_authority(seed, cluster, number).for_users() for number in (generation, generation + 1))
+
+
+def admits_hosts(bundle: str | None) -> bool:
+    """Return True if a server with these authorities (PEM) accepts the certificates of hosts."""
+    return any(all(each.value != _NO_HOSTS for each in one.extensions) for one in _parsed(bundle or ""))
 
 
 def joined(*bundles: str) -> str:

@@ -30,6 +30,7 @@ __all__ = [
     "foreign_namesake",
     "remove_host_certificate",
     "signing_reason",
+    "specimen_of_host",
     "yearly_client_certificate",
 ]
 
@@ -300,6 +301,15 @@ def client_certificate(authority: Authority, name: str, days: int, *, now: datet
     return _client_certificate(authority, name, days, ec.generate_private_key(ec.SECP256R1()), now=now)
 
 
+def specimen_of_host(authority: Authority) -> tuple[str, str]:
+    """Make a key and a certificate like those of a host, to test that a server refuses them.
+
+    :return: as :func:`client_certificate`.
+    """
+    key = ec.generate_private_key(ec.SECP256R1())
+    return _client_certificate(authority, "metalswarm check", 1, key, now=None, of_host=True)
+
+
 def yearly_client_certificate(seed: bytes, authority: Authority, name: str, *, now: datetime) -> tuple[str, str]:
     """Derive a key and a client certificate, the same on every machine and in every run of a calendar year.
 
@@ -320,6 +330,7 @@ def _client_certificate(
     serial: int | None = None,
     *,
     now: datetime | None,
+    of_host: bool = False,
 ) -> tuple[str, str]:
     request = (
         x509.CertificateSigningRequestBuilder()
@@ -328,8 +339,16 @@ def _client_certificate(
         .public_bytes(serialization.Encoding.PEM)
         .decode()
     )
+    names, addresses = (["localhost"], ["127.0.0.1"]) if of_host else ([], [])
     certificate = authority.sign(
-        request, names=[], addresses=[], usages={Usage.CLIENT}, days=days, common_name=name, serial=serial, now=now
+        request,
+        names=names,
+        addresses=addresses,
+        usages={Usage.CLIENT},
+        days=days,
+        common_name=name,
+        serial=serial,
+        now=now,
     )
     pem = key.private_bytes(
         serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()

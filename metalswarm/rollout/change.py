@@ -87,6 +87,7 @@ _ENGINE = (
     ("renewal_due", "new certificate"),
     ("lost_rules", "lost firewall rules"),
     ("edited", "daemon.json was changed by hand"),
+    ("refuses_hosts", "to refuse the certificates of hosts"),
 )
 
 

@@ -35,12 +35,15 @@ class DockerSpec(Setting):
     :ivar version: version or glob ("20.10.24*"), as the package manager matches it.
     :ivar daemon: more keys for daemon.json.
     :ivar keep_images: remove unused images daily, except for this many tags of each repository; default: keep all.
+    :ivar refuse_host_certificates: restart the engines that release 0.3 or earlier has started, so that they refuse the
+        certificates of hosts, as all other engines do.
     """
 
     package: Annotated[str, Rules(pattern=r"^[a-z0-9][a-z0-9.+-]+$")] = "docker.io"
     version: Annotated[str, Rules(_package_version)] = "*"
     daemon: Mapping[str, Any] = field(default_factory=dict)
     keep_images: Positive | None = field(default=None, kw_only=True)
+    refuse_host_certificates: bool = field(default=False, kw_only=True)
 
     @property
     def data_root(self) -> str:

@@ -12,6 +12,7 @@ from metalswarm.cluster.quorum import majority
 from metalswarm.cluster.verdict import Check
 from metalswarm.machine.unsaved import continue_installation
 from metalswarm.settings.validate import natural
+from metalswarm.status.host_certificates import accepting_hosts
 
 if TYPE_CHECKING:
     from metalswarm.status.report import FleetStatus, HostStatus
@@ -34,6 +35,7 @@ _LAYERS_ABOVE = ("engine", "consul", "swarm", "manager")
 _EFFECTS = {
     ("engine", "stopped"): "starts Docker Engine on {}",
     ("engine", "none"): "installs Docker Engine on {}",
+    ("engine", "accepts hosts"): "restarts Docker Engine on {}",
     ("consul", "stopped"): "starts Consul on {}",
     ("consul", "absent"): "lets {} join the Consul cluster again",
     ("swarm", "absent"): "lets {} join the swarm again",
@@ -48,7 +50,7 @@ def choose_next_step(found: FleetStatus) -> str:
     if found.unreadable:
         return found.unreadable  # no update can run before
     if found.good:
-        return _failing_hardware(found)
+        return _failing_hardware(found) or _refuse_hosts(found)
     if found.updating:
         return _wait_for_update(found)
     step = _applied(next(filter(None, _steps(found))))
@@ -59,6 +61,11 @@ def choose_next_step(found: FleetStatus) -> str:
 def _failing_hardware(found: FleetStatus) -> str:
     failing = [name for name in _sorted(found.hosts) if found.hosts[name].hardware.good is False]
     return f"run `metalswarm doctor {' '.join(failing)}`: it names the failing parts" if failing else ""
+
+
+def _refuse_hosts(found: FleetStatus) -> str:
+    names = () if found.updating else accepting_hosts(found.hosts)
+    return _applied(found.hosts[names[0]].engine.next_step) if names else ""
 
 
 def _applied(step: str) -> str:

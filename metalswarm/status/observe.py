@@ -21,6 +21,7 @@ from metalswarm.stackengine.driver import RingNode
 from metalswarm.stackengine.ring import read_nodes
 from metalswarm.status.ask_host import SILENT, Answer, HostAnswers, ask_host, presence_of, show_installation, try_ask
 from metalswarm.status.hardware import QUICK_SECONDS, complete_health
+from metalswarm.status.host_certificates import accepting_check
 from metalswarm.status.last_update import DeployedService
 from metalswarm.status.next_step import UP, lost_majority
 from metalswarm.status.parallel import ask_all
@@ -118,6 +119,7 @@ def observe_fleet(
             host,
             hosts.get(host.name, late),
             answers.get(host.cluster, too_late) if host.cluster else _ClusterAnswers(),
+            must_refuse=fleet.docker.refuse_host_certificates,
         )
         for host in shown
     }
@@ -206,7 +208,9 @@ def _read_services(
     return replace(seen, tasks=tasks, digests=digest_services(seen.entries, stacks, ctx.credentials.seed()))
 
 
-def _observe_host(host: HostSpec, own: HostAnswers, cluster: _ClusterAnswers) -> HostStatus:
+def _observe_host(
+    host: HostSpec, own: HostAnswers, cluster: _ClusterAnswers, *, must_refuse: bool = False
+) -> HostStatus:
     members, nodes, managed = cluster.consul, cluster.swarm, cluster.manager
     member, node = (members.value or {}).get(host.name), _incarnation_of(host.name, nodes.value or ())
     held = Check("on hold", None, host.hold) if host.hold else None
@@ -214,6 +218,8 @@ def _observe_host(host: HostSpec, own: HostAnswers, cluster: _ClusterAnswers) ->
     if own.lost_rules and engine.good:
         lost = own.lost_rules
         engine = Check(f"{engine.state}, firewall rules lost", False, lost.seen, lost.next_step)
+    if engine.good and own.engine and own.engine.value and own.engine.value.accepts_hosts:
+        engine = accepting_check(host, engine.state, must_refuse=must_refuse)
     swarm = _advised(swarm_check(host, node, nodes.why, own.moved), nodes)
     if host.cluster and own.engine and own.engine.value and own.engine.value.swarm == LocalState.LOCKED:
         swarm = locked_check(host.name, has_leader=nodes.value is not None)

@@ -12,10 +12,8 @@ from metalswarm.consul.connect import reachable_hosts
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.docker.archive import LocalImages
-from metalswarm.docker.config import TLS_DIRECTORY
-from metalswarm.docker.spec import TLS_PORT, EngineSpec
-from metalswarm.errors import Cancelled, HostError, MetalError
-from metalswarm.settings.access import with_port
+from metalswarm.docker.image_copy import copy_images
+from metalswarm.errors import Cancelled, ClusterError, HostError, MetalError
 from metalswarm.settings.validate import known_names
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.managers import open_manager
@@ -29,13 +27,6 @@ __all__ = ["copy_recorded", "find_outdated", "push_images", "remove_images"]
 _AT_ONCE = 8
 # Attempts to copy an image, each from another host.
 _SOURCES = 3
-
-# Engines of a cluster trust each other's certificates. $1 is the address of the other engine, $2 the folder with the
-# certificate, $3 the image.
-_COPY = """
-docker -H "$1" --tlsverify --tlscacert="$2/ca.pem" --tlscert="$2/cert.pem" --tlskey="$2/key.pem" image save "$3" |
-docker -H unix:///var/run/docker.sock image load --quiet
-"""
 
 
 def push_images(
@@ -133,23 +124,18 @@ class _Push:
 
     def _give(self, host: str, ssh: Ssh, api: DockerApi) -> None:
         with self._guard:
-            sources = [other for other in self.holders if self._trusts(host, other)]
+            hosts = self._ctx.fleet.hosts
+            sources = [other for other in self.holders if hosts[other].cluster == hosts[host].cluster]
         source = random.choice(sources) if sources else None
         if source is None or not self._copied(host, ssh, source):
             self._upload(host, api)
         with self._guard:
             self.holders.append(host)
 
-    def _trusts(self, host: str, other: str) -> bool:
-        """Return True if the two engines have a TLS port and certificates of the same authority."""
-        ours, theirs = (EngineSpec.of(self._ctx.fleet, name) for name in (host, other))
-        return ours.authority == theirs.authority and not (ours.keep or theirs.keep)
-
     def _copied(self, host: str, ssh: Ssh, source: str) -> bool:
         self._tell(host, f"copying {self._images.shown} from {source}")
         try:
-            for name in self._images.ids:
-                _copy(self._ctx, ssh, source, name)
+            copy_images(_connect(self._ctx, source), ssh, self._images.ids, seconds=self._ctx.fleet.deadlines.packages)
         except HostError as error:
             self._tell(host, f"cannot copy from {source}: {error.seen or error.what}")
             return False
@@ -164,9 +150,7 @@ class _Push:
     def _counted(self, host: str, parts: Iterator[bytes]) -> Iterator[bytes]:
         """Yield the parts and show their size, after 1, 2, 4, 8 ... MB."""
         sent, due = 0, 1
-        for part in parts:
-            if self._ctx.run.cancel.is_set():
-                raise Cancelled("cancelled while sending an image", host=host, next_step="run the same command again")
+        for part in _until_cancelled(self._ctx, host, parts):
             yield part
             sent += len(part)
             if sent >= due * 1_000_000:
@@ -185,7 +169,7 @@ def on_engines(
 
     def one(host: str) -> None:
         try:
-            ssh = ctx.ssh.connect(ctx.access(host), deadline=ctx.run.deadline(LOOK_SECONDS))
+            ssh = _connect(ctx, host)
             with DockerApi(ssh) as api:
                 act(host, ssh, api)
         except Cancelled:
@@ -206,26 +190,45 @@ def copy_recorded(ctx: Context, ssh: Ssh, api: DockerApi, view: View, recorded: 
     """
     host = ssh.access.host
     others = [node.labels.get(HOST_LABEL, "") for node in view.nodes if node.ready and not node.is_of(host)]
-    others = [name for name in others if ctx.fleet.facts(name)]
+    others = [name for name in others if (facts := ctx.fleet.facts(name)) and not facts.hold]
     for name, ids in recorded.items():
         if not api.image_ids(name).isdisjoint(ids):
             continue
         seen = "the swarm has no other ready node"
         for other in random.sample(others, min(_SOURCES, len(others))):
-            ctx.run.progress(f"{host}: copying the image {name} from {other}")
             try:
-                _copy(ctx, ssh, other, name)
-                break
-            except HostError as error:
+                if _fetch(ctx, ssh, api, other, name):
+                    break
+                seen = f"{other} lacks it too"
+            except (HostError, ClusterError) as error:
                 seen = f"{other}: {error.seen or error.what}"
         else:
             ctx.run.progress(f"{host}: warning: lacks the image {name} ({seen}); run `metalswarm image push` again")
 
 
-def _copy(ctx: Context, ssh: Ssh, source: str, name: str) -> None:
-    """Copy one image from another engine of the cluster.
+def _fetch(ctx: Context, ssh: Ssh, api: DockerApi, other: str, name: str) -> bool:
+    """Copy an image from another host, through this machine if necessary. Return False if that host lacks it."""
+    host, seconds, source = ssh.access.host, ctx.fleet.deadlines.packages, _connect(ctx, other)
+    with DockerApi(source) as holder:
+        if not holder.image_ids(name):
+            return False
+        ctx.run.progress(f"{host}: copying the image {name} from {other}")
+        try:
+            copy_images(source, ssh, [name], seconds=seconds)
+        except HostError as error:
+            why = error.seen or error.what
+            ctx.run.progress(f"{host}: cannot copy from {other} ({why}); sending {name} through this machine")
+            with holder.saved_image(name, pause=seconds) as parts:
+                api.load_images(_until_cancelled(ctx, host, parts), pause=seconds)
+    return True
 
-    :raises HostError: the other engine does not answer or lacks the image, or the copy took too long.
-    """
-    address = f"tcp://{with_port(ctx.access(source).address, TLS_PORT)}"
-    ssh.script(_COPY, address, TLS_DIRECTORY, name, timeout=ctx.fleet.deadlines.packages)
+
+def _until_cancelled(ctx: Context, host: str, parts: Iterator[bytes]) -> Iterator[bytes]:
+    for part in parts:
+        if ctx.run.cancel.is_set():
+            raise Cancelled("cancelled while sending an image", host=host, next_step="run the same command again")
+        yield part
+
+
+def _connect(ctx: Context, host: str) -> Ssh:
+    return ctx.ssh.connect(ctx.access(host), deadline=ctx.run.deadline(LOOK_SECONDS))

@@ -62,7 +62,8 @@ def ensure_engine(ctx: Any, spec: Any, *, disrupt: object) -> SimpleNamespace:
     with change(spec.host) as (_, host):
         host["disk"]["engine"] = spec.ca
     step(spec.host, "engine runs")
-    return SimpleNamespace(version="20.10", endpoint=f"tcp://{spec.host}:2376", certificate="c", not_after=_LATER)
+    endpoint = f"tcp://{spec.host}:2376"
+    return SimpleNamespace(version="20.10", endpoint=endpoint, certificate="c", not_after=_LATER, accepts_hosts=False)
 
 
 def remove_engine(ctx: Any, spec: Any) -> None:

@@ -1,13 +1,22 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 
 import pytest
 
-from metalswarm.docker.config import daemon_json, foreign_keys, listening_drop_in, port_units, without_ours
+from metalswarm.docker.config import (
+    accepts_hosts,
+    daemon_json,
+    foreign_keys,
+    listening_drop_in,
+    port_units,
+    without_ours,
+)
 from metalswarm.docker.engine import Started, restart_reasons
 from metalswarm.docker.spec import EngineSpec
 from metalswarm.errors import PlanRefused
+from metalswarm.pki.authority import trusted, trusted_for_users
 from metalswarm.settings.access import Access
 
 DEBIAN = """
@@ -93,6 +102,20 @@ def test_the_packaged_command_is_extended(fragment: str, command: str) -> None:
 def test_a_unit_without_dockerd_is_refused() -> None:
     with pytest.raises(PlanRefused, match="dockerd"):
         listening_drop_in("[Service]\nExecStart=/usr/bin/podman system service\n", host="n1", address="10.0.0.1")
+
+
+def test_an_engine_refuses_hosts_only_after_a_start_with_the_authorities_for_users() -> None:
+    for_all, for_users = (bundle(bytes(32), "blue", 1) for bundle in (trusted, trusted_for_users))
+    fields = {"package": "1", "configuration": "c", "unit": "u", "certificate": "c", "authority": "a"}
+    released, closed = json.dumps(fields), replace(Started(**fields), refuses_hosts=True)
+    assert restart_reasons(released, closed) == ()
+    assert not accepts_hosts(None, None), "a new engine"
+    assert not accepts_hosts(closed.to_json(), for_users)
+    assert accepts_hosts(released, for_all)
+    assert accepts_hosts(released, for_users), "a run was killed before the restart"
+    assert accepts_hosts(Started(**fields).to_json(), for_users)
+    assert accepts_hosts(closed.to_json(), for_all)
+    assert accepts_hosts("{", for_users)
 
 
 def test_restart_reasons() -> None:

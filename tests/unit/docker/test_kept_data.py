@@ -51,6 +51,7 @@ def ctx(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
     monkeypatch.setattr(engine, "DockerApi", Api)
     for name in ("DATA_RECORD", "STARTED", "DAEMON_JSON"):
         monkeypatch.setattr(paths, name, str(tmp_path / name))
+    monkeypatch.setattr(engine, "AUTHORITIES", str(tmp_path / "ca.pem"))
     deadlines = SimpleNamespace(ssh=1, engine=1)
     ssh = SimpleNamespace(connect=lambda access, deadline: host)
     return SimpleNamespace(ssh=ssh, run=Run(), fleet=SimpleNamespace(deadlines=deadlines))

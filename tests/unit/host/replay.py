@@ -84,6 +84,9 @@ class Replay:
     def script(self, text: str, *args: str, check: bool = True, **_: object) -> Completed:
         return self.run(["sh", "-euc", text.strip(), "sh", *args], check=check)
 
+    def read_all(self, *paths: str) -> list[bytes | None]:
+        return [path.read_bytes() if path.exists() else None for path in map(Path, paths)]
+
 
 def recorded(name: str) -> list[Call]:
     """Calls of a golden file: `$` the command, `|` its output, `!` its standard error, `=` its status."""

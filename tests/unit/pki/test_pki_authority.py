@@ -14,13 +14,15 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
-from metalswarm.pki.authority import BOTH, Authority, Usage
+from metalswarm.pki.authority import BOTH, Authority, Usage, admits_hosts, trusted, trusted_for_users
 from metalswarm.pki.certificates import (
     CertificateSpec,
     CertificateState,
     client_certificate,
     foreign_namesake,
     signing_reason,
+    specimen_of_host,
+    yearly_client_certificate,
 )
 
 SEED = bytes(range(32))
@@ -104,14 +106,14 @@ def test_openssl_accepts_the_chain(tmp_path: Path) -> None:
         assert done.returncode == 0, done.stderr
 
 
-def handshake(tmp_path: Path, client: tuple[str, str] | None) -> str:
+def handshake(tmp_path: Path, client: tuple[str, str] | None, authorities: str = BLUE.certificate) -> str:
     """Talk TLS 1.3 over a socket pair; return what the server read, or raise what either side raised."""
     certificate, key = server_pair()
     for name, text in (("ca", BLUE.certificate), ("cert", certificate), ("key", key)):
         (tmp_path / name).write_text(text)
     server = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     server.load_cert_chain(tmp_path / "cert", tmp_path / "key")
-    server.load_verify_locations(tmp_path / "ca")
+    server.load_verify_locations(cadata=authorities)
     server.verify_mode = ssl.CERT_REQUIRED
     asking = ssl.create_default_context(cafile=str(tmp_path / "ca"))
     if client:
@@ -144,6 +146,34 @@ def handshake(tmp_path: Path, client: tuple[str, str] | None) -> str:
 
 def test_mutual_tls_works(tmp_path: Path) -> None:
     assert handshake(tmp_path, client_certificate(BLUE, "operator", 1)) == "hello"
+
+
+FOR_USERS = trusted_for_users(SEED, "blue", 1)
+
+
+@pytest.mark.parametrize("generation", [1, 2])
+def test_a_server_for_users_admits_the_certificates_that_users_have(tmp_path: Path, generation: int) -> None:
+    authority = Authority.of(SEED, "blue", generation)
+    assert handshake(tmp_path, client_certificate(authority, "ann of shop/prod", 1), FOR_USERS) == "hello"
+    assert handshake(tmp_path, yearly_client_certificate(SEED, authority, "pulumi of a", now=NOW), FOR_USERS) == "hello"
+
+
+@pytest.mark.parametrize("chain", ["", BLUE.certificate], ids=["alone", "with the unconstrained CA"])
+@pytest.mark.parametrize("pair", [server_pair(), specimen_of_host(BLUE)], ids=["host", "specimen"])
+def test_a_server_for_users_refuses_the_certificates_that_hosts_have(tmp_path: Path, pair, chain: str) -> None:
+    client = (pair[0] + chain, pair[1])
+    assert handshake(tmp_path, client, trusted(SEED, "blue", 1)) == "hello"
+    with pytest.raises(ssl.SSLError, match="excluded subtree"):
+        handshake(tmp_path, client, FOR_USERS)
+
+
+def test_one_unconstrained_authority_in_a_bundle_admits_hosts() -> None:
+    assert trusted_for_users(SEED, "blue", 1) == FOR_USERS
+    assert not admits_hosts(FOR_USERS)
+    assert not admits_hosts(None)
+    assert admits_hosts(FOR_USERS + BLUE.certificate)
+    assert not foreign_namesake(FOR_USERS, BLUE)
+    assert foreign_namesake(trusted_for_users(SEED[::-1], "blue", 1), BLUE)
 
 
 def test_mutual_tls_refuses_none_and_foreign(tmp_path: Path) -> None:

@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -130,6 +131,53 @@ def test_a_daemon_json_that_was_changed_by_hand_is_drift_until_it_is_written_aga
     act("metalswarm.docker.engine.ensure_engine", REPORT)
     written = arriving(PROVIDER.update("x", read, inputs).outs)
     assert not PROVIDER.diff("x", written, inputs).changes
+
+
+CLOSING = {"refuse_host_certificates": True}
+
+
+@pytest.fixture
+def released(born):
+    return {key: value for key, value in born.items() if key != "refuses_hosts"}
+
+
+def test_an_engine_of_an_earlier_release_is_no_change_and_one_warning_names_the_edit(act, told, inputs, released):
+    seen = EngineStatus(True, True, REPORT.version, "active", accepts_hosts=True)
+    assert PROVIDER.read("x", act_reads(act, released, seen)).outs == released
+    assert not PROVIDER.diff("x", released, inputs).changes
+    assert not PROVIDER.diff("y", released, inputs).changes
+    (warning,) = told.warnings
+    assert "next: set `docker.refuse_host_certificates: true` in the stack file" in warning
+
+
+def test_the_edit_restarts_an_engine_once_and_can_be_removed(act, told, inputs, released) -> None:
+    process.preview = Preview()
+    assert PROVIDER.diff("x", released, {**inputs, **CLOSING}).changes
+    assert any("restarts (to refuse the certificates of hosts)" in line for line in process.preview.report().lines)
+    ensure = act("metalswarm.docker.engine.ensure_engine", REPORT)
+    closed = arriving(PROVIDER.update("x", released, {**inputs, **CLOSING}).outs)
+    assert ensure.call_args.args[1].refuse_host_certificates
+    assert not PROVIDER.diff("x", closed, {**inputs, **CLOSING}).changes
+    assert not PROVIDER.diff("x", closed, inputs).changes
+    assert not told.warnings
+
+
+def test_the_edit_leaves_new_kept_and_held_engines_alone(told, inputs, born, released) -> None:
+    assert not PROVIDER.diff("x", born, {**inputs, **CLOSING}).changes
+    assert not PROVIDER.diff("x", {**released, "keep": True}, {**inputs, **CLOSING, "keep": True}).changes
+    assert not told.warnings
+    assert not PROVIDER.diff("x", released, {**inputs, **CLOSING, "hold": "RMA"}).changes
+    assert told.warnings[0].startswith("n1: until its hold ends, Docker Engine accepts")
+
+
+def test_an_engine_that_is_found_to_accept_hosts_is_closed_by_the_edit(act, inputs, born) -> None:
+    act("metalswarm.docker.engine.ensure_engine", replace(REPORT, accepts_hosts=True))
+    after_lost_state = arriving(PROVIDER.create(inputs).outs)
+    seen = EngineStatus(True, True, REPORT.version, "active", accepts_hosts=True)
+    refreshed = arriving(PROVIDER.read("x", act_reads(act, born, seen)).outs)
+    for outs in (after_lost_state, refreshed):
+        assert not PROVIDER.diff("x", outs, inputs).changes
+        assert PROVIDER.diff("x", outs, {**inputs, **CLOSING}).changes
 
 
 def act_reads(act, born, seen):
