@@ -67,13 +67,16 @@ class DockerStacksProvider(HostResource):
         return {"tried": sorted({*before.get("tried", ()), *services})}
 
     def refresh(self, props: dict[str, Any]) -> dict[str, Any]:
-        from metalswarm.deployment.deploy import observe_services
+        from metalswarm.deployment.deploy import observe_services, own_services
         from metalswarm.volumes.update import ClusterVolumes
 
         ctx, cluster = process.ctx(str(props["owner"])), str(props["cluster"])
         services = observe_services(ctx, cluster, props["stacks"])
-        unsettled = dict(ClusterVolumes(ctx, cluster, Path.cwd(), process.warn).unsettled())
-        return {"services": services, **({"unsettled": unsettled} if unsettled or "unsettled" in props else {})}
+        faults = {
+            "unsettled": ClusterVolumes(ctx, cluster, Path.cwd(), process.warn).unsettled(),
+            "leftovers": sorted(own_services(ctx, cluster) - {*(props.get("deployed") or ())}),
+        }
+        return {"services": services, **{key: found for key, found in faults.items() if found or key in props}}
 
     def drift(self, olds: dict[str, Any], news: dict[str, Any]) -> tuple[str, ...]:
         deployed, found = olds.get("deployed") or {}, olds.get("services") or {}
@@ -86,10 +89,11 @@ class DockerStacksProvider(HostResource):
         logins = updates and olds.get("logins") != news.get("logins")
         process.preview.note_deployed(str(news["cluster"]), drifted, tried, logins=logins)
         lines = list(describe_binding(olds, json.loads(str(news.get("plan") or "{}"))))
-        if deployed != found:
-            from metalswarm.deployment.drift import describe_drift
+        if deployed != found or olds.get("leftovers"):
+            from metalswarm.deployment.drift import describe_drift, describe_leftovers
 
             lines += describe_drift(deployed, found)
+            lines += describe_leftovers(olds.get("leftovers") or (), self.attempt({}, news)["tried"])
         for line in lines:
             process.preview.note_line(line.about([str(news["cluster"])], f"{news['cluster']}: {line}"))
         return ("services",) if lines else ()
@@ -104,8 +108,9 @@ class DockerStacks(Resource, module="metalswarm", name="DockerStacks"):
     """Inputs: `stacks` (a digest of the files of each), `plan` and `notes` for the preview.
 
     Outputs: `deployed` and `services`, digests of the services after the last update and at the last refresh;
-    `unsettled`, volumes whose binding needs a repair; `marked`, which releases up to 0.3 lack, because they left no
-    markers on the hosts; `tried`, the services of updates that have failed since.
+    `unsettled`, volumes whose binding needs a repair; `leftovers`, services of earlier updates that are back; `marked`,
+    which releases up to 0.3 lack, because they left no markers on the hosts; `tried`, the services of updates that
+    have failed since.
     """
 
     def __init__(self, name: str, props: dict[str, Any], opts: pulumi.ResourceOptions | None = None) -> None:

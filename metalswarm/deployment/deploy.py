@@ -35,10 +35,10 @@ from metalswarm.swarm.managers import ReachableManagers, open_manager
 from metalswarm.swarm.record import open_record
 from metalswarm.swarm.service_state import Phase, ServiceState, examine_service
 from metalswarm.swarm.services import Managers, any_manager, await_ended, await_services, group_tasks
-from metalswarm.swarm.spec import NAMESPACE
+from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
 from metalswarm.wait import Pending, wait_until
 
-__all__ = ["Step", "check_stacks", "deploy_stacks", "observe_services", "read_stacks", "remove_stacks"]
+__all__ = ["Step", "check_stacks", "deploy_stacks", "observe_services", "own_services", "read_stacks", "remove_stacks"]
 
 Step = Callable[[Context, str], None]
 """Called with the cluster's id."""
@@ -153,6 +153,13 @@ def observe_services(ctx: Context, cluster: str, stacks: Collection[str]) -> dic
     """
     with open_manager(ctx, cluster) as (api, _):
         return digest_services(api.services(), stacks, ctx.credentials.seed())
+
+
+def own_services(ctx: Context, cluster: str) -> set[str]:
+    """Return the services that this Pulumi stack has created, in any Docker stack."""
+    with open_manager(ctx, cluster) as (api, _):
+        specs = [service["Spec"] for service in api.services()]
+    return {str(spec["Name"]) for spec in specs if (spec.get("Labels") or {}).get(OWNER_LABEL) == ctx.fleet.owner}
 
 
 def _name(ctx: Context, cluster: str) -> str:

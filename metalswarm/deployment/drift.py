@@ -11,7 +11,7 @@ from metalswarm.compose.digest import digest_with
 from metalswarm.compose.volumes import with_volumes
 from metalswarm.swarm.spec import NAMESPACE
 
-__all__ = ["describe_drift", "digest_services"]
+__all__ = ["describe_drift", "describe_leftovers", "digest_services"]
 
 
 def digest_services(services: Sequence[Mapping[str, Any]], stacks: Collection[str], seed: bytes) -> dict[str, str]:
@@ -57,3 +57,16 @@ def describe_drift(deployed: Mapping[str, str], seen: Mapping[str, str]) -> Iter
             subject = f"{'services' if several else 'service'} {names_in_short(names)}"
             was, them = ("were", "them") if several else ("was", "it")
             yield Line(f"{subject} {was} {what} by hand; the next `pulumi up` restores {them}", named(names, verb))
+
+
+def describe_leftovers(found: Collection[str], wanted: Collection[str]) -> Iterator[Line]:
+    """Describe the services of an earlier update that are back, as after the restore of a swarm.
+
+    :param wanted: services of the files.
+    """
+    for name in sorted({*found} - {*wanted}):
+        text = f"service {name} is left from an earlier update, and is removed unless the files have it"
+        yield Line(text, may=named([name], Verb.REMOVE_SERVICE, Verb.OUTAGE))
+    for name in sorted({*found} & {*wanted}):
+        text = f"service {name} is left from an earlier update, and may restart"
+        yield Line(text, may=named([name], Verb.UPDATE_SERVICE, Verb.OUTAGE))

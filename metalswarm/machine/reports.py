@@ -65,7 +65,7 @@ def await_report(
             finding = _STARTED
         elif ctx.run.clock() >= due:
             # Each look takes a session of the BMC.
-            finding, due = _look(ctx, boot, last.age, bmc, macs, access), ctx.run.clock() + LOOK_SECONDS
+            finding, due = _look(ctx, boot, last.time, bmc, macs, access), ctx.run.clock() + LOOK_SECONDS
         return Pending("; ".join(filter(None, (f"{last.event}: {last.text}", finding.seen))))
 
     def fail(late: str, seen: str) -> HostError:
@@ -81,13 +81,13 @@ def await_report(
 
 
 def _look(
-    ctx: Context, boot: BootSpec, age: float, bmc: BmcAddress | None, macs: tuple[str, ...], access: Access | None
+    ctx: Context, boot: BootSpec, since: float, bmc: BmcAddress | None, macs: tuple[str, ...], access: Access | None
 ) -> Finding:
     """Look for signs of a server that has not reported.
 
-    :param age: seconds since its network boot was prepared.
+    :param since: when its network boot was prepared, by the boot host's clock.
     """
-    signs = read_requests(ctx, boot, macs, age=age)
+    signs = read_requests(ctx, boot, macs, since=since)
     try:
         off = bmc is not None and observe_power(ctx, bmc) is Power.OFF
     except BmcError:

@@ -366,25 +366,27 @@ class Report:
     event: str
     text: str
     age: float = 0.0
+    time: float = 0.0
 
 
 def read_reports(ctx: Context, boot: BootSpec, host: str) -> tuple[Report, ...]:
     """Read the reports of the machine's last armed installation."""
     script = 'date +%s; cat "$1/logs/$2" 2>/dev/null || true'
     now, *lines = _script(_connect(ctx, boot), script, _folder(ctx, boot), host).splitlines()
-    return tuple(Report(each["event"], each["text"], int(now) - each["time"]) for each in map(json.loads, lines))
+    reports = map(json.loads, lines)
+    return tuple(Report(each["event"], each["text"], int(now) - each["time"], each["time"]) for each in reports)
 
 
-def read_requests(ctx: Context, boot: BootSpec, macs: Collection[str], *, age: float = 0.0) -> BootSigns:
+def read_requests(ctx: Context, boot: BootSpec, macs: Collection[str], *, since: float = 0.0) -> BootSigns:
     """Read the DHCP requests that the boot service has seen.
 
     :param macs: of the machine that should boot; empty if unknown.
-    :param age: leave out requests from before so many seconds; 0 for none.
+    :param since: leave out requests from before this time of the boot host's clock.
     """
     script = 'date +%s; cat "$1/requests" 2>/dev/null || true'
     now, *lines = _script(_connect(ctx, boot), script, _folder(ctx, boot)).splitlines()
     requests = [decode(DhcpRequest, json.loads(line)) for line in lines]
-    recent = [each for each in requests if not age or each.time > int(now) - age]
+    recent = [each for each in requests if each.time >= since]
     known = {mac for host in (*ctx.fleet.hosts.values(), *ctx.fleet.unmanaged.values()) for mac in host.macs}
     return BootSigns(recent, macs, known.difference(macs), int(now))
 

@@ -39,10 +39,9 @@ def describe_new_volumes(
         used |= {name for plan in update.last.values() if "data" not in plan for name in plan.get("volumes", ())}
         wanted = {name for one in consumers_of(update.now) for name in one.volumes}
         unused = sorted(name for name in {*before, *own.hosts} - wanted if not is_pin(name))
-        if now and not update.last:  # the state may be lost
-            services = sorted({one.name for one in now.values()})
-            text = f"{cluster.name}: a service with a volume that runs already may restart, and the volume may move"
-            may = [*named(services, Verb.OUTAGE), *named(now, Verb.MOVE_VOLUME)]
+        if update.now and not update.last:  # the state may be lost
+            text = f"{cluster.name}: services that run already may restart, move with their volumes, or be removed"
+            may = [*named(["*"], Verb.OUTAGE, Verb.UPDATE_SERVICE, Verb.REMOVE_SERVICE, Verb.MOVE_VOLUME)]
             yield Line(text, may=may).about([id_], text)
         for name in sorted(now.keys() - used):
             what = f"{cluster.name}: service {now[name].name}"

@@ -160,6 +160,8 @@ def _keep_choices(name: str, hosts: Collection[str], gone: Collection[str] = ())
 def _diverged(name: str, census: Census, hosts: Collection[str]) -> Doubt:
     copies = tuple(census.usable(name, host) or Copy(host, name) for host in hosts)
     cure = "compare the copies, and decide which one is current. The others are set aside, not deleted"
+    if census.silent:
+        cure += f". {', '.join(sorted(census.silent))} could not be asked, and may have another copy"
     why = f"has different copies on {', '.join(hosts)}"
     return Doubt(why, cure, tuple(hosts), tuple(_keep_choices(name, hosts)), copies)
 

@@ -102,6 +102,12 @@ class Seen:
         services = map(service_of, self.entries.values())
         return sorted(one.name for one in services if not bound_volumes(one.constraints).isdisjoint(volumes))
 
+    def astray(self, volume: str) -> list[str]:
+        """Return the services that are bound to a volume, and still have a task on another host than its own."""
+        home = self.bindings[volume].host
+        services = (name for name in self.bound_to([volume]) if service_of(self.entries[name]).replicas)
+        return [name for name in services if {*self.running_on(name)} - {home}]
+
     @cached_property
     def _hosts(self) -> dict[str, str]:
         return {node.id: node.host for node in self.nodes}

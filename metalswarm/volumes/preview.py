@@ -118,6 +118,8 @@ class VolumesUpdate:
         if len(sources) > 1:
             text = f"{group.describe()} will move from {', '.join(sources)} to one host{down}"
             yield Line(text, outage, named(group.volumes, Verb.MOVE_VOLUME))
+        if not sources and {*self._targets(group, "")} & {*self.drained, *self.repaired, *self.erased}:
+            yield Line(f"{group.services} may be down after the start, while the new host is changed", may=outage)
         for source in sources:
             volumes = [name for name, one in bindings.items() if one.host == source]
             what = group.describe(volumes)

@@ -12,6 +12,7 @@ from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent, Engine
 from metalswarm.settings.codec import encode
 from metalswarm.swarm.listing import service_of
 from metalswarm.swarm.managers import ReachableManagers
+from metalswarm.swarm.services import replace_tasks
 from metalswarm.volumes.observe import Seen, observe, read_bindings
 from metalswarm.volumes.spec import Binding
 from metalswarm.wait import Pending, wait_until
@@ -82,6 +83,15 @@ class Record:
                 labels |= {f"{VOLUME_LABEL}{name}": HERE for name, one in bindings.items() if one.node == node["ID"]}
                 if labels != found:
                     api.node_update(node["ID"], int(node["Version"]["Index"]), {**node["Spec"], "Labels": labels})
+
+        self.ask(call)
+
+    def restart(self, service: str) -> None:
+        """Replace the tasks of a service."""
+
+        def call(api: DockerApi) -> bool | Pending:
+            entry = api.service(service)
+            return entry is None or replace_tasks(api, entry) or Pending(f"{service} is being updated")
 
         self.ask(call)
 

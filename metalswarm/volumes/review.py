@@ -67,6 +67,8 @@ class Review:
             return f"has no label on the node of {found.host}"
         if free := self.seen.unconstrained(self.group_of(volume), volume):
             return f"is not bound to service {', '.join(free)}"
+        if astray := self.seen.astray(volume):
+            return f"is on {found.host}, but service {', '.join(astray)} runs on another host"
         return ""
 
 

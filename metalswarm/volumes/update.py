@@ -89,6 +89,9 @@ class ClusterVolumes:
             self._reopen(seen, wanted)
             yield {one.name: {*one.volumes} & {*group.volumes} for group in groups for one in group.consumers}
             seen = record.look()
+            # Swarm keeps a task whose own settings are those of the service, although its node has lost the label.
+            for service in sorted({service for name in seen.bindings for service in seen.astray(name)}):
+                record.restart(service)
             free = released(seen.managed(wanted))
             if free := {name for name in free if name in seen.bindings and not seen.bound_to([name])}:
                 record.write(dict.fromkeys(free))

@@ -27,13 +27,18 @@ stack = snapshot.stack
 
 
 @pytest.fixture(scope="module")
-def db(stack: LabStack, tmp_path_factory: pytest.TempPathFactory) -> Database:
-    """Run a database on a worker."""
+def image(stack: LabStack, tmp_path_factory: pytest.TempPathFactory) -> str:
     folder = tmp_path_factory.mktemp("image")
     stack.load_image("n1", busybox_image(folder))
     with (folder / "image.tar").open("wb") as out:
         subprocess.run([*stack._ssh_command("n1"), f"docker save {IMAGE}"], stdout=out, check=True)
-    assert stack.metalswarm("image", "push", str(folder / "image.tar"), "--stack", "dev").returncode == 0
+    return str(folder / "image.tar")
+
+
+@pytest.fixture(scope="module")
+def db(stack: LabStack, image: str) -> Database:
+    """Run a database on a worker."""
+    assert stack.metalswarm("image", "push", image, "--stack", "dev").returncode == 0
     stack.fleet["clusters"]["blue"]["stacks"] = {}
     for entry in (stack.inventory.get("defaults", {}), *stack.inventory["hosts"].values()):
         entry.pop("blank", None)
@@ -154,7 +159,9 @@ def test_the_workers_keep_their_data_in_a_new_swarm(stack: LabStack, db: Databas
 
 
 @pytest.mark.job("no server")
-def test_a_cluster_comes_back_from_the_backups_of_itself_and_of_its_volume(stack: LabStack, db: Database) -> None:
+def test_a_cluster_comes_back_from_the_backups_of_itself_and_of_its_volume(
+    stack: LabStack, db: Database, image: str
+) -> None:
     back_up(stack, "last-page")
     home = db.host()
     saved = stack.ssh(home, f"head -n 1 {DATA}/rows")
@@ -168,7 +175,9 @@ def test_a_cluster_comes_back_from_the_backups_of_itself_and_of_its_volume(stack
     for name in set(MANAGERS) - {host}:
         assert f"{name}: is off and declared blank" in refused
     folder = DATA.removesuffix("/_data")
-    stack.ssh(home, f"docker volume create {VOLUME} && cd {folder} && rm -rf _data && mkdir _data")
+    stack.ssh(home, f"docker volume create {VOLUME} && cd {folder} && mkdir -p _data")
+    stack.ssh(home, f"cd {folder} && mv _data kept-$(date +%s) && mkdir _data")
+    assert stack.metalswarm("image", "push", image, "--stack", "dev").returncode == 0
     stack.ssh(home, f"echo {saved} >{DATA}/rows")
     stack.up("--refresh", unforeseen=HAS_SERVICE).expect()
     assert db.rows()[0] == saved.split()

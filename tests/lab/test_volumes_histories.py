@@ -126,12 +126,12 @@ def test_the_first_update_after_an_upgrade_binds_without_a_restart(db: Database)
     db.unbind()
     stack.ssh(db.host(), f"rm {DATA}.marker")
     file = stack.project.folder / "state.json"
-    stack.project.run("stack", "export", "--file", str(file)).expect()
+    stack.project.run("stack", "export", "--stack", "dev", "--file", str(file)).expect()
     state = json.loads(file.read_text())
     for resource in state["deployment"]["resources"]:
         (resource.get("outputs") or {}).pop("marked", None)
     file.write_text(json.dumps(state))
-    stack.project.run("stack", "import", "--file", str(file)).expect()
+    stack.project.run("stack", "import", "--stack", "dev", "--file", str(file)).expect()
     code, shown = status(db)
     assert (code, f"volume {VOLUME} in blue: is not bound" in shown) == (1, True)
     assert "services are bound to the hosts that have their volumes" in stack.preview().expect().output

@@ -191,7 +191,8 @@ def _ensure_engine(ctx: Context, spec: Any, *, disrupt: Any) -> SimpleNamespace:
     if not ssh.host.running:
         with disrupt("its engine starts") if ssh.host.engine else nullcontext(), ssh.change("start Docker Engine"):
             ssh.host.engine = ssh.host.running = True
-    return SimpleNamespace(version=VERSION, endpoint=f"tcp://{spec.host}:2376", certificate="c", not_after=_LATER)
+    endpoint = f"tcp://{spec.host}:2376"
+    return SimpleNamespace(version=VERSION, endpoint=endpoint, certificate="c", not_after=_LATER, accepts_hosts=False)
 
 
 @_replaces("docker.engine.remove_engine")

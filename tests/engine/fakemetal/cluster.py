@@ -47,6 +47,7 @@ __all__ = [
     "ensure_removed",
     "observe_contents",
     "observe_services",
+    "own_services",
     "remove_engine",
     "remove_manager_node",
     "remove_member",
@@ -312,6 +313,10 @@ def observe_contents(ctx: Any) -> dict[str, SwarmContents]:
 
 def observe_services(ctx: Any, name: str, stacks: object) -> dict[str, str]:
     return dict.fromkeys(stacks, "as deployed")
+
+
+def own_services(ctx: Any, name: str) -> set[str]:
+    return set()
 
 
 def remove_stacks(ctx: Any, name: str) -> None:

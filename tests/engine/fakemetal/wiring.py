@@ -41,7 +41,13 @@ for module, names in {
     metalswarm.swarm.join: ("ensure_node",),
     metalswarm.swarm.leave: ("ensure_removed",),
     metalswarm.swarm.maintain: ("rotate_swarm",),
-    metalswarm.deployment.deploy: ("check_stacks", "deploy_stacks", "observe_services", "remove_stacks"),
+    metalswarm.deployment.deploy: (
+        "check_stacks",
+        "deploy_stacks",
+        "observe_services",
+        "own_services",
+        "remove_stacks",
+    ),
     metalswarm.stackengine.node: ("ensure_manager_node", "remove_manager_node"),
 }.items():
     for name in names:

@@ -97,6 +97,7 @@ def register(fleet: Fleet) -> dict[str, Registered]:
 @contextmanager
 def event_loop() -> Iterator[asyncio.AbstractEventLoop]:
     """A loop of its own, so that nothing of one registration is left for the next."""
+    pulumi.runtime.reset_options()  # an earlier test may have made outputs on another loop
     loop = asyncio.new_event_loop()
     asyncio.set_event_loop(loop)
     try:

@@ -163,7 +163,7 @@ def test_a_new_login_of_a_registry_names_the_jobs_that_run_again(fleet, logins, 
 def test_the_last_stack_that_a_failed_update_has_not_removed_is_named_again(fleet, monkeypatch) -> None:
     outputs = {"cluster": "blue", "stacks": {"shop": "1"}}
     state = [("DockerStacks", {"type": "pulumi-python:dynamic/metalswarm:DockerStacks", "outputs": outputs})]
-    monkeypatch.setattr(stack_state, "_resources", lambda owner: state)
+    monkeypatch.setattr(stack_state, "_resources", lambda owner, read: state)
     now = fleet()
     found = report(now, now, replace(stack_state.read_built(now.owner), stored=built(now).stored))
     assert found.lines == ("blue: stack shop is removed with its services; the hosts keep the volumes",)
