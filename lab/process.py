@@ -187,7 +187,8 @@ class Daemon:
         except (FileNotFoundError, ProcessLookupError):
             return Pending("it ended at once")
         # Until the shell has become the program, the program may turn out to be missing.
-        return Pending("it is about to run its program") if _SPAWN.encode() in argv else process
+        # A process that is ending has no arguments.
+        return Pending("it is about to run its program") if _SPAWN.encode() in argv or not any(argv) else process
 
     def stop(self, run: Run, *, timeout: float = 3.0) -> bool:
         """Send SIGTERM, and SIGKILL after `timeout` seconds; True when the program ran."""

@@ -101,7 +101,7 @@ class DockerStacksProvider(HostResource):
     def delete_remote(self, props: dict[str, Any]) -> None:
         from metalswarm.deployment.deploy import remove_stacks
 
-        remove_stacks(process.ctx(str(props["owner"])), str(props["cluster"]))
+        remove_stacks(process.ctx(str(props["owner"])), str(props["cluster"]), props.get("deployed") or ())
 
 
 class DockerStacks(Resource, module="metalswarm", name="DockerStacks"):

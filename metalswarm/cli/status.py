@@ -124,7 +124,7 @@ def _with_unfinished(stacks: Sequence[StackStatus], last: LastUpdate) -> Iterato
 
     clusters = last.fleet.clusters.values()
     unfinished = {one.name: unfinished_stacks(last.state, one.id, stack_names(one)) for one in clusters}
-    return (replace(one, unfinished=one.name in unfinished[one.cluster]) for one in stacks)
+    return (replace(one, unfinished=one.name in unfinished.get(one.cluster, ())) for one in stacks)
 
 
 def _print(found: FleetStatus) -> None:

@@ -105,7 +105,7 @@ def deploy_stacks(
     wanted = [deployment_of(source, prepared.normal[source.name], seed) for source in prepared.sources]
     with managers() as api:
         found = _contents(api)
-        plan = plan_stacks(wanted, found, ctx.fleet.owner, manager=api.host)
+        plan = plan_stacks(wanted, found, ctx.fleet.owner, manager=api.host, deployed=last.services)
     if plan.refused:
         raise PlanRefused(
             f"the Docker stacks of {cluster} cannot be deployed:\n  " + "\n  ".join(one.what for one in plan.refused),
@@ -137,11 +137,14 @@ def deploy_stacks(
         return digest_services(api.services(), names, seed)
 
 
-def remove_stacks(ctx: Context, cluster: str) -> None:
-    """Remove all Docker stacks that these settings have deployed. Volumes stay on the hosts."""
+def remove_stacks(ctx: Context, cluster: str, deployed: Collection[str] = ()) -> None:
+    """Remove all Docker stacks that these settings have deployed. Volumes stay on the hosts.
+
+    :param deployed: services of the last deployment.
+    """
     managers = any_manager(ctx, cluster)
     with managers() as api:
-        plan = plan_stacks((), _contents(api), ctx.fleet.owner, manager=api.host)
+        plan = plan_stacks((), _contents(api), ctx.fleet.owner, manager=api.host, deployed=deployed)
     _make_way(ctx, cluster, managers, plan)
     _clean(ctx, cluster, managers, ())
 

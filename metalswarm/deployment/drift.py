@@ -56,7 +56,8 @@ def describe_drift(deployed: Mapping[str, str], seen: Mapping[str, str]) -> Iter
             several = len(names) > 1
             subject = f"{'services' if several else 'service'} {names_in_short(names)}"
             was, them = ("were", "them") if several else ("was", "it")
-            yield Line(f"{subject} {was} {what} by hand; the next `pulumi up` restores {them}", named(names, verb))
+            text = f"{subject} {was} {what} by hand; the next `pulumi up` restores {them}"
+            yield Line(text, named(names, verb), named(names, Verb.OUTAGE))
 
 
 def describe_leftovers(found: Collection[str], wanted: Collection[str]) -> Iterator[Line]:

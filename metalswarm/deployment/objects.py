@@ -23,6 +23,7 @@ __all__ = [
     "subnet_configs",
     "subnets_in",
     "with_labels",
+    "written_by",
 ]
 
 Entry = Mapping[str, Any]
@@ -54,6 +55,12 @@ def networks_of(service: Entry) -> set[str]:
     """Return the IDs of a service's networks."""
     template = service["Spec"]["TaskTemplate"]
     return {str(one["Target"]) for one in template.get("Networks") or service["Spec"].get("Networks") or ()}
+
+
+def written_by(service: Entry) -> set[str]:
+    """Return the volumes that a service can write to."""
+    mounts = (service["Spec"]["TaskTemplate"].get("ContainerSpec") or {}).get("Mounts") or ()
+    return {str(one.get("Source")) for one in mounts if one.get("Type") == "volume" and not one.get("ReadOnly")}
 
 
 def ports_of(service: Entry) -> frozenset[tuple[int, str]]:

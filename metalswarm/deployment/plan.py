@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from graphlib import CycleError, TopologicalSorter
@@ -12,6 +12,7 @@ from graphlib import CycleError, TopologicalSorter
 from metalswarm.advice import on_host
 from metalswarm.compose.deployment import Deployment
 from metalswarm.compose.objects import networks_in, object_name
+from metalswarm.compose.volumes import consumers_in
 from metalswarm.deployment.objects import (
     DEFINITION,
     Entry,
@@ -27,6 +28,7 @@ from metalswarm.deployment.objects import (
     subnet_configs,
     subnets_in,
     with_labels,
+    written_by,
 )
 from metalswarm.swarm.spec import HOST_LABEL, NAMESPACE, OWNER_LABEL
 
@@ -74,7 +76,9 @@ class StackPlan:
     kept: tuple[str, ...] = ()
 
 
-def plan_stacks(wanted: Sequence[Deployment], seen: Contents, owner: str, *, manager: str) -> StackPlan:
+def plan_stacks(
+    wanted: Sequence[Deployment], seen: Contents, owner: str, *, manager: str, deployed: Collection[str] = ()
+) -> StackPlan:
     """Plan the change from the contents of a swarm to the wanted Docker stacks.
 
     An existing stack with the name of a wanted one is taken over if the file has all of its services.
@@ -82,8 +86,9 @@ def plan_stacks(wanted: Sequence[Deployment], seen: Contents, owner: str, *, man
     :param wanted: all Docker stacks of the settings.
     :param owner: `project/stack`.
     :param manager: host that runs the commands of an advice.
+    :param deployed: services of the last deployment. `docker stack deploy` by hand removes their owner's label.
     """
-    return _Plan(wanted, seen, owner, manager).whole()
+    return _Plan(wanted, seen, owner, manager, deployed).whole()
 
 
 @dataclass(frozen=True)
@@ -130,15 +135,19 @@ class _Ownership:
 
 
 class _Plan:
-    def __init__(self, wanted: Sequence[Deployment], seen: Contents, owner: str, manager: str) -> None:
+    def __init__(
+        self, wanted: Sequence[Deployment], seen: Contents, owner: str, manager: str, deployed: Collection[str]
+    ) -> None:
         self._wanted, self._seen, self._owner = wanted, seen, owner
-        self._manager = manager
+        self._manager, self._deployed = manager, deployed
         self._own = _Ownership([one.name for one in wanted], seen, owner)
         self._services = {
             f"{stack.name}_{name}": _Wanted(stack.name, settings)
             for stack in wanted
             for name, settings in (stack.document.get("services") or {}).items()
         }
+        consumers = (one for stack in wanted for one in consumers_in(stack.name, stack.document))
+        self._written = {volume for one in consumers for volume in one.written}
         self._networks = {
             object_name(stack.name, "networks", name, stack.document): (stack.name, entry)
             for stack in wanted
@@ -175,8 +184,9 @@ class _Plan:
         labels = labels_of(service)
         if OWNER_LABEL in labels:
             return bool(labels[OWNER_LABEL] == self._owner)
-        wanted = self._services.get(name_of(service))
-        return wanted is not None and labels.get(NAMESPACE) == wanted.stack
+        if wanted := self._services.get(name_of(service)):
+            return labels.get(NAMESPACE) == wanted.stack
+        return NAMESPACE in labels and name_of(service) in self._deployed
 
     @cached_property
     def _others(self) -> dict[str, list[str]]:
@@ -185,7 +195,12 @@ class _Plan:
         names = {stack.name for stack in self._wanted}
         for service in self._seen.services:
             labels, name = labels_of(service), name_of(service)
-            if OWNER_LABEL not in labels and labels.get(NAMESPACE) in names and name not in self._services:
+            if (
+                OWNER_LABEL not in labels
+                and labels.get(NAMESPACE) in names
+                and not self._has_deployed(service)
+                and name not in self._services
+            ):
                 found.setdefault(labels[NAMESPACE], []).append(name)
         return found
 
@@ -213,6 +228,11 @@ class _Plan:
             if name in self._services:
                 remove = self._docker("service", "rm", name)
                 yield Refusal(f"service {name} exists, {where}", f"run {remove}, which ends that service")
+            for volume in sorted(written_by(service) & self._written) if self._own.has(service) else ():
+                yield Refusal(
+                    f"volume {volume} is still written by service {name}, which is left from a removed Docker stack",
+                    f"run {self._docker('service', 'rm', name)}, which ends that service",
+                )
             for port, protocol in sorted(ports_of(service)):
                 for user in (user for user, one in self._services.items() if (port, protocol) in one.ports):
                     remove = self._docker("service", "rm", name)

@@ -361,6 +361,7 @@ class Report:
     """One line of a machine's log.
 
     :ivar age: seconds since then.
+    :ivar time: by the boot host's clock.
     """
 
     event: str

@@ -15,7 +15,7 @@ __all__ = ["Evidence", "Found", "fall_back_choices", "locate", "older_copies"]
 
 @dataclass(frozen=True)
 class Evidence:
-    """What the swarm and the settings know about a volume.
+    """Knowledge of the swarm and the settings about a volume.
 
     :ivar nodes: hosts that are in the swarm.
     :ivar running: hosts on which a service writes it now.
@@ -81,6 +81,11 @@ def locate(known: Evidence, census: Census, limits: Limits) -> Found | Doubt | N
         return _lost(name, census, [home], sorted(claims))
     if claims:
         return _choose(known, census, limits, claims, dismissed)
+    left = (one for one in census.copies(name, Kind.STALE) if one.host == home)
+    if any(not binding.copy or one.comes_from(binding.copy) for one in left):  # it has moved since the binding
+        silent = (host for host in sorted(census.silent) if host in known.nodes and host not in dismissed)
+        if hosts := [host for host in silent if not is_abandoned(limits.abandon, host, [name])]:
+            return _silent(name, census, hosts)
     return _fall_back(known, census, limits) or Found(home, given_up=tuple(sorted(dismissed)), lost=True)
 
 

@@ -140,6 +140,13 @@ class VolumesUpdate:
                 here = [name for one in stuck for name in one.volumes if self.known.hosts.get(name) == source]
                 edit = describe_choices([give_up([source], here)], self.new.limits)
                 yield Line(f"{what} cannot move from {source}: {why}, so the update will refuse. {edit}")
+            if (
+                source in self.unrecorded
+                and targets
+                and not self._hosts.get(source, Host(source)).fits(group.consumers)
+            ):
+                may = [*named(volumes, Verb.MOVE_VOLUME), *outage]
+                yield Line(f"{what} may move from {source} before that, because of its new placement{down}", may=may)
             if not why:
                 target = " or ".join(sorted(targets)) if len(targets) <= 3 else "another host"
                 moves = [*named(volumes, Verb.MOVE_VOLUME), *outage]
@@ -161,7 +168,8 @@ class VolumesUpdate:
         members = self.old.members(self.cluster) if was else ()
         active = (host for host in members if not host.given_up and host.availability is not Availability.DRAIN)
         hosts = [host.name for host in active if Host(host.name, facts=facts_of(host)).fits(was)]
-        hosts += self.overdue if was else ()
+        # An update that has failed may not have taken the volumes from these.
+        hosts += sorted({*self.overdue, *self.repaired} - {*hosts}) if was else ()
         if losing := [host for host in hosts if self._loses(host, group)]:
             text = f"{group.describe()} may move from {names_in_short(losing)}{_DOWN}"
             yield Line(text, may=[*named(group.volumes, Verb.MOVE_VOLUME), *_outage(group)])

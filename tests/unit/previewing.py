@@ -132,6 +132,8 @@ def _outputs(kind: str, inputs: dict[str, Any], installed: dict[str, int]) -> di
         return {**made, "system": system}
     if kind == "DockerEngine":
         return {"engine_version": f"{inputs['version'].rstrip('*')}+dfsg1"}
+    if kind == "DockerStacks":
+        return {"marked": True}
     if kind == "SwarmNode":
         return {"node_id": f"id-{inputs['host']}", "membership": "member"}
     return {"state": inputs.get("power", "on")} if kind == "Power" else {}

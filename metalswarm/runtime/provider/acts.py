@@ -44,7 +44,6 @@ MODULES = (
     "metalswarm.deployment.deploy",
     "metalswarm.deployment.changed",
     "metalswarm.deployment.drift",
-    "metalswarm.volumes.guard",
     "metalswarm.volumes.update",
 )
 

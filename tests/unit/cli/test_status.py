@@ -16,6 +16,7 @@ from metalswarm.errors import InputError
 from metalswarm.project import stack
 from metalswarm.settings.data_folder import DataFolder
 from metalswarm.settings.validate import natural
+from metalswarm.settings.limits import Limits
 from metalswarm.status import observe
 from metalswarm.status.last_update import DeployedService
 from metalswarm.status.report import LAYERS, Check, FleetStatus, HostStatus
@@ -28,7 +29,12 @@ N1 = HostStatus(
     "n1", "10.0.0.1", "swarm", "blue", ON, OK, Check("20.10.24", True), OK, Check("leader", True, "id"), NONE
 )
 FLEET = SimpleNamespace(
-    owner="shop/dev", hosts=("n1", "n2", "n4"), unmanaged=(), data=lambda root: DataFolder.of(root, "shop/dev")
+    owner="shop/dev",
+    hosts=("n1", "n2", "n4"),
+    unmanaged=(),
+    clusters={},
+    limits=Limits(),
+    data=lambda root: DataFolder.of(root, "shop/dev"),
 )
 N4 = HostStatus("n4", "10.0.0.4", "free", None, Check("off", True), NONE, NONE, NONE, NONE, NONE)
 BAD = HostStatus("n2", "10.0.0.2", "swarm", "blue", Check("no answer", False, "n2 [reset]"), NONE, NONE, OK, OK, NONE)

@@ -40,7 +40,7 @@ def site(ctx: Context, machine: Machine, tmp_path: Path, monkeypatch: pytest.Mon
     monkeypatch.setattr(boot_host, "_connect", lambda *_, **__: None)
     monkeypatch.setattr(boot_host.os, "geteuid", lambda: 0)
 
-    def arm(*_: object) -> str:
+    def arm(*_: object, **__: object) -> str:
         machine.acts.append("armed")
         Path(boot_host._folder(ctx, SERVICE), "logs/n1").write_text("")
         machine.device = BootDevice(BootTarget.PXE, once=True)
