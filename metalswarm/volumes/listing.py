@@ -117,7 +117,9 @@ def _state(copy: Copy, census: Census, reviews: dict[str, Review]) -> CopyState:
     if copy.kind is Kind.ABANDONED:
         return CopyState.GIVEN_UP
     if copy.kind is not DATA:
-        return CopyState.OUTDATED if census.superseding(copy) else CopyState.OLDER
+        # Deleting the last copy of a host lets a service that the swarm still sends there start empty.
+        is_open = any(copy.volume in one.doubts or one.unsettled(copy.volume) for one in reviews.values())
+        return CopyState.OUTDATED if census.superseding(copy) and not is_open else CopyState.OLDER
     for one in reviews.values():
         if (doubt := one.doubts.get(name)) and copy in doubt.copies:
             return CopyState.DIVERGED

@@ -81,8 +81,7 @@ def locate(known: Evidence, census: Census, limits: Limits) -> Found | Doubt | N
         return _lost(name, census, [home], sorted(claims))
     if claims:
         return _choose(known, census, limits, claims, dismissed)
-    left = (one for one in census.copies(name, Kind.STALE) if one.host == home)
-    if any(not binding.copy or one.comes_from(binding.copy) for one in left):  # it has moved since the binding
+    if any(one.host == home for one in census.copies(name, Kind.STALE)):  # it may have moved since the binding
         silent = (host for host in sorted(census.silent) if host in known.nodes and host not in dismissed)
         if hosts := [host for host in silent if not is_abandoned(limits.abandon, host, [name])]:
             return _silent(name, census, hosts)

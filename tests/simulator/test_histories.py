@@ -32,6 +32,11 @@ HISTORIES = {
     "a renamed stack with the old volume": ("keep-names a; rename-stack a; up", "shopx_db starts"),
     "a deleted volume": ("replicas a 0; up; delete-volume a; status; replicas a 1; up", "limits.abandon: [n"),
     "a swarm from before a move": ("avoid a; up; restore; follow", "status: good"),
+    "pruning in a swarm from before a move": ("avoid a; up; restore; prune; follow", "no copy is proved"),
+    "a swarm from before a rename": ("rename-stack a; up; restore; up refresh", "is left from an earlier update"),
+    "a rename after a lost state": ("lose-state; rename-stack a; up", "or be removed"),
+    "a rename after a deployment by hand": ("by-hand a; keep-names a; rename-stack a; up", "removing service shop_db"),
+    "both, and a lost state": ("by-hand a; lose-state; keep-names a; rename-stack a; up", "is still written by"),
 }
 
 
