@@ -15,8 +15,8 @@ from metalswarm.cli import status
 from metalswarm.errors import InputError
 from metalswarm.project import stack
 from metalswarm.settings.data_folder import DataFolder
-from metalswarm.settings.validate import natural
 from metalswarm.settings.limits import Limits
+from metalswarm.settings.validate import natural
 from metalswarm.status import observe
 from metalswarm.status.last_update import DeployedService
 from metalswarm.status.report import LAYERS, Check, FleetStatus, HostStatus
