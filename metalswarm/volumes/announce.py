@@ -39,7 +39,7 @@ def describe_new_volumes(
         used |= {name for plan in update.last.values() if "data" not in plan for name in plan.get("volumes", ())}
         wanted = {name for one in consumers_of(update.now) for name in one.volumes}
         unused = sorted(name for name in {*before, *own.hosts} - wanted if not is_pin(name))
-        if update.now and not update.last:  # the state may be lost
+        if now and not (update.last or update.registered):  # the state may be lost
             text = f"{cluster.name}: services that run already may restart, move with their volumes, or be removed"
             may = [*named(["*"], Verb.OUTAGE, Verb.UPDATE_SERVICE, Verb.REMOVE_SERVICE, Verb.MOVE_VOLUME)]
             yield Line(text, may=may).about([id_], text)

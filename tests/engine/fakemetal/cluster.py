@@ -319,5 +319,5 @@ def own_services(ctx: Any, name: str) -> set[str]:
     return set()
 
 
-def remove_stacks(ctx: Any, name: str, deployed: object) -> None:
+def remove_stacks(ctx: Any, name: str, deployed: object = ()) -> None:
     step(name, "stacks are removed")
