@@ -42,7 +42,14 @@ edits:
   a new image for a service with one task that starts first:
     edit: {shop: {services: {db: {image: "postgres:17", deploy: {update_config: {order: start-first}}}}}}
     lines:
-    - tasks of service shop_db are replaced, 1 at a time (deploy.update_config.order, image postgres:16 to postgres:17)
+    - service shop_db stops, then starts again (image postgres:16 to postgres:17)
+    - "shop: db is updated stop-first, not start-first, so that two containers never write its data at once"
+
+  a new image for a service with one task and no volume that starts first:
+    edit: {shop: {services: {db: {image: "postgres:17", volumes: null, deploy: {update_config: {order: start-first}}}}}}
+    lines:
+    - volume shop_data is no longer used; the hosts keep its data
+    - tasks of service shop_db are replaced, 1 at a time (deploy.update_config.order, image postgres:16 to postgres:17, volumes)
 
   all tasks at once:
     edit: {shop: {services: {web: {image: "shop:1.5", deploy: {update_config: {parallelism: 0}}}}}}
