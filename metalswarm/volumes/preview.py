@@ -169,7 +169,8 @@ class VolumesUpdate:
         active = (host for host in members if not host.given_up and host.availability is not Availability.DRAIN)
         hosts = [host.name for host in active if Host(host.name, facts=facts_of(host)).fits(was)]
         # An update that has failed may not have taken the volumes from these.
-        noted = (self.known.hosts[name] for name in group.volumes if name in self.known.hosts)
+        drain = {host.name for host in self.old.members(self.cluster) if host.availability is Availability.DRAIN}
+        noted = drain.intersection(map(self.known.hosts.get, group.volumes))
         hosts += sorted({*self.overdue, *self.repaired, *noted} - {*hosts}) if was else ()
         if losing := [host for host in hosts if self._loses(host, group)]:
             text = f"{group.describe()} may move from {names_in_short(losing)}{_DOWN}"

@@ -36,7 +36,11 @@ HISTORIES = {
     "a swarm from before a rename": ("rename-stack a; up; restore; up refresh", "is left from an earlier update"),
     "a rename after a lost state": ("lose-state; rename-stack a; up", "or be removed"),
     "a rename after a deployment by hand": ("by-hand a; keep-names a; rename-stack a; up", "removing service shop_db"),
-    "both, and a lost state": ("by-hand a; lose-state; keep-names a; rename-stack a; up", "is still written by"),
+    "an interrupted move from a drained host": ("availability @a drain; up interrupt=12; up", "may move from"),
+    "a rename by hand and a lost state": (
+        "by-hand a; lose-state; keep-names a; rename-stack a; up",
+        "is still written by",
+    ),
 }
 
 
