@@ -369,6 +369,8 @@ def _joining(ctx: Context, cluster: str, manager: DockerApi) -> list[str]:
 def await_ended(ctx: Context, managers: Managers, services: Collection[str]) -> None:
     """Wait until the tasks of removed services have stopped, so that networks and volumes are free.
 
+    A node that is down cannot report that. It stops its tasks when it returns.
+
     :param services: IDs.
     :raises ClusterError: not within the deadline `drain`.
     """
@@ -379,6 +381,8 @@ def await_ended(ctx: Context, managers: Managers, services: Collection[str]) -> 
         with managers() as api:
             left = [task for task in map(task_of, api.all_tasks()) if task.service in services and task.state in _ALIVE]
             names = {node.id: node.host for node in read_candidates(api)} if left else {}
+            down = {node["ID"] for node in api.nodes() if node["Status"]["State"] == "down"} if left else ()
+        left = [task for task in left if task.node not in down]
         hosts = sorted({names.get(task.node, task.node) for task in left})
         return Pending(f"{len(left)} still run on {', '.join(hosts)}") if left else True
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from contextlib import AbstractContextManager
 
 from metalswarm.actions import Action, Verb
@@ -45,7 +45,7 @@ def bind(record: Record, wanted: Collection[Consumer] | None = None, *, hosts: C
         return before
     changed = [name for name, found in before.found.items() if _settle(record, before, found, name)]
     record.label()
-    constrained = _constrain(record, before.found, hosts)
+    constrained = _constrain(record, before, hosts)
     if not (changed or constrained):
         return before
     seen = record.look()
@@ -145,17 +145,20 @@ def _warn(record: Record, text: str) -> None:
     record.ctx.shared(RunNotes).warn(text)
 
 
-def _constrain(record: Record, found: Mapping[str, Found], hosts: Collection[str]) -> bool:
+def _constrain(record: Record, before: Review, hosts: Collection[str]) -> bool:
     """Bind each service to those of its volumes that are on its host. The next deployment gathers the others."""
     seen, abandon, changed = record.look(), record.ctx.fleet.limits.abandon, False
+    # Starting a service on one of several copies would choose that one.
+    undecided = {name for name, doubt in before.doubts.items() if not doubt.missing}
     for consumer in seen.managed(None, hosts):
         running = seen.running_on(consumer.name)
         volumes = [
             name
             for name in consumer.volumes
             if not consumer.obstacle and name in seen.bindings and consumer.name not in seen.bound_to([name])
+            if running or name not in undecided
             if all(
-                host == seen.bindings[name].host or (name in found and is_abandoned(abandon, host, [name]))
+                host == seen.bindings[name].host or (name in before.found and is_abandoned(abandon, host, [name]))
                 for host in running
             )
         ]

@@ -65,8 +65,13 @@ def before_erase(ctx: Context, host: str, access: Access | None, root: Path) -> 
     :param root: the project's folder.
     :raises PlanRefused: `limits.abandon` does not name that data.
     """
-    if host not in ctx.shared(RunNotes).cleared:
-        refuse(ctx, erased_data(ctx, host, access, root, _swarms(ctx)))
+    if host in ctx.shared(RunNotes).cleared:
+        return
+    swarms = _swarms(ctx)
+    refuse(ctx, erased_data(ctx, host, access, root, [seen for _, seen in swarms.values()]))
+    for cluster, (swarm, seen) in swarms.items():
+        if seen.node_of(host):  # it has not left, so Swarm will start its tasks elsewhere
+            before_drain(ctx, cluster, host, swarm)
 
 
 def erased_data(
@@ -100,9 +105,9 @@ def _wanted(ctx: Context, root: Path) -> list[Consumer] | None:
         return None
 
 
-def _swarms(ctx: Context) -> list[Seen]:
-    """Ask the managers of each cluster. One that is silent is not asked again for the other hosts of this run."""
-    notes, found = ctx.shared(RunNotes), []
+def _swarms(ctx: Context) -> dict[str, tuple[str | None, Seen]]:
+    """Return ID and answers of each cluster's swarm. A silent one is not asked again for other hosts of this run."""
+    notes, found = ctx.shared(RunNotes), dict[str, tuple[str | None, Seen]]()
     for name, cluster in ctx.fleet.clusters.items():
         if name in notes.silent:
             continue
@@ -113,7 +118,7 @@ def _swarms(ctx: Context) -> list[Seen]:
             running = tuple(one.name for one in managers if not (one.hold or (one.bmc and is_off(ctx, one.bmc))))
             with ReachableManagers(ctx, "", peers=running).open(None) as answer:
                 if answer:
-                    found.append(observe(answer[0], ctx.fleet, name))
+                    found[name] = answer[1].swarm, observe(answer[0], ctx.fleet, name)
                 else:
                     notes.silent.add(name)
     return found

@@ -53,6 +53,8 @@ class Found:
 def older_copies(census: Census, volume: str) -> list[Copy]:
     """Return the latest complete copy on each host that no container can mount."""
     found = [one for one in census.copies(volume, Kind.STALE, Kind.KEPT) if one.filled]
+    # A move marks its copy when that is complete.
+    found += [one for one in census.copies(volume, Kind.INCOMING) if one.filled and one.marker]
     found.sort(key=lambda one: (len(one.marker.lineage) if one.marker else 0, one.directory == "stale", one.directory))
     return sorted({one.host: one for one in found}.values(), key=lambda one: one.host)
 
@@ -74,11 +76,13 @@ def locate(known: Evidence, census: Census, limits: Limits) -> Found | Doubt | N
             claims = claims & {*known.running} or claims
         return _choose(known, census, limits, claims) if claims else _unclaimed(known, census, limits)
     home, heirs = binding.host, _heirs(name, binding, census)
-    intact = _is_intact(known, binding, census) and not (heirs and home not in census.stocks)
+    intact = _is_intact(known, binding, census) and not (heirs and census.usable(name, home) is None)
     dismissed = {*binding.abandoned} - {*known.running} - heirs
     claims = (set() if known.shared else claims - dismissed - {home}) | heirs | ({home} if intact else set())
     if not (intact or heirs or is_abandoned(limits.abandon, home, [name])):
         return _lost(name, census, [home], sorted(claims))
+    if len(claims) > 1:  # the service has roamed, so it may also have written on a host that is silent now
+        claims |= {host for host in known.history if host in census.silent and host in known.nodes} - dismissed
     if claims:
         return _choose(known, census, limits, claims, dismissed)
     if any(one.host == home for one in census.copies(name, Kind.STALE)):  # it may have moved since the binding
@@ -95,7 +99,9 @@ def _heirs(name: str, binding: Binding, census: Census) -> set[str]:
         return {one.host for one in others if one.comes_from(binding.copy)}
     own = census.usable(name, binding.host)
     moved = any(one.host == binding.host for one in census.copies(name, Kind.STALE)) and not (own and own.filled)
-    return {one.host for one in others if moved and one.filled and one.host not in binding.stale}
+    absent = own is None and binding.host in census.stocks and not census.is_remote(name, [binding.host])
+    later = (one for one in others if moved or (absent and one.marker))
+    return {one.host for one in later if one.filled and one.host not in binding.stale}
 
 
 def _is_intact(known: Evidence, binding: Binding, census: Census) -> bool:
@@ -164,8 +170,8 @@ def _keep_choices(name: str, hosts: Collection[str], gone: Collection[str] = ())
 def _diverged(name: str, census: Census, hosts: Collection[str]) -> Doubt:
     copies = tuple(census.usable(name, host) or Copy(host, name) for host in hosts)
     cure = "compare the copies, and decide which one is current. The others are set aside, not deleted"
-    if census.silent:
-        cure += f". {', '.join(sorted(census.silent))} could not be asked, and may have another copy"
+    if silent := sorted({*census.silent} - {*hosts}):
+        cure += f". {', '.join(silent)} could not be asked, and may have another copy"
     why = f"has different copies on {', '.join(hosts)}"
     return Doubt(why, cure, tuple(hosts), tuple(_keep_choices(name, hosts)), copies)
 
@@ -182,4 +188,5 @@ def _lost(name: str, census: Census, hosts: Collection[str], rivals: Collection[
     cure = f"restore it on {min(hosts)} from a backup"
     if silent := sorted(census.silent) if any(one.host in hosts for one in older) else ():
         cure = f"bring back {', '.join(silent)}, to which it may have moved; or {cure}"
-    return Doubt(f"is no longer on {', '.join(hosts)}", cure, (*hosts, *rivals), tuple(choices), copies, missing=True)
+    why = f"is no longer on {', '.join(hosts)}"
+    return Doubt(why, cure, (*hosts, *rivals, *silent), tuple(choices), copies, missing=True)

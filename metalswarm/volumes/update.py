@@ -79,6 +79,9 @@ class ClusterVolumes:
                 if host.comes and any(host.fits(group.consumers) for group in new):
                     return Pending(f"{host.name} is not ready yet, and may have or get a volume")
             now = self._bind(wanted)
+            for host in {one.host for one in now.found.values()} & {*now.census.silent}:
+                if is_busy(self._ctx, host):
+                    return Pending(f"{host} is being changed, and cannot say whether it still has its volumes")
             refuse(self._ctx, [doubt for name, doubt in now.doubts.items() if now.group_of(name).consumers])
             return next(filter(None, (place_group(record, now, group) for group in now.groups)), None)
 
@@ -133,7 +136,11 @@ class ClusterVolumes:
         """Note where the data is, for previews. Changes nothing in the cluster."""
         try:
             if self._find(members):
-                self._remember(ask_hosts=True)
+                known, seen = self._remember(ask_hosts=True), self._record.look()
+                if seen.bindings:  # those of a swarm from a backup may be outdated
+                    found = review(self._ctx, self._cluster, seen, seen.managed()).found
+                    hosts = {**known.hosts, **{name: one.host for name, one in found.items()}}
+                    write_known(self._ctx.fleet, self._cluster, self._root, replace(known, hosts=hosts))
         except OSError as error:  # unlike an update, a refresh does not need a writable data folder
             self._warn(f"{self._cluster}: the hosts of its volumes were not noted for previews: {error}")
 

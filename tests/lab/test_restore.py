@@ -171,15 +171,23 @@ def test_a_cluster_comes_back_from_the_backups_of_itself_and_of_its_volume(
 
     stack.fleet = wanted
     refused = stack.up("--refresh").expect(ok=False).output
-    assert re.search(rf"volume {VOLUME}\b.* {home}\b", refused), refused
+    assert f"volume {VOLUME} has its data on {home}, which an installation would erase" in refused
+    assert stack.ssh(home, f"head -n 1 {DATA}/rows") == saved
     for name in set(MANAGERS) - {host}:
         assert f"{name}: is off and declared blank" in refused
-    folder = DATA.removesuffix("/_data")
+
+    stack.fleet["limits"] = {"abandon": [f"{home}/{VOLUME}"]}
+    db.write({"db": {**DB, "deploy": {**DB["deploy"], "replicas": 0}}})
+    assert "starts empty (limits.abandon)" in stack.up("--refresh", unforeseen=HAS_SERVICE).expect().output
+    del stack.fleet["limits"]
+    (volume,) = db.volumes()
+    home, folder = volume["host"], DATA.removesuffix("/_data")
     stack.ssh(home, f"docker volume create {VOLUME} && cd {folder} && mkdir -p _data")
     stack.ssh(home, f"cd {folder} && mv _data kept-$(date +%s) && mkdir _data")
-    assert stack.metalswarm("image", "push", image, "--stack", "dev").returncode == 0
     stack.ssh(home, f"echo {saved} >{DATA}/rows")
-    stack.up("--refresh", unforeseen=HAS_SERVICE).expect()
+    assert stack.metalswarm("image", "push", image, "--stack", "dev").returncode == 0
+    db.write({"db": DB})
+    stack.up("--refresh").expect()
     assert db.rows()[0] == saved.split()
     assert "last-page" in configs(stack)
     check_serves(db)

@@ -66,12 +66,17 @@ class Ledger:
     :ivar owed: by volume, the rows that a service with one replica has acknowledged, and that nobody has given up.
     :ivar had_data: volumes whose service had data that is deleted or has another name. They may not start empty
         unannounced.
+    :ivar erased: by host and volume, the rows of the last copy that was deleted there.
+    :ivar rewound: services that the restore of a swarm has started, until a refresh has seen them. A preview
+        without a refresh contacts no host, so it cannot name their outage.
     :ivar command: None while only the world and its users act.
     """
 
     def __init__(self, world: World) -> None:
         self.owed: dict[str, int] = defaultdict(int)
         self.had_data: set[str] = set()
+        self.erased: dict[tuple[str, str], int] = {}
+        self.rewound: set[str] = set()
         self.command: Command | None = None
         self.violations: list[Violation] = []
         self._world, self._row = world, 1
@@ -109,12 +114,13 @@ class Ledger:
         missing = self.owed[volume] & ~rows
         for host in self._world.hosts.values() if missing and self.command else ():
             if f"{host.name}/{volume}" in self.command.abandon:
-                self.give_up(volume, missing & host.rows(volume))
+                self.give_up(volume, missing & (host.rows(volume) | self.erased.get((host.name, volume), 0)))
         return self.owed[volume] & ~rows
 
     def check_destroyed(self, host: Host, volume: str, rows: int, cause: str) -> None:
         """Judge the deletion of a copy by the product."""
         lost, command = rows & self.owed[volume] & ~self.stored(volume), self.command or Command()
+        self.erased[host.name, volume] = rows
         # With the current copy, the user gives up its rows in older copies too.
         self.give_up(volume, rows if lost else 0)
         if lost and not command.leaves(host.name, volume):
@@ -151,7 +157,7 @@ class Ledger:
         if command is None or command.disturbed or not world.swarms:
             return
         running = {one.service for host in world.hosts.values() if not host.cut for one in host.containers.values()}
-        for service in sorted(command.serving - running):
+        for service in sorted(command.serving - running - self.rewound):
             entry = world.swarm.service(service)
             ends = [Action(verb, "blue", service) for verb in (Verb.OUTAGE, Verb.REMOVE_SERVICE)]
             if not any(one.covers(end) for one in command.actions for end in ends) and _is_promised(entry):

@@ -17,6 +17,7 @@ from tests.simulator import docker, invariants, releases
 from tests.simulator.engine import Outcome
 from tests.simulator.hosts import DATA, MIB, Host
 from tests.simulator.simulation import Simulation, database
+from tests.simulator.swarm import replicas_of
 
 WEB = "node.labels.tier == web"
 _EDITS = re.compile(r"`(limits\.\w+: [^`]*)`")
@@ -286,6 +287,7 @@ class Operator:
             if rows & ledger.owed[volume]:
                 ledger.had_data.add(volume)
             ledger.give_up(volume, rows & ~ledger.stored(volume))
+            ledger.erased[host.name, volume] = rows
             self.drifted = True
 
     def back_up(self) -> None:
@@ -293,7 +295,13 @@ class Operator:
             self._backup = self.world.swarm.back_up()
 
     def restore(self) -> None:
+        def wanted() -> set[str]:
+            specs = (entry["Spec"] for entry in self.world.swarm.services.values())
+            return {spec["Name"] for spec in specs if replicas_of(spec) != 0}
+
+        before = wanted()
         self.world.swarm.restore(self._backup)
+        self.world.ledger.rewound |= wanted() - before
         self._disturb()
 
     def lose_state(self) -> None:
@@ -316,6 +324,8 @@ class Operator:
             stops = {"kill": self.world.kill, "interrupt": self.simulation.interrupt}
             faults[int(at)] = stops.get(kind) or partial(getattr(self, kind), host)
         drifted, self.drifted, incoming = self.drifted, False, invariants.incoming(self.simulation)
+        if refresh:
+            self.world.ledger.rewound.clear()
         outcome = self.outcome = self.simulation.up(refresh=refresh, faults=faults)
         self._advice = advice_of(str(outcome.errors[0])) if outcome.errors else ""
         invariants.check_errors(self.simulation, outcome)

@@ -37,6 +37,27 @@ HISTORIES = {
     "a rename after a lost state": ("lose-state; rename-stack a; up", "or be removed"),
     "a rename after a deployment by hand": ("by-hand a; keep-names a; rename-stack a; up", "removing service shop_db"),
     "an interrupted move from a drained host": ("availability @a drain; up interrupt=12; up", "may move from"),
+    "a reinstall that would send an unbound service elsewhere": (
+        "release 0.2; die @a; lose-state; reinstall @a; up; follow 3",
+        "may be on n2",
+    ),
+    "the source of a complete copy is given up": (
+        "release 0.2; reinstall @a; up off=31:@a; lose-state; up; follow 1",
+        "an older copy stays on n3, directory incoming",
+    ),
+    "the newer host of a volume is lost in a swarm from before the move": (
+        "avoid a; up; restore; lose @a; up",
+        "error: volume shop_data of service shop_db is no longer on",
+    ),
+    "a deleted volume on a host that reboots": (
+        "replicas a 0; up; delete-volume a; replicas a 1; patch web; up",
+        "error: volume shop_data of service shop_db is no longer on",
+    ),
+    "a drain in a swarm from before a move": (
+        "reinstall @a; up; restore; availability @a drain; up refresh",
+        "will move from n3",
+    ),
+    "a stack is removed while its host is dead": ("die @a; remove-stack a; up", "removing network shop_default"),
     "a rename by hand and a lost state": (
         "by-hand a; lose-state; keep-names a; rename-stack a; up",
         "is still written by",
