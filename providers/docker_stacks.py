@@ -100,8 +100,12 @@ class DockerStacksProvider(HostResource):
 
     def delete_remote(self, props: dict[str, Any]) -> None:
         from metalswarm.deployment.deploy import remove_stacks
+        from metalswarm.volumes.update import ClusterVolumes
 
-        remove_stacks(process.ctx(str(props["owner"])), str(props["cluster"]), props.get("deployed") or ())
+        ctx, cluster = process.ctx(str(props["owner"])), str(props["cluster"])
+        remove_stacks(ctx, cluster, props.get("deployed") or ())
+        if cluster in ctx.fleet.clusters:
+            ClusterVolumes(ctx, cluster, Path.cwd(), process.warn).refresh(ctx.fleet.clusters[cluster].managers)
 
 
 class DockerStacks(Resource, module="metalswarm", name="DockerStacks"):

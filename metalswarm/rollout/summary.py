@@ -143,7 +143,7 @@ class _Summary:
     def _volumes(self, erased: Collection[str]) -> Iterator[Line]:
         drained = {change.host for change in self._changes if change.disrupts or self._drains(change)}
         # A node that is replaced leaves its swarm first, also if its disks stay.
-        nodes = (change for change in self._changes if change.resource == "SwarmNode")
+        nodes = [change for change in self._changes if change.resource == "SwarmNode"]
         repaired = {action.subject for line in self._repairs for action in line.may if action.verb is Verb.DRAIN}
         gone = {*erased, *(change.host for change in nodes if change.operation is Operation.REPLACE)}
         killed = bool(self._built.killed)
@@ -153,11 +153,18 @@ class _Summary:
             if change.resource == "BootDevice" and change.operation is Operation.CREATE
         } & {*erased}
         yield from describe_limits(self._new)
-        yield from describe_new_volumes(self._new, self._stacks, self._known)
+        yield from describe_new_volumes(
+            self._new, self._stacks, self._known, {*self._new.clusters} - {*self._old.clusters}
+        )
         late = self._built.overdue(self._old, self._new)
+        behind = {
+            change.host for change in nodes if self._old.hosts.get(change.host) == self._new.hosts.get(change.host)
+        }
+        behind |= {action.subject for line in self._repairs for action in line.may if action.verb is Verb.LEAVE}
         for name, cluster in self._new.clusters.items():
             if name in self._old.clusters:
-                known, overdue = self._known.get(name, Known()), sorted(late.get(name, ()))
+                known = self._known.get(name, Known())
+                overdue = sorted({*late.get(name, ()), *behind.intersection(self._old.clusters[name].hosts)})
                 update = VolumesUpdate(
                     self._old,
                     self._new,

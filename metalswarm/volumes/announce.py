@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
 from metalswarm.actions import Action, Line, Verb, named
@@ -25,11 +25,12 @@ def _writers(plans: Plans) -> dict[str, Consumer]:
 
 
 def describe_new_volumes(
-    fleet: Fleet, stacks: Mapping[str, StacksUpdate], known: Mapping[str, Known]
+    fleet: Fleet, stacks: Mapping[str, StacksUpdate], known: Mapping[str, Known], created: Collection[str] = ()
 ) -> Iterator[Line]:
     """Name each volume that a cluster's services did not use before, and the data that they may expect in it.
 
     :param stacks, known: by the id of each cluster.
+    :param created: ids of the clusters that the state does not have.
     """
     for id_, cluster in fleet.clusters.items():
         update, own = stacks[id_], known.get(id_, Known())
@@ -39,7 +40,8 @@ def describe_new_volumes(
         used |= {name for plan in update.last.values() if "data" not in plan for name in plan.get("volumes", ())}
         wanted = {name for one in consumers_of(update.now) for name in one.volumes}
         unused = sorted(name for name in {*before, *own.hosts} - wanted if not is_pin(name))
-        if now and not (update.last or update.registered):  # the state may be lost
+        is_lost = own.hosts and id_ in created
+        if is_lost or (now and not (update.last or update.registered)):  # the state may be lost
             text = f"{cluster.name}: services that run already may restart, move with their volumes, or be removed"
             may = [*named(["*"], Verb.OUTAGE, Verb.UPDATE_SERVICE, Verb.REMOVE_SERVICE, Verb.MOVE_VOLUME)]
             yield Line(text, may=may).about([id_], text)

@@ -149,14 +149,16 @@ def _constrain(record: Record, before: Review, hosts: Collection[str]) -> bool:
     """Bind each service to those of its volumes that are on its host. The next deployment gathers the others."""
     seen, abandon, changed = record.look(), record.ctx.fleet.limits.abandon, False
     # Starting a service on one of several copies would choose that one.
-    undecided = {name for name, doubt in before.doubts.items() if not doubt.missing}
+    undecided = {name: doubt for name, doubt in before.doubts.items() if not doubt.missing}
+    # The missing constraint is the only sign that the service may have written on a host that is silent.
+    unasked = {name for name, doubt in undecided.items() if before.census.silent.keys() & {*doubt.hosts}}
     for consumer in seen.managed(None, hosts):
         running = seen.running_on(consumer.name)
         volumes = [
             name
             for name in consumer.volumes
             if not consumer.obstacle and name in seen.bindings and consumer.name not in seen.bound_to([name])
-            if running or name not in undecided
+            if name not in (unasked if running else undecided)
             if all(
                 host == seen.bindings[name].host or (name in before.found and is_abandoned(abandon, host, [name]))
                 for host in running

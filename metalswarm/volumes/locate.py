@@ -23,6 +23,7 @@ class Evidence:
     :ivar possible: hosts that may have it, although nothing points to them.
     :ivar shared: services that are not bound have volumes of this name on other hosts.
     :ivar rejoined: the host of its binding has another node now, so it may have been reinstalled.
+    :ivar free: a service that mounts it has no constraint for it.
     """
 
     volume: str
@@ -33,6 +34,7 @@ class Evidence:
     possible: Collection[str] = ()
     shared: bool = False
     rejoined: bool = False
+    free: bool = False
 
 
 @dataclass(frozen=True)
@@ -81,15 +83,20 @@ def locate(known: Evidence, census: Census, limits: Limits) -> Found | Doubt | N
     claims = (set() if known.shared else claims - dismissed - {home}) | heirs | ({home} if intact else set())
     if not (intact or heirs or is_abandoned(limits.abandon, home, [name])):
         return _lost(name, census, [home], sorted(claims))
-    if len(claims) > 1:  # the service has roamed, so it may also have written on a host that is silent now
+    if len(claims) > 1 or (claims and known.free):  # it may have roamed to a host that is silent now
         claims |= {host for host in known.history if host in census.silent and host in known.nodes} - dismissed
     if claims:
         return _choose(known, census, limits, claims, dismissed)
-    if any(one.host == home for one in census.copies(name, Kind.STALE)):  # it may have moved since the binding
+    if _has_left(name, census, [home]):
         silent = (host for host in sorted(census.silent) if host in known.nodes and host not in dismissed)
         if hosts := [host for host in silent if not is_abandoned(limits.abandon, host, [name])]:
             return _silent(name, census, hosts)
     return _fall_back(known, census, limits) or Found(home, given_up=tuple(sorted(dismissed)), lost=True)
+
+
+def _has_left(name: str, census: Census, hosts: Collection[str]) -> bool:
+    """Return True if these hosts have set a copy aside, so that another host may have continued with the volume."""
+    return any(one.host in hosts for one in census.copies(name, Kind.STALE, Kind.ABANDONED, Kind.KEPT))
 
 
 def _heirs(name: str, binding: Binding, census: Census) -> set[str]:
@@ -186,7 +193,7 @@ def _lost(name: str, census: Census, hosts: Collection[str], rivals: Collection[
     choices = _keep_choices(name, rivals, hosts) or [*fall_back_choices(name, older, hosts), give_up(hosts, [name])]
     copies = (*(census.usable(name, host) or Copy(host, name) for host in rivals), *older)
     cure = f"restore it on {min(hosts)} from a backup"
-    if silent := sorted(census.silent) if any(one.host in hosts for one in older) else ():
+    if silent := sorted(census.silent) if _has_left(name, census, hosts) else ():
         cure = f"bring back {', '.join(silent)}, to which it may have moved; or {cure}"
     why = f"is no longer on {', '.join(hosts)}"
     return Doubt(why, cure, (*hosts, *rivals, *silent), tuple(choices), copies, missing=True)

@@ -51,7 +51,7 @@ class Seen:
         return own + [
             replace(one, obstacle="")
             for one in self.foreign(beside=own)
-            if one.obstacle == BY_HAND and not self.used_on([one.name]).isdisjoint({*hosts, *self._homes(one)})
+            if one.obstacle == BY_HAND and (self.used_on([one.name]) & {*hosts} or self._has_bound_data(one))
         ]
 
     def foreign(self, *, beside: Collection[Consumer]) -> list[Consumer]:
@@ -59,10 +59,13 @@ class Seen:
         names = {one.name for one in beside}
         return [one for one in self.consumers if one.name in self.by_hand and one.name not in names]
 
-    def _homes(self, consumer: Consumer) -> set[str]:
-        homes = {self.bindings[name].host for name in consumer.volumes if name in self.bindings}
-        # One that is bound has last run on the old host after a move.
-        return homes | (self.used_on([consumer.name]) if consumer.name in self.bound_to(consumer.volumes) else set())
+    def _has_bound_data(self, consumer: Consumer) -> bool:
+        """Return False if a service has no bound volume, or another volume of that name on another host."""
+        stack = (self.entries[consumer.name]["Spec"].get("Labels") or {}).get(NAMESPACE)
+        hosts = self.ever_on([consumer.name])
+        bound = [name for name in consumer.volumes if name in self.bindings]
+        is_own = any(self.bindings[name].host in hosts or (stack and name.startswith(f"{stack}_")) for name in bound)
+        return is_own or consumer.name in self.bound_to(consumer.volumes)
 
     def writers_of(self, volume: str) -> set[str]:
         return {one.name for one in self.consumers if volume in one.written}

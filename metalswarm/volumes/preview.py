@@ -30,7 +30,7 @@ class VolumesUpdate:
     :ivar erased: hosts that are reinstalled.
     :ivar drained: hosts that are drained for a restart.
     :ivar repaired: hosts that may be drained, because the last update did not finish there.
-    :ivar overdue: hosts that an earlier update has failed to remove from the cluster.
+    :ivar overdue: hosts that an earlier update has failed to remove from the cluster, or whose node it has not changed.
     :ivar killed: the last update was killed while it changed hosts.
     :ivar unrecorded: hosts that are reinstalled without leaving the swarm, because the state does not have them.
     """
@@ -75,8 +75,10 @@ class VolumesUpdate:
         # Without the docker command, only the digests of the files are known.
         is_read = all("services" in plan for plan in self.stacks.now.values())
         own = consumers_of(self.stacks.now)
-        names = {*self.known.by_hand} - {one.name for one in own}
-        return [*own, *(one for one in self.known.consumers if one.name in names or not is_read)]
+        # The others were deployed by hand, or are left from a lost state or a restored swarm.
+        removed = {one.name for one in consumers_of(self.stacks.last)} - {*self.known.by_hand}
+        in_files = {one.name for one in own} | removed
+        return [*own, *(one for one in self.known.consumers if one.name not in in_files or not is_read)]
 
     @cached_property
     def _hosts(self) -> dict[str, Host]:
@@ -169,9 +171,7 @@ class VolumesUpdate:
         active = (host for host in members if not host.given_up and host.availability is not Availability.DRAIN)
         hosts = [host.name for host in active if Host(host.name, facts=facts_of(host)).fits(was)]
         # An update that has failed may not have taken the volumes from these.
-        drain = {host.name for host in self.old.members(self.cluster) if host.availability is Availability.DRAIN}
-        noted = drain.intersection(map(self.known.hosts.get, group.volumes))
-        hosts += sorted({*self.overdue, *self.repaired, *noted} - {*hosts}) if was else ()
+        hosts += sorted({*self.overdue, *self.repaired} - {*hosts}) if was else ()
         if losing := [host for host in hosts if self._loses(host, group)]:
             text = f"{group.describe()} may move from {names_in_short(losing)}{_DOWN}"
             yield Line(text, may=[*named(group.volumes, Verb.MOVE_VOLUME), *_outage(group)])

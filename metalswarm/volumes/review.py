@@ -119,6 +119,7 @@ def _evidence(
         possible=[host.name for host in members if host.fits(group.consumers) and not off_limits(ctx, host.name)],
         shared=any(name in one.volumes for one in unbound),
         rejoined=bool(binding and (node is None or node.id != binding.node)),
+        free=bool(seen.unconstrained(group, name)),
     )
 
 

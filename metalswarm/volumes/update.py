@@ -79,8 +79,9 @@ class ClusterVolumes:
                 if host.comes and any(host.fits(group.consumers) for group in new):
                     return Pending(f"{host.name} is not ready yet, and may have or get a volume")
             now = self._bind(wanted)
-            for host in {one.host for one in now.found.values()} & {*now.census.silent}:
-                if is_busy(self._ctx, host):
+            homes = {one.host for one in now.found.values()}
+            for host in now.census.silent:
+                if (host in homes or now.doubts_about(host)) and is_busy(self._ctx, host):
                     return Pending(f"{host} is being changed, and cannot say whether it still has its volumes")
             refuse(self._ctx, [doubt for name, doubt in now.doubts.items() if now.group_of(name).consumers])
             return next(filter(None, (place_group(record, now, group) for group in now.groups)), None)

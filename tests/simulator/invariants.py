@@ -35,7 +35,7 @@ def _answering(simulation: Simulation) -> list:
     return [host for name, host in simulation.world.hosts.items() if name in members and host.reachable]
 
 
-def _services(stacks: dict[str, dict]) -> dict[str, dict]:
+def services_of(stacks: dict[str, dict]) -> dict[str, dict]:
     return {f"{stack}_{name}": one for stack, document in stacks.items() for name, one in document["services"].items()}
 
 
@@ -53,7 +53,7 @@ def _is_deployed(simulation: Simulation, name: str, service: dict) -> bool:
 def check_success(simulation: Simulation, outcome: Outcome) -> None:
     """After exit status 0, the services run as their files say, with all their rows."""
     world, report = simulation.world, simulation.world.ledger.report
-    wanted = _services(simulation.stacks)
+    wanted = services_of(simulation.stacks)
     for name, service in wanted.items():
         entry = world.swarm.service(name)
         if not _is_deployed(simulation, name, service):
@@ -126,7 +126,7 @@ def check_status(simulation: Simulation, status: FleetStatus, tried: dict[str, d
     world, report = simulation.world, simulation.world.ledger.report
     if not status.good or not any(host.swarm.good for host in status.hosts.values()):
         return
-    for name, service in _services(tried).items():
+    for name, service in services_of(tried).items():
         if not _is_deployed(simulation, name, service):
             report("status is green, but a service is not deployed", name)
     names = [service.name for stack in status.stacks if stack.in_settings for service in stack.services]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import re
 from collections import defaultdict
 from collections.abc import Collection, Sequence
@@ -39,6 +40,7 @@ class Command:
     :ivar lines, actions: of its preview.
     :ivar disturbed: a host or the registry has failed meanwhile, which may interrupt and move services.
     :ivar serving: services that have run since it began.
+    :ivar idle: the settings of the other services when it began.
     """
 
     abandon: Collection[str] = ()
@@ -46,6 +48,7 @@ class Command:
     actions: Collection[Action] = ()
     disturbed: bool = False
     serving: set[str] = field(default_factory=set)
+    idle: dict[str, dict] = field(default_factory=dict)
     has_quorum: bool = False
 
     def says(self, words: re.Pattern[str], *names: str) -> bool:
@@ -67,8 +70,8 @@ class Ledger:
     :ivar had_data: volumes whose service had data that is deleted or has another name. They may not start empty
         unannounced.
     :ivar erased: by host and volume, the rows of the last copy that was deleted there.
-    :ivar rewound: services that the restore of a swarm has started, until a refresh has seen them. A preview
-        without a refresh contacts no host, so it cannot name their outage.
+    :ivar unknown: services that run although neither the state nor the files say so: a restored swarm has started
+        them, or the state is lost. A preview contacts no host, so only a refresh lets it name their outage.
     :ivar command: None while only the world and its users act.
     """
 
@@ -76,7 +79,7 @@ class Ledger:
         self.owed: dict[str, int] = defaultdict(int)
         self.had_data: set[str] = set()
         self.erased: dict[tuple[str, str], int] = {}
-        self.rewound: set[str] = set()
+        self.unknown: set[str] = set()
         self.command: Command | None = None
         self.violations: list[Violation] = []
         self._world, self._row = world, 1
@@ -137,7 +140,9 @@ class Ledger:
             if any(one.single and directory in one.mounts.values() for one in host.containers.values()):
                 self.report("two containers write one volume", where)
             is_bound = any(f".volume.{volume} " in one for one in container.template["Placement"]["Constraints"])
-            if command.disturbed and not is_bound:
+            entry = self._world.swarm.service(container.service)
+            was_pending = entry and command.idle.get(container.service) == entry["Spec"]
+            if (command.disturbed or was_pending) and not is_bound:
                 continue
             missing = self.lacking(volume, directory.rows)
             if not directory.rows and command.says(_EMPTY, volume) and not missing & self.stored(volume):
@@ -150,6 +155,8 @@ class Ledger:
     def begin(self, command: Command) -> None:
         self.command = command
         self.watch()
+        specs = [entry["Spec"] for entry in self._world.swarm.services.values()] if self._world.swarms else []
+        command.idle = {one["Name"]: copy.deepcopy(one) for one in specs if one["Name"] not in command.serving}
 
     def watch(self) -> None:
         """Look for outages that the preview has not named."""
@@ -157,7 +164,7 @@ class Ledger:
         if command is None or command.disturbed or not world.swarms:
             return
         running = {one.service for host in world.hosts.values() if not host.cut for one in host.containers.values()}
-        for service in sorted(command.serving - running - self.rewound):
+        for service in sorted(command.serving - running - self.unknown):
             entry = world.swarm.service(service)
             ends = [Action(verb, "blue", service) for verb in (Verb.OUTAGE, Verb.REMOVE_SERVICE)]
             if not any(one.covers(end) for one in command.actions for end in ends) and _is_promised(entry):

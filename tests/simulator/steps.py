@@ -66,6 +66,7 @@ class Operator:
         self._tried = self._deployed
         self._backup = self.world.swarm.back_up()
         self._advice = ""
+        self._rewound, self._forgotten = set[str](), set[str]()
 
     def do(self, step: str) -> None:
         """Take a step, and let the world come to rest."""
@@ -301,11 +302,12 @@ class Operator:
 
         before = wanted()
         self.world.swarm.restore(self._backup)
-        self.world.ledger.rewound |= wanted() - before
+        self._rewound |= wanted() - before
         self._disturb()
 
     def lose_state(self) -> None:
         self.simulation.engine.state, self._tried = {}, {}
+        self._forgotten = {entry["Spec"]["Name"] for entry in self.world.swarm.services.values()}
 
     def workstation(self) -> None:
         self.simulation.change_workstation()
@@ -324,8 +326,11 @@ class Operator:
             stops = {"kill": self.world.kill, "interrupt": self.simulation.interrupt}
             faults[int(at)] = stops.get(kind) or partial(getattr(self, kind), host)
         drifted, self.drifted, incoming = self.drifted, False, invariants.incoming(self.simulation)
-        if refresh:
-            self.world.ledger.rewound.clear()
+        if refresh and self.simulation.engine.state:
+            self._rewound, self._forgotten = set(), set()
+        self.world.ledger.unknown = self._rewound | (
+            self._forgotten - {*invariants.services_of(self.simulation.stacks)}
+        )
         outcome = self.outcome = self.simulation.up(refresh=refresh, faults=faults)
         self._advice = advice_of(str(outcome.errors[0])) if outcome.errors else ""
         invariants.check_errors(self.simulation, outcome)

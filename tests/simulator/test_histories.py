@@ -58,6 +58,21 @@ HISTORIES = {
         "will move from n3",
     ),
     "a stack is removed while its host is dead": ("die @a; remove-stack a; up", "removing network shop_default"),
+    "a service from a restored swarm": (
+        "remove-stack a; up; remove @a; restore; up refresh",
+        "of service shop_db will move",
+    ),
+    "a removed service": ("remove-stack a; up; remove @a; up", "unused volume shop_data will move"),
+    "a service from a lost state": ("lose-state; remove-stack a; up; reinstall @a; up", "of service shop_db will move"),
+    "an interrupted move from a relabelled host": ("label @a; up interrupt=4; workstation; up", "may move from"),
+    "a service has roamed to a host that is lost": (
+        "by-hand a; off @a; repair; lose @a; up",
+        "different copies on n2, n3",
+    ),
+    "a service that has roamed is renamed": (
+        "by-hand a; off @a; repair; keep-names a; rename-stack a; up",
+        "error: volume shop_data of service",
+    ),
     "a rename by hand and a lost state": (
         "by-hand a; lose-state; keep-names a; rename-stack a; up",
         "is still written by",
