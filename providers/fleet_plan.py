@@ -120,7 +120,7 @@ class FleetPlanProvider(HostResource):
         _look_again(ctx, before, old.fleet, new.fleet)
         for cluster in sorted(old.fleet.clusters.keys() & ctx.fleet.clusters.keys()):
             ClusterVolumes(ctx, cluster, Path.cwd(), process.warn).check(
-                old.fleet.clusters[cluster].hosts, reinstalled_hosts(old, new)
+                old.fleet.clusters[cluster].hosts, reinstalled_hosts(old, new), old.stacks.get(cluster, ())
             )
         for line in back_up_at_risk(ctx, old, new, root=Path.cwd()):
             process.warn(line)

@@ -22,6 +22,7 @@ __all__ = [
     "bound_volumes",
     "consumers_in",
     "is_pin",
+    "local_device",
     "pin_of",
     "with_volumes",
 ]
@@ -140,15 +141,20 @@ class Consumer:
         )
 
 
+def local_device(options: Mapping[str, str]) -> str:
+    """Return the path on the host that a volume with these options mounts; empty if there is none."""
+    device = str(options.get("device", ""))
+    return device if device.startswith("/") and not device.startswith("//") else ""
+
+
 def _describe(mount: Mount) -> str:
     """Describe a mount that cannot be bound. Return an empty string if it keeps no data on the host."""
     if mount.kind == "bind":
         is_system = f"{mount.source}/".startswith(_NO_DATA) or mount.source.endswith((".sock", ".socket"))
         return "" if is_system else f"bind mount {mount.source}"
-    device = str(mount.options.get("device", ""))
-    if device.startswith("/") and not device.startswith("//"):
+    if device := local_device(mount.options):
         return f"volume {mount.source} on {device}"
-    if device:  # NFS, CIFS, tmpfs
+    if mount.options.get("device"):  # NFS, CIFS, tmpfs
         return ""
     return f"volume {mount.source}" if mount.source else f"anonymous volume {mount.target}"
 

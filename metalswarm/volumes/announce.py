@@ -7,7 +7,7 @@ from typing import Any
 
 from metalswarm.actions import Action, Line, Verb, named
 from metalswarm.compose.changes import Plans, StacksUpdate
-from metalswarm.compose.volumes import Consumer, is_pin
+from metalswarm.compose.volumes import Consumer, is_pin, pin_of
 from metalswarm.settings.codec import decode
 from metalswarm.settings.limits import Limits
 from metalswarm.settings.spec import Fleet
@@ -59,6 +59,12 @@ def describe_new_volumes(
                     hints.append(f"The data of {name} in {spec.name} does not move to another cluster")
             text = f"{what} {'STARTS EMPTY' if hints else 'starts empty'}, unless a host has its volume {name} already"
             yield Line(". ".join((text, *hints)))
+        pinned = [one.name for one in consumers_of(update.now) if pin_of(one.name) in {*one.written} - used]
+        for service in pinned if any(is_pin(name) for name in used - wanted) else ():
+            yield Line(
+                f"{cluster.name}: pinned service {service} is new, so it STARTS EMPTY if it gets another host than the "
+                "one with its bind mounts. To choose that host, set `placement` in the Compose file"
+            )
         if (update.last or own.hosts) and any(update.now[stack].get("mounts") for stack in update.changed):
             yield Line(f"{cluster.name}: a service STARTS EMPTY if its volume or its stack has a new name")
 

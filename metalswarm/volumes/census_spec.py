@@ -66,7 +66,7 @@ class Usage:
 class Copy:
     """A directory with the data of a volume.
 
-    :ivar filled: the directory is not empty.
+    :ivar filled: the directory is not empty, or it stands for the bind mounts of a pinned service.
     :ivar marker: None if the copy was made by Docker, by hand, or by release 0.3.
     """
 
@@ -78,7 +78,8 @@ class Copy:
 
     @property
     def kind(self) -> Kind:
-        return Kind(self.directory.partition("-")[0])
+        kind = Kind(self.directory.partition("-")[0])
+        return Kind.KEPT if kind is DATA and self.directory != DATA else kind  # such as `_data-backup`, made by hand
 
     @property
     def id(self) -> str:
@@ -97,6 +98,7 @@ class Stock:
     :ivar running: its Docker Engine answers.
     :ivar in_swarm: its engine has not left its swarm.
     :ivar closed: volumes without `_data`, with which no container starts.
+    :ivar devices: path of each remote volume whose data is on this host after all.
     """
 
     copies: tuple[Copy, ...] = ()
@@ -104,6 +106,7 @@ class Stock:
     running: bool = True
     in_swarm: bool = False
     closed: frozenset[str] = frozenset()
+    devices: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)

@@ -12,6 +12,7 @@ from collections.abc import Mapping
 from pathlib import PurePosixPath
 from typing import Any
 
+from metalswarm.compose.volumes import is_pin, local_device
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.docker.data import data_folder
@@ -97,10 +98,12 @@ def read_stock(ctx: Context, access: Access) -> Stock:
     :raises HostError: the host does not answer.
     """
     ssh, remote, running = _connect(ctx, access), set[str](), True
+    devices: dict[str, str] = {}
     try:
         with DockerApi(ssh, timeout=_LOOK_SECONDS) as api:
             root, listed = str(api.info()["DockerRootDir"]), api.request("GET", "/volumes").json().get("Volumes")
         remote = {one["Name"] for one in listed or () if one["Driver"] != "local" or one.get("Options")}
+        devices = {one["Name"]: path for one in listed or () if (path := local_device(one.get("Options") or {}))}
     except ClusterError:
         root, running = data_folder(ssh, ctx.fleet.docker.data_root).path, False
     lines = [line.partition(" ") for line in ssh.script(_STOCK, root).stdout.splitlines()]
@@ -112,6 +115,7 @@ def read_stock(ctx: Context, access: Access) -> Stock:
         running,
         in_swarm=("swarm", "", "") in lines,
         closed=frozenset(rest for word, _, rest in lines if word == "closed") - remote,
+        devices=devices,
     )
 
 
@@ -124,7 +128,8 @@ def _copy(host: str, line: str) -> Copy | None:
         marker = decode(Marker, json.loads(text))
     except (TypeError, ValueError):
         marker = Marker()
-    return Copy(host, volume, directory, bool(filled), marker if marker.lineage else None)
+    has_data = bool(filled or (is_pin(volume) and marker.lineage))
+    return Copy(host, volume, directory, has_data, marker if marker.lineage else None)
 
 
 def anonymous_volumes(ssh: Ssh) -> dict[str, tuple[str, ...]]:

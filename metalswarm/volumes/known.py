@@ -28,6 +28,7 @@ class Known:
     :ivar remote: volumes with another driver or mount options.
     :ivar unbound: hosts by the description of data that is not bound.
     :ivar anonymous: paths of anonymous volumes, by service.
+    :ivar devices: path of each remote volume whose data is on its host after all.
     :ivar warned: those of `unbound` that have had their warning.
     """
 
@@ -39,6 +40,7 @@ class Known:
     unbound: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     anonymous: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     warned: tuple[str, ...] = ()
+    devices: Mapping[str, str] = field(default_factory=dict)
 
 
 def digest_members(fleet: Fleet, cluster: str) -> str:

@@ -61,11 +61,14 @@ class Seen:
 
     def _has_bound_data(self, consumer: Consumer) -> bool:
         """Return False if a service has no bound volume, or another volume of that name on another host."""
-        stack = (self.entries[consumer.name]["Spec"].get("Labels") or {}).get(NAMESPACE)
-        hosts = self.ever_on([consumer.name])
+        stack, hosts = self.stack_of(consumer.name), self.ever_on([consumer.name])
         bound = [name for name in consumer.volumes if name in self.bindings]
         is_own = any(self.bindings[name].host in hosts or (stack and name.startswith(f"{stack}_")) for name in bound)
         return is_own or consumer.name in self.bound_to(consumer.volumes)
+
+    def stack_of(self, service: str) -> str:
+        """Return the Docker stack of a service; empty without one."""
+        return str((self.entries[service]["Spec"].get("Labels") or {}).get(NAMESPACE, ""))
 
     def writers_of(self, volume: str) -> set[str]:
         return {one.name for one in self.consumers if volume in one.written}

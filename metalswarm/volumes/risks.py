@@ -38,6 +38,17 @@ class Erasure:
         found = {name for seen in self.swarms for name, one in seen.bindings.items() if one.host == self.host}
         return found - self._released
 
+    @cached_property
+    def suspected(self) -> set[str]:
+        """Volumes without a binding whose services have run on the host."""
+        services = ((seen, one) for seen in self.swarms for one in seen.managed(None, [self.host]) if one.is_bindable)
+        return {
+            name
+            for seen, one in services
+            if self.host in seen.ever_on([one.name])
+            for name in {*one.written} - {*seen.bindings}
+        }
+
     def destroys(self, copy: Copy) -> bool:
         """Return True if a copy on the host has data that is nowhere else, and that nobody has given up."""
         name = copy.volume
@@ -87,7 +98,7 @@ class Erasure:
 
     @cached_property
     def _disposable(self) -> set[str]:
-        return {name for one in self._consumers for name in one.disposable}
+        return {name for one in self._consumers for name in one.disposable} & self._released
 
 
 def at_risk(erasure: Erasure, fleet: Fleet) -> list[Doubt]:
@@ -95,8 +106,9 @@ def at_risk(erasure: Erasure, fleet: Fleet) -> list[Doubt]:
     host, census = erasure.host, erasure.census
     stock = census.stocks.get(host)
     copies = [one for one in stock.copies if erasure.destroys(one)] if stock else []
-    # A host that does not answer may have all that is bound to it.
-    names = {one.volume for one in copies} | (erasure.bound & stock.remote if stock else erasure.bound)
+    # A host that does not answer may have all that is bound to it, or was used there.
+    names = {one.volume for one in copies}
+    names |= erasure.bound & stock.remote if stock else erasure.bound | erasure.suspected
     doubts = []
     for name in sorted(names):
         own = tuple(one for one in copies if one.volume == name)

@@ -23,13 +23,14 @@ def survey(ctx: Context, cluster: str, seen: Seen, last: Known, *, ask_hosts: bo
     :param ask_hosts: ask them about anonymous and remote volumes, which the managers do not know.
     """
     remote = {*last.remote, *ctx.shared(RunNotes).remote.get(cluster, ())} - {*seen.bindings}
-    anonymous = last.anonymous
+    anonymous, devices = last.anonymous, last.devices
     if ask_hosts:
         anonymous = _anonymous(ctx, seen, anonymous)
         writers = [one for one in seen.consumers if {*one.written} - {*seen.bindings}]
         asked = {host for one in writers for host in seen.running_on(one.name)[:1]}
         census = take_census(ctx, asked)
         remote = {name for one in writers for name in one.written if census.is_remote(name, asked)} - {*seen.bindings}
+        devices = {name: path for stock in census.stocks.values() for name, path in stock.devices.items()}
     # A service that was deployed by hand is bound when its host is drained or leaves.
     consumers = seen.managed(None, [node.host for node in seen.nodes])
     groups = find_groups(consumers, seen.bindings, list_hosts(ctx, cluster, seen), remote)
@@ -40,6 +41,7 @@ def survey(ctx: Context, cluster: str, seen: Seen, last: Known, *, ask_hosts: bo
     managed = {one.name: one for one in seen.managed()}
     for one in (managed.get(one.name, one) for one in seen.consumers):
         data = {*one.other_data, *(f"anonymous volume {path}" for path in anonymous.get(one.name, ()))}
+        data |= {f"volume {name} on {devices[name]}" for name in one.written if name in devices}
         for what in unbound_data(replace(one, other_data=tuple(sorted(data))), bindable, remote):
             unbound[what] = tuple(sorted(seen.used_on([one.name])))
     return Known(
@@ -52,6 +54,7 @@ def survey(ctx: Context, cluster: str, seen: Seen, last: Known, *, ask_hosts: bo
         unbound=unbound,
         anonymous=anonymous,
         warned=last.warned,
+        devices=devices,
     )
 
 

@@ -7,6 +7,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from pathlib import Path
 
+from metalswarm.compose.stacks import stack_names
 from metalswarm.compose.volumes import Consumer
 from metalswarm.context import Context
 from metalswarm.locks import timeout
@@ -45,19 +46,24 @@ class ClusterVolumes:
         self._record, self._notes = Record(ctx, cluster, None), ctx.shared(RunNotes)
         self._notes.warn = warn
 
-    def check(self, members: tuple[str, ...], erased: Collection[str]) -> None:
+    def check(self, members: tuple[str, ...], erased: Collection[str], stacks: Collection[str] = ()) -> None:
         """Bind the services, and refuse the update before its first change if a volume cannot move.
 
         Without a manager, the update may be the repair of the cluster. Each host is checked again before it leaves.
 
         :param members: hosts of the cluster before the update.
         :param erased: hosts that the update reinstalls.
+        :param stacks: Docker stacks of the last update. It may remove one that was deployed by hand since.
         """
         self._notes.erased.update(erased)
         if not self._find(members):
             return
         with volumes_lock(self._ctx, self._cluster):
-            now = self._bind(hosts=[name for name in members if self._loses(name)])
+            hosts = {name for name in members if self._loses(name)}
+            if removed := {*stacks} - stack_names(self._ctx.fleet.clusters[self._cluster]):
+                seen = self._record.look()
+                hosts |= {host for one in seen.by_hand if seen.stack_of(one) in removed for host in seen.used_on([one])}
+            now = self._bind(hosts=hosts)
             groups = self._groups(now.seen) if now.seen.bindings else ()
             refuse(self._ctx, [doubt for group in groups for doubt in stranded(self._record, now, group)])
         if now.doubts:  # this update may be the one that brings a host back
@@ -80,9 +86,9 @@ class ClusterVolumes:
                     return Pending(f"{host.name} is not ready yet, and may have or get a volume")
             now = self._bind(wanted)
             homes = {one.host for one in now.found.values()}
-            for host in now.census.silent:
-                if (host in homes or now.doubts_about(host)) and is_busy(self._ctx, host):
-                    return Pending(f"{host} is being changed, and cannot say whether it still has its volumes")
+            for silent in now.census.silent:
+                if (silent in homes or now.doubts_about(silent)) and is_busy(self._ctx, silent):
+                    return Pending(f"{silent} is being changed, and cannot say whether it still has its volumes")
             refuse(self._ctx, [doubt for name, doubt in now.doubts.items() if now.group_of(name).consumers])
             return next(filter(None, (place_group(record, now, group) for group in now.groups)), None)
 
@@ -117,6 +123,7 @@ class ClusterVolumes:
         """Move the volumes for which a host no longer fits, before it gets its new labels, role or availability."""
         self._use(swarm, host)
         with self._placed(host):
+            self._update_placement(host)
             self._remember()
 
     def rejoin(self, host: str, swarm: str) -> None:
@@ -168,6 +175,21 @@ class ClusterVolumes:
         if new := [what for what in known.unbound if what not in known.warned]:
             name = self._ctx.fleet.clusters[self._cluster].name
             self._warn("\n  ".join((f"{name}: this data stays behind when its task moves to another host:", *new)))
+
+    def _update_placement(self, host: str) -> None:
+        """Give the services that stay on a host their new placement, if the host would no longer meet the old one.
+
+        Otherwise Swarm rejects their tasks, and starts the next ones without waiting until those have stopped.
+        """
+        seen = self._record.look()
+        bound = seen.bound_to([name for name, one in seen.bindings.items() if one.host == host])
+        if not bound:
+            return
+        live = {one.name: one for one in seen.consumers if one.name in bound}
+        place = next(one for one in list_hosts(self._ctx, self._cluster, seen) if one.name == host)
+        for wanted in self._wanted():
+            if wanted.name in live and place.fits([wanted]) and not place.fits([live[wanted.name]]):
+                self._record.constrain(wanted.name, own=wanted.constraints)
 
     def _use(self, swarm: str | None, *peers: str) -> None:
         self._record = Record(self._ctx, self._cluster, swarm, peers)

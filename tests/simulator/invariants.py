@@ -76,7 +76,8 @@ def check_departed(simulation: Simulation, outcome: Outcome) -> None:
             rows = host.rows(volume) & ledger.owed[volume]
             for member in members:
                 rows &= ~world.hosts[member].rows(volume)
-            ledger.give_up(volume, rows)
+            # With the current copy, the user gives up its rows in older copies too.
+            ledger.give_up(volume, host.rows(volume) if rows else 0)
             if rows and not command.leaves(name, volume) and f"delete SwarmNode {name}" in outcome.operations:
                 ledger.report("a host leaves with the only copy of rows", f"{spell(rows)} of {volume} on {name}")
 

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 # Words of a preview line about a volume whose data stays on a host that goes, and about one that starts without data.
 _LEFT = re.compile(r"does not move|DOES NOT MOVE")
 _EMPTY = re.compile(r"\bstarts? empty|STARTS? EMPTY")
+_RENAMED = re.compile("To keep the data of")
 
 
 @dataclass(frozen=True)
@@ -180,6 +181,8 @@ class Ledger:
         :param bound: the host of each bound volume.
         """
         command, self.command = self.command, None
+        # A renamed volume is announced when it is created, also if its service starts later.
+        self.had_data -= {one for one in bound if command.says(_EMPTY, one) and command.says(_RENAMED, one)}
         for name, _, volume in (one.partition("/") for one in command.abandon):
             if bound.get(volume) != name:
                 rows = self._world.hosts[name].rows(volume)

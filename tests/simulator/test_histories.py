@@ -73,6 +73,19 @@ HISTORIES = {
         "by-hand a; off @a; repair; keep-names a; rename-stack a; up",
         "error: volume shop_data of service",
     ),
+    "a host that was never bound fails before its reinstall": (
+        "release 0.2; lose-state; reinstall n2; up off=2:n2; up",
+        "limits.abandon: [n2/shop_data]",
+    ),
+    "a label and a placement change together": ("label @a; place a any; up", "status: good"),
+    "a stack that was never bound is deployed by hand and removed": (
+        "release 0.2; by-hand a; remove-stack a; up; remove @a; up",
+        "moved here from n2",
+    ),
+    "a silent host is reinstalled in a swarm from before the move to it": (
+        "reinstall @a; up; avoid a; up cut=3:@a; restore; reinstall @a; up",
+        "to which it may have moved",
+    ),
     "a rename by hand and a lost state": (
         "by-hand a; lose-state; keep-names a; rename-stack a; up",
         "is still written by",

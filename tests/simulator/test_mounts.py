@@ -1,0 +1,104 @@
+"""Data that is mounted in less common ways is protected too: pinned, shared, external, or copied by hand."""
+
+from __future__ import annotations
+
+import copy
+
+import pytest
+
+from tests.simulator import docker
+from tests.simulator.simulation import database
+from tests.simulator.steps import WEB
+from tests.simulator.test_guards import VOLUME
+from tests.simulator.test_guards import start as start  # the fixture
+
+
+def pin_wiki(user):
+    deploy = {"replicas": 1, "labels": {"metalswarm.pinned": "true"}, "placement": {"constraints": [WEB]}}
+    wiki = {
+        "image": "wiki:1",
+        "volumes": [{"type": "bind", "source": "/srv/wiki", "target": "/data"}],
+        "deploy": deploy,
+    }
+    user.simulation.stacks["docs"] = {"services": {"wiki": wiki}}
+    user.succeeds("up")
+    return user.db("docs_wiki")[0].name
+
+
+def test_a_pinned_host_is_not_erased_after_a_lost_state(start):
+    user = start("small")
+    host = pin_wiki(user)
+    assert f"{host}/docs_wiki.pinned" in user.is_refused(f"lose-state; reinstall {host}; up")
+    assert user.world.hosts[host].system == 1
+
+
+def test_a_swarm_without_the_binding_finds_the_pinned_host(start):
+    user = start("small")
+    host = pin_wiki(user)
+    document = user.simulation.stacks.pop("docs")
+    user.succeeds("up")
+    del user.world.swarm.spec["Labels"]["metalswarm.volume.docs_wiki.pinned"]
+    user.simulation.stacks |= {"docs": document, "accounts": database(WEB)}
+    user.succeeds("up")
+    assert user.db("docs_wiki")[0].name == host
+
+
+def test_the_preview_warns_of_a_renamed_pinned_service(start):
+    user = start("small")
+    pin_wiki(user)
+    user.simulation.stacks["wiki"] = user.simulation.stacks.pop("docs")
+    lines = user.simulation.up(preview=True).report.lines
+    assert any("pinned service wiki_wiki is new, so it STARTS EMPTY" in line for line in lines)
+
+
+@pytest.mark.parametrize("deploy", [{"mode": "global"}, {"replicas": 2}], ids=["global", "replicas"])
+def test_a_reader_on_other_hosts_hides_no_diverged_copy(start, deploy):
+    user = start("small")
+    mount = {"type": "volume", "source": "data", "target": "/data", "read_only": True}
+    user.simulation.stacks["shop"]["services"]["reader"] = {"image": "web:1", "volumes": [mount], "deploy": deploy}
+    user.succeeds("up")
+    assert "has different copies" in user.is_refused("by-hand a; off @a; repair; up refresh")
+
+
+def test_a_disposable_volume_of_the_same_name_gives_up_no_bound_one(start):
+    user = start("small")
+    cache = user.simulation.stacks["cache"] = database("node.hostname == n4")
+    cache["services"]["db"]["deploy"] = {"mode": "global", "placement": {"constraints": ["node.hostname == n4"]}}
+    cache["volumes"]["data"] = {"name": VOLUME, "labels": {"metalswarm.disposable": "true"}}
+    user.succeeds("up")
+    assert f"n2/{VOLUME}" in user.is_refused("lose-state; reinstall n2; up")
+
+
+def test_an_external_volume_on_a_local_device_is_named_before_its_host_is_erased(start):
+    user = start("small")
+    made = {"Name": "pg", "DriverOpts": {"type": "none", "o": "bind", "device": "/srv/pg"}}
+    docker.answer(user.world, user.world.hosts["n3"], "POST", "/volumes/create", {}, made)
+    document = user.simulation.stacks["crm"] = database("node.hostname == n3")
+    document["volumes"]["data"] = {"external": True, "name": "pg"}
+    assert "volume pg on /srv/pg of service crm_db" in "\n".join(user.succeeds("up").warnings)
+    user.play("reinstall n3")
+    lines = user.simulation.up(preview=True).report.lines
+    assert any("volume pg on /srv/pg of service crm_db has data on n3, which DOES NOT MOVE" in one for one in lines)
+
+
+def test_a_service_does_not_start_empty_while_the_chosen_older_copy_is_silent(start):
+    user = start("small")
+    old = user.db()[0].name
+    user.succeeds("avoid a; up; place a web; up")
+    new = user.db()[0].name
+    user.play("replicas a 0; up; delete-volume a; replicas a 1")
+    user.simulation.fleet["limits"].update(
+        abandon=[f"{new}/{VOLUME}", f"{old}/{VOLUME}"], fall_back=[f"{old}/{VOLUME}"]
+    )
+    assert f"cannot continue with an older copy on {old}" in user.is_refused(f"cut {old}; up")
+    assert not user.world.containers("shop_db")
+
+
+def test_a_copy_of_the_data_directory_made_by_hand_is_an_older_copy(start):
+    user = start("small")
+    directories = user.db()[0].volumes[VOLUME]
+    directories["_data-backup"] = copy.deepcopy(directories["_data"])
+    directories["_data-backup"].marker = ""
+    user.succeeds("avoid a; up; prune")
+    assert user.simulation.status().good
+    assert {one.copy.directory: one.state for one in user.simulation.list_volumes().copies}["_data-backup"] == "older"
