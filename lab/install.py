@@ -12,11 +12,11 @@ from lab.bmc.service import ensure_modules
 from lab.machine.cloud_image import ensure_cloud_image
 from lab.machine.emulator import PACKAGES
 from lab.mirror import ensure_packages, ensure_program
-from lab.process import output, run
+from lab.process import made_once, output, run
 from lab.spec import LabError, System
 from metalswarm.wait import Run
 
-__all__ = ["docker_cli", "fill_cache", "install", "missing"]
+__all__ = ["docker_cli", "docker_compose", "fill_cache", "install", "missing"]
 
 _NEEDED = {
     "curl": ("curl",),
@@ -102,3 +102,13 @@ def docker_cli(packages: Path, folder: Path) -> Path:
         for package in packages.glob("docker*.deb"):
             output(["dpkg-deb", "--extract", str(package), str(folder)])
     return binary
+
+
+def docker_compose(cache: Path, run_: Run) -> Path:
+    """Return Debian's build of Docker Compose, which is unpacked and not installed. Debian 12 has only version 1."""
+
+    def unpack(folder: Path) -> None:
+        packages = ensure_packages(cache, System.DEBIAN_13, run_, more=("docker-compose",))
+        output(["dpkg-deb", "--extract", str(next(packages.glob("docker-compose_*.deb"))), str(folder)])
+
+    return made_once(cache / "docker-compose", unpack) / "usr" / "bin" / "docker-compose"

@@ -42,3 +42,20 @@ def pulumi_bin() -> Path:
     from tools.pulumi import pulumi
 
     return pulumi()
+
+
+@pytest.fixture(scope="session")
+def compose_bin() -> Iterator[Path]:
+    """Give the path of Docker Compose. On a machine without it, Debian's build is unpacked and added to PATH."""
+    from lab.install import docker_compose
+    from lab.spec import LabSpec
+    from metalswarm.compose.program import find_compose
+    from metalswarm.wait import Run
+
+    with pytest.MonkeyPatch.context() as patch:
+        if find_compose() is None:
+            patch.setenv("PATH", str(docker_compose(LabSpec.cache, Run()).parent), prepend=":")
+            find_compose.cache_clear()
+        found = find_compose()
+        assert found is not None
+        yield Path(found)

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 _NEEDS_MORE = {"root", "integration", "engine", "skipif"}
-_PROGRAMS = {"pulumi_bin", "sshd", "own", "ipmi_sim"}
+_PROGRAMS = {"pulumi_bin", "sshd", "own", "ipmi_sim", "compose_bin"}
 """Fixtures that start a program which is slow, or which not every machine has."""
 
 

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Annotated
 
 import typer
+import yaml
 
+from metalswarm.compose.deployment import shown_document
 from metalswarm.compose.normal_form import has_docker, normalise_here
-from metalswarm.compose.prepare import prepare_stacks
+from metalswarm.compose.prepare import Prepared, prepare_stacks
 from metalswarm.errors import SettingsError
 from metalswarm.settings.spec import Fleet
 from metalswarm.settings.validate import validate_files
@@ -34,15 +36,24 @@ def validate(
         Path | None,
         typer.Option(exists=True, file_okay=False, help="project directory; default: that of a stack file"),
     ] = None,
+    show: Annotated[
+        bool, typer.Option("--show", help="print the document that each Docker stack is deployed from")
+    ] = False,
 ) -> None:
+    if show and not has_docker():
+        raise typer.BadParameter("needs the docker command here, version 23 or newer", param_hint="--show")
     checked, claims = validate_files(files, root=root)
     failed = bool(claims)
     for file in checked:
-        error, notes = (file.error, ()) if file.fleet is None else _check_compose_files(file.fleet, file.root)
+        error, prepared = (file.error, {}) if file.fleet is None else _check_compose_files(file.fleet, file.root)
         failed = failed or error is not None
-        typer.echo(f"{file.path}: {error or file.says}", err=error is not None)
-        for note in notes:
-            typer.echo(f"  {note}")
+        typer.echo(f"{file.path}: {error or file.says}", err=show or error is not None)
+        for note in (note for stacks in prepared.values() for note in stacks.notes):
+            typer.echo(f"  {note}", err=show)
+        for cluster, stacks in prepared.items() if show else ():
+            for source in stacks.sources:
+                text = yaml.safe_dump(shown_document(source, stacks.normal[source.name]), sort_keys=False)
+                typer.echo(f"---\n# Docker stack {source.name} of cluster {cluster}\n{text}", nl=False)
     for claim in claims:
         typer.echo(claim, err=True)
     clusters = [cluster for file in checked if file.fleet for cluster in file.fleet.clusters.values()]
@@ -52,14 +63,15 @@ def validate(
         raise typer.Exit(1)
 
 
-def _check_compose_files(fleet: Fleet, root: Path) -> tuple[SettingsError | None, Sequence[str]]:
-    """Return the problems of all Docker stacks, and lines about what Swarm ignores."""
+def _check_compose_files(fleet: Fleet, root: Path) -> tuple[SettingsError | None, Mapping[str, Prepared]]:
+    """Return the problems of all Docker stacks, and the stacks of each cluster without a problem."""
     problems: list[str] = []
-    notes: list[str] = []
+    prepared = {}
+    normalise = normalise_here if has_docker() else None
     for name, cluster in fleet.clusters.items():
         values = dict.fromkeys(cluster.secrets, _SECRET)
         try:
-            notes += prepare_stacks(fleet, name, root, values, normalise=normalise_here if has_docker() else None).notes
+            prepared[cluster.name] = prepare_stacks(fleet, name, root, values, normalise=normalise)
         except SettingsError as error:
             problems += error.problems
-    return SettingsError(problems) if problems else None, notes
+    return SettingsError(problems) if problems else None, prepared

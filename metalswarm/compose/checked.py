@@ -20,17 +20,21 @@ class CheckedStack:
     """A Docker stack that knows the place of each setting.
 
     :ivar normal: result of `docker stack config`; empty if it is not known.
-    :ivar documents: Compose files by path.
+    :ivar documents: Compose files by path, as Docker gets them.
     """
 
     def __init__(self, source: Source, normal: Mapping[str, Any], problems: Problems) -> None:
         self.name, self.source, self.normal = source.name, source, normal
         self.documents = {path: read_document(text) for path, text in source.files.items()}
+        self._written = {path: read_document(text) for path, text in source.written.items()} or self.documents
         self._problems = problems
 
     def refuse(self, path: Path, what: str, allowed: str, *, value: Any = ...) -> None:
         """Add a problem with file and line of the setting."""
-        if self.source.holds_secret(str(value)):
+        if self.source.written:
+            what, allowed = self.source.masked(what), self.source.masked(allowed)
+            value = self.source.masked(str(value)) if self.source.holds_secret(str(value)) else value
+        elif self.source.holds_secret(str(value)):
             value = ...
         if self.source.place:
             self._problems.add(f"{self.source.place}.{spell(path)}", what, allowed, value=value)
@@ -48,10 +52,10 @@ class CheckedStack:
     def _locate(self, path: Path) -> tuple[str, str]:
         """Return the last file that has the setting, or the longest part of its path, and the line there."""
         for length in range(len(path), 1, -1):
-            for file, document in reversed(self.documents.items()):
+            for file, document in reversed(self._written.items()):
                 if line := find_line(document, ".".join(map(str, path[:length]))):
                     return file, f"line {line}: "
-        return next(iter(self.documents)), ""
+        return next(iter(self._written)), ""
 
     @property
     def services(self) -> Mapping[str, Mapping[str, Any]]:

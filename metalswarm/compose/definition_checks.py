@@ -9,7 +9,7 @@ from typing import Any
 
 from metalswarm.compose.checked import CheckedService, CheckedStack
 from metalswarm.compose.document import entries
-from metalswarm.compose.variables import substitute
+from metalswarm.compose.variables import WITH_COMPOSE, substitute
 from metalswarm.settings.problems import Path
 
 __all__ = ["check_files", "check_objects", "check_service"]
@@ -30,6 +30,8 @@ _Fault = tuple[Path, str, str, Any]
 
 def check_files(stack: CheckedStack) -> None:
     """Check what the files show without their normal form."""
+    for fault in stack.source.faults:
+        stack.refuse(fault.path, fault.what, fault.allowed, value=fault.value)
     images: dict[str, bool] = {}
     mounts: dict[tuple[str, str], str] = {}
     for document in stack.documents.values():
@@ -45,6 +47,8 @@ def check_files(stack: CheckedStack) -> None:
     for (name, _), source in mounts.items():
         if source.startswith((".", "~")):
             allowed = "`configs` or `secrets` for files, a volume for data, or an absolute path on the hosts"
+            if source.startswith(".") and not stack.source.place:
+                allowed += f"; {WITH_COMPOSE} makes a config of a file"
             stack.refuse(("services", name, "volumes"), "exists only on this machine", allowed, value=source)
 
 
@@ -66,10 +70,17 @@ def check_objects(stack: CheckedStack) -> None:
             if content is not None and not 0 < len(content) < largest * 1024:
                 what = "is too large for Docker" if content else "is empty"
                 stack.refuse((kind, name, "file"), what, f"1 byte to {largest} KiB", value=entry["file"])
+    for kind in ("networks", "volumes", *_CONTENT_KIB):
+        for name, entry in (stack.normal.get(kind) or {}).items():
+            known = str((entry or {}).get("name") or "")
+            if stack.source.written and stack.source.holds_secret(known) and not entry.get("external"):
+                what = "has a secret or a value from .env, but previews and the state show names"
+                stack.refuse((kind, name, "name"), what, "a variable from `environment` of the stack", value=known)
     for name, known, entry in stack.networks():
         if entry.get("driver") in _LOCAL_DRIVERS:
             what = "is a driver for networks of one host, and Swarm refuses its services"
-            stack.refuse(("networks", name, "driver"), what, "overlay, or no driver", value=entry["driver"])
+            helps = f", or {WITH_COMPOSE}" if entry["driver"] == "bridge" and not stack.source.place else ""
+            stack.refuse(("networks", name, "driver"), what, f"overlay, or no driver{helps}", value=entry["driver"])
         if wrong := _wrong_name(known):
             stack.refuse(("networks", name), *wrong, value=known)
 
@@ -106,6 +117,13 @@ def _faults(service: CheckedService) -> Iterator[_Fault]:
     if deploy.get("endpoint_mode") == "dnsrr" and any(port.get("mode") != "host" for port in service.ports):
         what, allowed = "cannot be combined with ports in ingress mode", "vip, or ports with mode: host"
         yield ("deploy", "endpoint_mode"), what, allowed, "dnsrr"
+    # Source: moby, daemon/cluster/executor/container: portBindings keeps the last one.
+    direct = Counter(
+        (port["target"], port.get("protocol") or "tcp") for port in service.ports if port.get("mode") == "host"
+    )
+    for target, _ in (port for port, times in direct.items() if times > 1):
+        what = "is the target of two ports in host mode, and Docker would publish only one"
+        yield ("ports",), what, "one port in host mode for each target; the others in ingress mode", target
     for kind, amount in (deploy.get("resources") or {}).items():
         memory = int((amount or {}).get("memory") or _LEAST_MEMORY)
         if memory < _LEAST_MEMORY:

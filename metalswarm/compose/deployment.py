@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from metalswarm.compose.names import config_name, secret_name
 from metalswarm.compose.source import Source
 from metalswarm.compose.variables import escape
 
-__all__ = ["IGNORED", "Deployment", "deployment_of"]
+__all__ = ["IGNORED", "Deployment", "deployment_of", "shown_document"]
 
 # Keys that Swarm ignores, and files whose variables are in `environment` already.
 # Source: docker/cli, cli/compose/types: UnsupportedProperties, DeprecatedProperties.
@@ -78,6 +78,25 @@ def deployment_of(source: Source, normal: Mapping[str, Any], seed: bytes) -> Dep
         if entries:
             document[kind] = entries
     return Deployment(source.name, document, files)
+
+
+def shown_document(source: Source, normal: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the document of the deployment for a person: secrets and values from `.env` appear as their variables.
+
+    Secrets and configs have their files, and not the names that depend on their content.
+    """
+
+    def masked(value: Any) -> Any:
+        if isinstance(value, Mapping):
+            return {key: masked(member) for key, member in value.items()}
+        if isinstance(value, list):
+            return [masked(member) for member in value]
+        return hiding.masked(str(value)) if hiding.holds_secret(str(value)) else value
+
+    hiding = replace(source, hidden={escape(value): name for value, name in source.hidden.items()})
+    files = {kind: escape(normal[kind]) for kind in ("secrets", "configs") if normal.get(kind)}
+    document = {**deployment_of(source, normal, b"").document, **files}
+    return {key: masked(value) for key, value in document.items() if key != "version"}
 
 
 def _content(source: Source, name: str, entry: Mapping[str, Any]) -> bytes | None:

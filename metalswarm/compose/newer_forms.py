@@ -7,8 +7,9 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from metalswarm.compose.document import Map, Place, Text, entries
+from metalswarm.compose.variables import WITH_COMPOSE
 
-__all__ = ["find_refused", "older_forms"]
+__all__ = ["awaited_services", "find_refused", "older_forms"]
 
 # Source: docker/cli, cli/compose/types: ForbiddenProperties. `docker stack config` does not name them.
 _REFUSED = {
@@ -24,7 +25,14 @@ def find_refused(document: Mapping[str, Any]) -> Iterator[tuple[int, str, str]]:
     for name, service in entries(document, "services"):
         for key in service:
             if isinstance(key, Text) and key in _REFUSED:
-                yield key.line, f"service {name} has {key}, which only `docker compose` takes", _REFUSED[key]
+                helps = "" if key in ("volume_driver", "volumes_from") else f", or {WITH_COMPOSE}"
+                yield key.line, f"service {name} has {key}, which only `docker compose` takes", _REFUSED[key] + helps
+
+
+def awaited_services(document: Mapping[str, Any]) -> set[str]:
+    """Return the services whose end another one waits for."""
+    needs = (one for _, service in entries(document, "services") for one in entries(service, "depends_on"))
+    return {name for name, need in needs if need.get("condition") == "service_completed_successfully"}
 
 
 def older_forms(document: Mapping[str, Any]) -> dict[Place, str]:

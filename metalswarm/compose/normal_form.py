@@ -16,8 +16,9 @@ from typing import Any
 
 import yaml
 
-from metalswarm.compose.document import find_line, read_document
+from metalswarm.compose.document import entries, find_line, read_document
 from metalswarm.compose.source import Source, below
+from metalswarm.compose.variables import WITH_COMPOSE
 from metalswarm.errors import SettingsError
 
 __all__ = ["MTU_OPTION", "ConfigCommand", "config_command", "has_docker", "normalise_here", "read_config"]
@@ -27,6 +28,19 @@ MTU_OPTION = "com.docker.network.driver.mtu"
 
 _SECONDS = 60
 _SETTING = r"(?:services|networks|volumes|secrets|configs)\.\S+"
+# Keys of a service that `docker stack` refuses and `compose: true` accepts.
+_ONLY_COMPOSE = (
+    *("annotations", "attach", "blkio_config", "cpu_count", "cpu_percent", "cpu_period", "cpus", "develop", "dns_opt"),
+    *("mem_reservation", "mem_swappiness", "oom_kill_disable", "oom_score_adj", "pids_limit", "platform", "profiles"),
+    *("pull_policy", "scale", "storage_opt"),
+)
+# Docker's words for other forms that only Compose has.
+_COMPOSE_FORMS = re.compile(
+    r"(ports\.\d+|networks\.\S+|(secrets|configs)\.\S+|volumes\.\d+\S*) Additional property (host_ip|name|app_protocol"
+    r"|enable_ipv6|gateway|ip_range|priority|content|environment|create_host_path|selinux) is"
+    r"|environment\.\S+ must be a string|cpus must be a string|unsupported Compose file version: 2"
+    r"|contains whitespaces|version must be a string"
+)
 
 
 @cache
@@ -161,10 +175,23 @@ def _explain(source: Source, errors: str) -> str:
     text = _without_values("; ".join(line.strip() for line in lines), source)
     if source.place:
         return f"{source.place}: {text}"
-    for path, content in reversed([*source.files.items()]):
+    files = source.written or source.files
+    text, advice = (source.masked(text), "") if source.written else (text, _advice(source, text))
+    for path, content in reversed([*files.items()]):
         if line := find_line(read_document(content), text):
-            return f"{path}: line {line}: {text}"
-    return f"{', '.join(source.files)}: {text}"
+            return f"{path}: line {line}: {text}{advice}"
+    return f"{', '.join(files)}: {text}{advice}"
+
+
+def _advice(source: Source, text: str) -> str:
+    """Return what to add to a refusal that `compose: true` would end. Docker names one key of all that it refuses."""
+    documents = [read_document(content) for content in source.files.values()]
+    keys = {key for document in documents for _, service in entries(document, "services") for key in service}
+    keys = {key for key in keys if key in _ONLY_COMPOSE} | {"include" for one in documents if "include" in one}
+    named = re.search(r"Additional property (\S+) is not allowed", text)
+    if named and named[1] in keys:
+        return f"; {WITH_COMPOSE} accepts {', '.join(sorted(keys))}"
+    return f"; {WITH_COMPOSE} accepts this" if _COMPOSE_FORMS.search(text) else ""
 
 
 def _without_values(text: str, source: Source) -> str:

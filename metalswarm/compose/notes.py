@@ -10,7 +10,7 @@ from metalswarm.compose.deployment import IGNORED
 from metalswarm.compose.document import Text, entries, read_document
 from metalswarm.compose.source import Source
 from metalswarm.compose.variables import substitute
-from metalswarm.compose.volumes import PINNED, UPDATE_KEYS, consumers_in, pin_of
+from metalswarm.compose.volumes import ONE_HOST, PINNED, UPDATE_KEYS, consumers_in, pin_of
 
 __all__ = ["SILENTLY", "find_notes"]
 
@@ -20,7 +20,6 @@ SILENTLY = ("tmpfs",)
 """Keys that Docker ignores without a word. Source: docker/cli, cli/compose/convert/service.go."""
 _FIXED_ADDRESSES = ("ipv4_address", "ipv6_address")
 _WITH_ADDRESS = re.compile(r"(?P<address>[\d.]+|\[.*\]):(?P<port>[\d-]+):[\d-]+(?:/\w+)?")
-_ONE_HOST = re.compile(r"\s*node\.(hostname|id|labels\.metalswarm\.host)\s*==")
 _ANY = ("0.0.0.0", "[::]")  # noqa: S104  (read, not bound)
 
 
@@ -58,11 +57,11 @@ def _data_notes(stack: str, normal: Mapping[str, Any]) -> Iterator[str]:
         if one.is_bindable and any((deploy.get(key) or {}).get("order") == "start-first" for key in UPDATE_KEYS):
             yield f"{name} is updated stop-first, not start-first, so that two containers never write its data at once"
         paths = [what for what in one.other_data if not what.startswith("anonymous")]
+        labels = {**(service.get("labels") or {}), **(deploy.get("labels") or {})}
+        is_decided = labels.get(PINNED) in ("true", "false")
         if pin_of(one.name) in one.written and one.obstacle:
             yield f"the label {PINNED} has no effect on {name} ({one.obstacle})"
-        elif paths and not (
-            one.obstacle or pin_of(one.name) in one.written or any(map(_ONE_HOST.match, one.constraints))
-        ):
+        elif paths and not (one.obstacle or is_decided or any(map(ONE_HOST.match, one.constraints))):
             yield (
                 f"{name} can start on another host, without the data of its {' and '.join(paths)}. To keep it on its "
                 f'host, add `{PINNED}: "true"` to its `deploy.labels`'

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from metalswarm.compose.checks import check_stacks
+from metalswarm.compose.differences import find_differences
 from metalswarm.compose.notes import find_notes
 from metalswarm.compose.plan import plan_stack
 from metalswarm.compose.source import Source
@@ -70,5 +71,14 @@ def prepare_stacks(
             problems.lines += error.problems
     unplaced = check_stacks(fleet, cluster, sources, normal, problems)
     problems.raise_if_any()
-    notes = (note for source in sources if source.name in normal for note in find_notes(source, normal[source.name]))
-    return Prepared(sources, normal, (*notes, *unplaced))
+    notes = []
+    for source in sources:
+        found = [*source.notes, *(find_notes(source, normal[source.name]) if source.name in normal else ())]
+        notes += [*find_differences(source, normal.get(source.name) or {}), *found]
+    return Prepared(sources, normal, tuple(_masked(note, sources) for note in (*notes, *unplaced)))
+
+
+def _masked(note: str, sources: Sequence[Source]) -> str:
+    """Return a note without the values from `.env` of its stack, because the state keeps it."""
+    stack, _, text = note.partition(": ")
+    return next((f"{stack}: {one.masked(text)}" for one in sources if one.name == stack and one.written), note)

@@ -4,16 +4,17 @@ from __future__ import annotations
 
 import errno
 import hashlib
+import json
 import os
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
-from typing import Any
+from typing import Any, NamedTuple
 
 from metalswarm.compose.digest import digest_with
 from metalswarm.compose.document import Map, Text, entries, read_document, replace, write_document
-from metalswarm.compose.newer_forms import find_refused, older_forms
+from metalswarm.compose.newer_forms import awaited_services, find_refused, older_forms
 from metalswarm.compose.variables import escape, find_faults, substitute
 from metalswarm.errors import SettingsError
 from metalswarm.settings.problems import Path as Place
@@ -21,10 +22,19 @@ from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import DockerStackSpec
 from metalswarm.settings.yaml_files import decode
 
-__all__ = ["Source", "below", "read_source"]
+__all__ = ["Fault", "Source", "below", "read_file", "read_source", "secret_values"]
 
 _BY_CHANCE = 3
 _LARGEST_FILE = 16 * 2**20
+
+
+class Fault(NamedTuple):
+    """A setting of a Compose file that needs an edit."""
+
+    path: Place
+    what: str
+    allowed: str
+    value: Any = ...
 
 
 @dataclass(frozen=True)
@@ -38,6 +48,11 @@ class Source:
     :ivar secrets: values of external secrets that come from the stack's configuration, by their name in the files.
     :ivar place: path of the settings that the only file was made from; empty for files of the user.
     :ivar mtu: of its overlay networks; 0 for Docker's default.
+    :ivar written: with `compose: true`, text of the user's files by path. `files` then has their translation.
+    :ivar hidden: values from `.env`, with the name of their variable. They are treated as secrets.
+    :ivar notes, faults: of the translation.
+    :ivar dotenv: variables in a `.env` that is not read; None if `compose` is set, or the files are not the user's.
+    :ivar awaited: services whose end another one waits for, which `files` no longer tell.
     """
 
     name: str
@@ -48,6 +63,12 @@ class Source:
     secrets: Mapping[str, str] = field(default_factory=dict, repr=False)
     place: str = ""
     mtu: int = 0
+    written: Mapping[str, str] = field(default_factory=dict, repr=False)
+    hidden: Mapping[str, str] = field(default_factory=dict, repr=False)
+    notes: tuple[str, ...] = field(default=(), repr=False)
+    faults: tuple[Fault, ...] = field(default=(), repr=False)
+    dotenv: frozenset[str] | None = None
+    awaited: frozenset[str] = frozenset()
 
     def digest(self, seed: bytes) -> str:
         """Return a text that differs if anything of the stack does."""
@@ -63,7 +84,17 @@ class Source:
 
     def holds_secret(self, text: str) -> bool:
         """Return True if a secret of the stack is in a text. A short one is in any text by chance."""
-        return any(len(secret) > _BY_CHANCE and secret in text for secret in self.secrets.values())
+        return any(len(secret) > _BY_CHANCE and secret in text for secret in (*self.secrets.values(), *self.hidden))
+
+    def masked(self, text: str) -> str:
+        """Return a text with the name of each secret in place of its value."""
+        names = {**self.hidden, **{value: name for name, value in self.secrets.items()}}
+        # Docker writes some values in quotes, with escapes.
+        names |= {json.dumps(value)[1:-1]: name for value, name in names.items()}
+        values = sorted((value for value in names if len(value) > _BY_CHANCE), key=len, reverse=True)
+        return (
+            re.sub("|".join(map(re.escape, values)), lambda found: f"${{{names[found[0]]}}}", text) if values else text
+        )
 
 
 _ABSOLUTE = ".absolute"
@@ -86,10 +117,7 @@ def read_source(
     :param place: path of the stack in the settings.
     """
     before = len(problems.lines)
-    given = {key: values[profile] for key, profile in spec.secrets.items() if profile in values}
-    for key, profile in spec.secrets.items():
-        if key not in given:
-            problems.add((*place, "secrets", key), "has no value", f"the secret metalswarm:secret-{profile}")
+    given = secret_values(spec, values, problems, place)
     reader = _Reader(root, spec, {**spec.environment, **given}, problems)
     for number, path in enumerate(spec.files):
         try:
@@ -111,10 +139,33 @@ def read_source(
         if len(f"{key}={value}".encode()) >= _LONGEST_VARIABLE:
             problems.add((*place, "environment", key), "is too long for a variable", "128 KiB; `configs` take more")
             return None
-    return Source(name, reader.files, reader.attached, reader.env_files, environment, given)
+    differences: dict[str, Any] = {"dotenv": reader.dotenv, "awaited": frozenset(reader.awaited)}
+    unasked = differences if spec.compose is None else {}
+    return Source(name, reader.files, reader.attached, reader.env_files, environment, given, **unasked)
 
 
-def _read(path: Path) -> bytes:
+def secret_values(spec: DockerStackSpec, values: Mapping[str, str], problems: Problems, place: Place) -> dict[str, str]:
+    """Return the secrets of a Docker stack by their name in its files. Add a problem for each missing one.
+
+    :param values: secrets by profile.
+    """
+    given = {key: values[profile] for key, profile in spec.secrets.items() if profile in values}
+    for key, profile in spec.secrets.items():
+        if key not in given:
+            problems.add((*place, "secrets", key), "has no value", f"the secret metalswarm:secret-{profile}")
+    return given
+
+
+def _variables_in(path: Path) -> frozenset[str]:
+    """Return the names in a file of variables. They are only for advice, so the file may be unreadable."""
+    try:
+        text = read_file(path).decode(errors="replace") if path.is_file() else ""
+    except OSError:
+        return frozenset()
+    return frozenset(re.findall(r"^\s*(?:export\s+)?(\w+)\s*[=:]", text, re.MULTILINE))
+
+
+def read_file(path: Path) -> bytes:
     """Read a file without filling the memory.
 
     :raises OSError: it cannot be read, or is much larger than any that Docker takes.
@@ -135,6 +186,8 @@ class _Reader:
         self._root, self._problems = root, problems
         self._first = os.path.normpath(spec.files[0])
         self._secrets: dict[str, Any] = {}
+        self.dotenv = _variables_in((root / self._first).with_name(".env"))
+        self.awaited: set[str] = set()
 
     def read(self, path: str) -> None:
         """Read a Compose file and the files that it names.
@@ -142,10 +195,11 @@ class _Reader:
         :raises OSError: it cannot be read.
         :raises SettingsError: it is no YAML.
         """
-        text = decode(_read(self._root / path))
+        text = decode(read_file(self._root / path))
         document = read_document(text)
-        for line, what, allowed in (*find_faults(document, self.environment), *find_refused(document)):
+        for line, what, allowed in (*find_faults(document, self.environment, self.dotenv), *find_refused(document)):
             self._problems.add(f"line {line}", what, allowed, file=path)
+        self.awaited |= awaited_services(document)
         changed = older_forms(document)
         for section in ("secrets", "configs"):
             for _, entry in entries(document, section):
@@ -171,7 +225,7 @@ class _Reader:
         """Read a file that a Compose file names, and return its path. An optional file may be missing."""
         file = os.path.normpath(PurePosixPath(self._first).parent / substitute(written, self.environment))
         try:
-            files[file] = _read(self._root / file)
+            files[file] = read_file(self._root / file)
         except OSError as error:
             if optional and isinstance(error, FileNotFoundError):
                 return ""

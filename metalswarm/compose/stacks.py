@@ -8,6 +8,7 @@ from pathlib import Path
 
 from metalswarm.compose.names import PORTAINER, WORKLOADS
 from metalswarm.compose.portainer import portainer_stack
+from metalswarm.compose.project import read_project
 from metalswarm.compose.source import Source, read_source
 from metalswarm.compose.workloads import translate_workloads
 from metalswarm.settings.problems import Path as Place
@@ -37,7 +38,9 @@ def read_sources(fleet: Fleet, cluster: str, root: Path, values: Mapping[str, st
     found = [
         portainer_stack(spec, fleet.docker, values, problems),
         *(
-            read_source(name, stack, root, values, problems, (*place, "stacks", name))
+            (read_project if stack.compose else read_source)(
+                name, stack, root, values, problems, (*place, "stacks", name)
+            )
             for name, stack in spec.stacks.items()
         ),
     ]

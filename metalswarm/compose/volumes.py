@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
@@ -14,6 +15,7 @@ __all__ = [
     "BY_HAND",
     "DISPOSABLE",
     "HERE",
+    "ONE_HOST",
     "PINNED",
     "UPDATE_KEYS",
     "VOLUME_LABEL",
@@ -35,6 +37,8 @@ DISPOSABLE = "metalswarm.disposable"
 """Label of a volume. With the value `true`, its services are not bound to it."""
 PINNED = "metalswarm.pinned"
 """Label of a service. With the value `true`, it stays on its host, which has the data of its bind mounts."""
+ONE_HOST = re.compile(r"\s*node\.(hostname|id|labels\.metalswarm\.host)\s*==")
+"""Beginning of a constraint that only one host meets."""
 UPDATE_KEYS = ("update_config", "rollback_config")
 """Keys under `deploy` with an `order`. That of a bound service is always `stop-first`."""
 

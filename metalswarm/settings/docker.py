@@ -74,11 +74,14 @@ class DockerStackSpec(Setting):
     :ivar files: Compose files, relative to the project's folder; later ones are merged into the first.
     :ivar environment: values of variables in the files.
     :ivar secrets: profiles of secrets, by the name of a variable or of an external secret in the files.
+    :ivar compose: true reads the files with Docker Compose and translates them for Swarm. false reads them as
+        `docker stack` does; so does the default, which warns of differences.
     """
 
     files: Annotated[tuple[Line, ...], Rules(before=_one_file, schema=_FILES)]
     environment: Mapping[_VariableName, Text] = field(default_factory=dict, repr=False)
     secrets: Mapping[_ObjectName, Profile] = field(default_factory=dict)
+    compose: bool | None = field(default=None, kw_only=True)
 
     @classmethod
     def __get_pydantic_json_schema__(cls, core: CoreSchema, handler: GetJsonSchemaHandler) -> JsonSchemaValue:

@@ -1,0 +1,224 @@
+"""A Docker stack with `compose: true`: Docker Compose reads its files, and the result is translated for Swarm."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from itertools import islice
+from pathlib import Path
+from typing import Any
+
+from metalswarm.compose.document import entries, read_document, write_document
+from metalswarm.compose.program import Reading, find_compose, read_with_compose
+from metalswarm.compose.source import Source, read_file, secret_values
+from metalswarm.compose.translated import MOST_FILES, Local, LocalFile, Translated
+from metalswarm.compose.translation import local_paths, translate
+from metalswarm.compose.variables import escape, substitute
+from metalswarm.errors import SettingsError
+from metalswarm.settings.problems import Path as Place
+from metalswarm.settings.problems import Problems
+from metalswarm.settings.spec import DockerStackSpec
+from metalswarm.settings.yaml_files import decode
+
+__all__ = ["read_project"]
+
+_INSTALL = "install Docker Compose 2.26 or newer (the package docker-compose-plugin, or docker-compose of Debian 13)"
+
+
+def read_project(
+    name: str, spec: DockerStackSpec, root: Path, values: Mapping[str, str], problems: Problems, place: Place = ()
+) -> Source | None:
+    """Read the files of a Docker stack with Docker Compose. Return None after adding a problem.
+
+    Settings that Swarm cannot run are in the result, so that they are listed with the problems of later checks.
+
+    :param root: the project's folder.
+    :param values: secrets by profile.
+    :param place: path of the stack in the settings.
+    """
+    before = len(problems.lines)
+    given = secret_values(spec, values, problems, place)
+    if (program := find_compose()) is None:
+        problems.add((*place, "compose"), f"needs Docker Compose on this machine, but no engine; {_INSTALL}")
+    if program is None or len(problems.lines) > before:
+        return None
+    project = _Project(program, name, spec, root, given)
+    try:
+        reading = project.read()
+    except SettingsError as error:
+        problems.lines += map(project.source().masked, error.problems)
+        return None
+    for key in given:
+        if what := project.unused(key, reading.document):
+            problems.add((*place, "secrets", key), what, "the name of a variable, or of a secret with `external: true`")
+    if reading.unset and not project.has_dotenv:
+        # As in a new clone, where the update would take away the passwords.
+        what = f"no value for {', '.join(reading.unset)}, and there is no {project.dotenv}"
+        problems.add(
+            "", what, "a value in that file, or in `environment` or `secrets` of the stack", file=project.first
+        )
+    local = {path: _read_local(root, project.folder, path) for path in local_paths(reading.document)}
+    result = translate(name, reading.document, local, project.variables)
+    source = project.source(result)
+    notes = [*project.notes(reading), *result.notes]
+    return replace(source, notes=tuple(f"{name}: {note}" for note in notes))
+
+
+class _Project:
+    """The files of a Docker stack: those of the settings, those that they include or extend, and `.env`."""
+
+    def __init__(self, program: str, name: str, spec: DockerStackSpec, root: Path, secrets: Mapping[str, str]) -> None:
+        self._program, self._name, self._root, self._secrets = program, name, root, secrets
+        self._files = [os.path.normpath(path) for path in spec.files]
+        self._given = {**spec.environment, **secrets}
+        self._environment = spec.environment
+        self._texts: dict[str, str] = {}
+        self._from_files: list[tuple[str, str]] = []
+        self.first = self._files[0]
+        self.folder = os.path.dirname(self.first)
+        self.dotenv = os.path.join(self.folder, ".env")
+        self.has_dotenv = (root / self.dotenv).is_file()
+
+    @property
+    def variables(self) -> dict[str, str]:
+        """Values of all variables. Those of the stack come first, then those of the first `.env`."""
+        return {**dict(reversed(self._from_files)), **self._given}
+
+    def read(self) -> Reading:
+        """Return Compose's reading.
+
+        :raises SettingsError: a file is missing or wrong.
+        """
+        self._read_variables(self.dotenv)
+        for path in self._files:
+            self._follow(path, self.folder)
+        # An external secret may be too long for a variable.
+        external = {name for text in self._texts.values() for name in _external_secrets(read_document(text))}
+        used = {name for text in self._texts.values() for name in re.findall(r"\$\{?(\w+)", text)}
+        variables = {name: value for name, value in self._given.items() if name in used or name not in external}
+        here = self._root / self.folder
+        files = [os.path.relpath(self._root / path, here) for path in self._files]
+        return self._run(self.first, files, variables)
+
+    def _run(self, shown: str, files: list[str], variables: Mapping[str, str], text: str = "") -> Reading:
+        try:
+            return read_with_compose(
+                self._program, self._name.lower(), self._root / self.folder, files, variables, text
+            )
+        except OSError as error:
+            raise SettingsError([f"{shown}: Docker Compose cannot be started ({error.strerror})"]) from None
+        except SettingsError as error:
+            raise SettingsError([f"{shown}: {problem}" for problem in error.problems]) from None
+
+    def _read_variables(self, path: str) -> None:
+        """Have Compose parse a file of variables, if it exists. Version 2.26 has no command for that."""
+        if (self._root / path).is_file():
+            service = {"image": "none", "env_file": [escape(str((self._root / path).resolve()))]}
+            text = write_document({"services": {"values": service}})
+            named = read_file(self._root / path).decode(errors="replace")
+            variables = {name: value for name, value in self._given.items() if name in named}
+            found = self._run(path, ["-"], variables, text).document["services"]["values"].get("environment") or {}
+            self._from_files += [(name, value) for name, value in found.items() if value is not None]
+
+    def _follow(self, path: str, base: str) -> None:
+        """Read a Compose file and those that it names. Compose would download one that is not on this machine.
+
+        :param base: directory that its relative paths begin in.
+        """
+        if path in self._texts:
+            return
+        try:
+            text = decode(read_file(self._root / path))
+            document = read_document(text)
+        except OSError as error:
+            what = f"cannot be read ({error.strerror}); allowed: a Compose file on this machine"
+            raise SettingsError([f"{path}: {what}"]) from None
+        except SettingsError as error:
+            raise SettingsError([f"{path}: {problem}" for problem in error.problems]) from None
+        self._texts[path] = text
+        for _, service in entries(document, "services"):
+            extends = service.get("extends")
+            for file in self._paths(base, extends.get("file") if isinstance(extends, Mapping) else None):
+                self._follow(file, os.path.dirname(file))
+        included = document.get("include")
+        for entry in included if isinstance(included, list) else ():
+            keys = entry if isinstance(entry, Mapping) else {"path": entry}
+            if files := self._paths(base, keys.get("path")):
+                (folder, *_) = self._paths(base, keys.get("project_directory")) or [os.path.dirname(files[0])]
+                for file in self._paths(base, keys.get("env_file")) or [os.path.join(folder, ".env")]:
+                    self._read_variables(file)
+                for file in files:
+                    self._follow(file, folder)
+
+    def _paths(self, base: str, written: Any) -> list[str]:
+        texts = [one for one in (written if isinstance(written, list) else [written]) if isinstance(one, str)]
+        return [os.path.normpath(os.path.join(base, substitute(text, self.variables))) for text in texts]
+
+    def unused(self, secret: str, document: Mapping[str, Any]) -> str:
+        """Return why the value of a secret would reach no service; empty if it does."""
+        if ((document.get("secrets") or {}).get(secret) or {}).get("file"):
+            return "has a `file` in the Compose file"
+        name = re.compile(rf"(?<![\w.-]){re.escape(secret)}(?![\w.])")
+        is_named = any(map(name.search, self._texts.values()))
+        # Through a file of variables.
+        is_passed = write_document(self._secrets[secret])[1:-1] in write_document(document)
+        return "" if is_named or is_passed else "is in none of the files"
+
+    def notes(self, reading: Reading) -> Iterator[str]:
+        if reading.unset:
+            yield f"variables without a value are empty: {', '.join(reading.unset)}"
+        stem, suffix = os.path.splitext(self.first)
+        if (override := f"{stem}.override{suffix}") not in self._texts and (self._root / override).is_file():
+            yield f"{override} is not read; add it to `files` of the stack if you need it"
+
+    def source(self, result: Translated | None = None) -> Source:
+        """Return the stack. Without a result, it only knows the values to keep out of messages."""
+        document = result.document if result else {}
+        names = [f"{self._name}_{name}" for section in document.values() for name in section]
+        # Such a value gives nothing away, and would hide names that do not come from it.
+        public = "\n".join([*self._texts.values(), *self._environment.values(), *self._texts, *names])
+        return Source(
+            self._name,
+            {"compose.json": write_document(escape(document))},
+            result.attached if result else {},
+            secrets=self._secrets,
+            written=self._texts,
+            hidden={value: name for name, value in self._from_files if value not in public},
+            faults=tuple(result.faults) if result else (),
+        )
+
+
+def _external_secrets(document: Mapping[str, Any]) -> Iterator[str]:
+    return (name for name, entry in entries(document, "secrets") if entry.get("external"))
+
+
+def _read_local(root: Path, folder: str, written: str) -> Local:
+    """Read a file, or the files below a directory unless they are too many for configs."""
+    path = os.path.normpath(os.path.join(folder, written))
+    top = root / path
+    if written.startswith("~"):
+        return Local(written, error="it is in a home directory")
+    try:
+        if not top.is_dir():
+            return Local(path, {"": _read_one(top)})
+        found = list(islice(_files_below(top), MOST_FILES + 1))
+        if len(found) > MOST_FILES:
+            return Local(path, is_directory=True, error=f"it has more than {MOST_FILES} files")
+        return Local(path, {str(file.relative_to(top)): _read_one(file) for file in sorted(found)}, is_directory=True)
+    except OSError as error:
+        return Local(path, is_directory=os.path.isdir(top), error=str(error.strerror))
+
+
+def _files_below(folder: Path) -> Iterator[Path]:
+    for entry in folder.iterdir():
+        yield from _files_below(entry) if entry.is_dir() else [entry]
+
+
+def _read_one(path: Path) -> LocalFile:
+    mode = path.stat().st_mode
+    # To open a pipe would wait forever.
+    if not path.is_file():
+        raise OSError(0, f"{path.name} is not a regular file")
+    return LocalFile(read_file(path), is_executable=bool(mode & 0o100))

@@ -1,0 +1,101 @@
+"""The document for Swarm while it is translated from Compose's reading, with all that the user must be told."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from metalswarm.compose.source import Fault
+from metalswarm.settings.problems import Path
+
+__all__ = ["MOST_FILES", "Local", "LocalFile", "Service", "Translated"]
+
+MOST_FILES = 50
+"""Number of files in a directory that becomes configs."""
+
+
+@dataclass(frozen=True)
+class LocalFile:
+    """A file on this machine."""
+
+    content: bytes = field(repr=False)
+    is_executable: bool = False
+
+
+@dataclass(frozen=True)
+class Local:
+    """A file or directory on this machine that a Compose file names.
+
+    :ivar path: relative to the project's folder, or absolute.
+    :ivar files: by their path below the directory; a single file has an empty one.
+    :ivar error: why it was not read.
+    """
+
+    path: str
+    files: Mapping[str, LocalFile] = field(default_factory=dict)
+    is_directory: bool = False
+    error: str = ""
+
+
+@dataclass
+class Translated:
+    """A Docker stack in translation.
+
+    :ivar read: Compose's reading.
+    :ivar local: files and directories by their path in `read`.
+    :ivar attached: content of secrets and configs, by their path in `document`.
+    :ivar ignored: keys without an equivalent that a service can run without, with the services that have them.
+    """
+
+    stack: str
+    read: Mapping[str, Any] = field(repr=False)
+    local: Mapping[str, Local] = field(repr=False)
+    document: dict[str, dict[str, Any]] = field(default_factory=dict, repr=False)
+    attached: dict[str, bytes] = field(default_factory=dict, repr=False)
+    ignored: dict[str, list[str]] = field(default_factory=dict)
+    notes: list[str] = field(default_factory=list)
+    faults: list[Fault] = field(default_factory=list, repr=False)
+
+    def refuse(self, path: Path, what: str, allowed: str, value: Any = ...) -> None:
+        self.faults.append(Fault(path, what, allowed, value))
+
+    def ignore(self, key: str, owner: str) -> None:
+        if owner not in (owners := self.ignored.setdefault(key, [])):
+            owners.append(owner)
+
+    def section(self, kind: str) -> dict[str, Any]:
+        return self.document.setdefault(kind, {})
+
+
+@dataclass(frozen=True)
+class Service:
+    """A service in translation.
+
+    :ivar read: Compose's reading of it.
+    :ivar keys: its settings for Swarm.
+    """
+
+    stack: Translated
+    name: str
+    read: Mapping[str, Any] = field(repr=False)
+    keys: dict[str, Any] = field(default_factory=dict, repr=False)
+
+    def at(self, *path: str) -> dict[str, Any]:
+        """Return a map of its settings for Swarm; a missing one is added."""
+        found = self.keys
+        for key in path:
+            found = found.setdefault(key, {})
+        return found
+
+    def add(self, key: str, entry: Any) -> None:
+        self.keys.setdefault(key, []).append(entry)
+
+    def refuse(self, key: str, what: str, allowed: str, value: Any = ...) -> None:
+        self.stack.refuse(("services", self.name, *key.split(".")), what, allowed, value)
+
+    def ignore(self, key: str) -> None:
+        self.stack.ignore(key, self.name)
+
+    def note(self, text: str) -> None:
+        self.stack.notes.append(text)

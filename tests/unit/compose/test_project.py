@@ -1,0 +1,162 @@
+"""With `compose: true`, Docker Compose reads the files, and values from `.env` stay private."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+import yaml
+from typer.testing import CliRunner
+
+from metalswarm.cli.validate import app
+from metalswarm.compose import project
+from metalswarm.compose.changes import StacksUpdate
+from metalswarm.compose.deployment import deployment_of
+from tests.unit.compose.projects import SECRET, SEED, db, prepare, refusals, services
+from tests.unit.settings.test_validate_compose_files import SETTINGS
+
+pytestmark = pytest.mark.usefixtures("compose_bin")
+
+DOTENV = {"compose.yaml": db("environment: {A: '${DB_PASS:-example}'}"), ".env": "DB_PASS=made-up-value"}
+QUOTES = {"compose.yaml": db("env_file: db.env"), "db.env": "A='made up'\n"}
+NESTED = db("environment: {A: '${DB_NAME:-${APP}}', B: '${APP:-${DB_USER}}', C: '${PROMPT:-$$user}'}")
+ALTERNATIVE = db("environment: {A: '${APP:+--verbose}'}")
+
+
+@pytest.mark.parametrize(
+    ("files", "values"),
+    [
+        (DOTENV, {"A": "made-up-value"}),
+        (QUOTES, {"A": "made up"}),
+        ({"compose.yaml": NESTED, ".env": ""}, {"A": "shop", "B": "shop", "C": "$user"}),
+        (ALTERNATIVE, {"A": "--verbose"}),
+        (
+            {"compose.yaml": db("environment: [APP, A]"), ".env": "APP=other\nA=${APP}-1"},
+            {"APP": "shop", "A": "shop-1"},
+        ),
+    ],
+    ids=["dotenv", "quotes", "nested", "alternative", "the stack wins"],
+)
+def test_variables_have_the_values_of_compose(tmp_path: Path, files, values) -> None:
+    found = prepare(tmp_path, files, compose=True, environment={"APP": "shop"})
+    assert services(found)["db"]["environment"] == values
+
+
+def test_profiles_extends_and_include_are_applied_with_their_own_paths(tmp_path: Path) -> None:
+    files = {
+        "compose.yaml": """
+include: [cache/compose.yaml]
+services:
+  web: {extends: {file: common/base.yaml, service: base}}
+  console: {image: console, profiles: [debug]}
+  mail: {image: mail, profiles: [mail]}
+""",
+        "common/base.yaml": "services: {base: {image: 'shop:1', volumes: ['./a.conf:/a.conf:ro']}}",
+        "common/a.conf": "of web",
+        "cache/compose.yaml": "services: {cache: {image: 'redis:${TAG}', volumes: ['./a.conf:/a.conf:ro']}}",
+        "cache/a.conf": "of cache",
+        "cache/.env": "TAG=made-up-tag",
+    }
+    found = prepare(tmp_path, files, compose=True, environment={"COMPOSE_PROFILES": "mail"})
+    images = {name: one["image"] for name, one in services(found).items()}
+    assert images == {"cache": "redis:made-up-tag", "mail": "mail", "web": "shop:1"}
+    assert found.sources[0].attached == {"shop/cache/a.conf": b"of cache", "shop/common/a.conf": b"of web"}
+    assert "made-up-tag" not in json.dumps(found.plan(SEED))
+
+
+def test_variables_of_the_shell_stay_out(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("DB_PASS", "of-the-shell")
+    found = prepare(tmp_path, db("environment: {A: '${DB_PASS:-example}', DB_PASS: null}"), compose=True)
+    assert services(found)["db"]["environment"] == {"A": "example", "DB_PASS": None}
+
+
+def test_values_of_dotenv_are_not_in_the_plan_the_preview_or_a_refusal(tmp_path: Path) -> None:
+    files = {
+        "compose.yaml": "services: {db: {image: 'postgres:$TAG', ports: ['$PORT:1'], volumes: ['$DIR:/d', 'dat:/e']}}\n"
+        "volumes: {dat: }",
+        ".env": "TAG=private-tag\nPORT=18123\nDIR=/srv/private-dir\nNAME=shop_dat",
+    }
+    before = prepare(tmp_path, files, compose=True)
+    after = prepare(tmp_path, {".env": files[".env"].replace("-tag", "-new")}, compose=True)
+    update = StacksUpdate(before.plan(SEED), after.plan(SEED), after.notes)
+    preview = "\n".join(map(str, (*update.losses(), *update.additions())))
+    assert "service shop_db stops, then starts again (image " in preview
+    assert "bind mount ${DIR}" in preview
+    assert "shop_dat" in after.plan(SEED)["shop"]["data"][0]["volumes"]
+    told = [preview, json.dumps([update.last, update.now, update.notes])]
+    for wrong in ("PORT=private-port", "TAG='private tag'", "DIR=./private-dir", 'X="private\n', "private$=1"):
+        told += refusals(tmp_path, {".env": f"{files['.env']}\n{wrong}"}, compose=True)
+    assert not [text for text in told if "private" in text or "18123" in text]
+
+
+def test_a_name_from_dotenv_is_refused_because_the_state_would_show_it(tmp_path: Path) -> None:
+    files = {"compose.yaml": db("volumes: ['dat:/d']") + "volumes: {dat: {name: $NAME}}", ".env": "NAME=private"}
+    (problem,) = refusals(tmp_path, files, compose=True)
+    assert problem.startswith(
+        "shop/compose.yaml: line 3: volumes.dat.name = ${NAME}: has a secret or a value from .env"
+    )
+
+
+def test_an_unset_variable_is_refused_without_dotenv_and_named_with_it(tmp_path: Path) -> None:
+    (problem,) = refusals(tmp_path, db("environment: {A: $ONE, B: $TWO}"), compose=True)
+    assert problem.startswith("shop/compose.yaml: no value for ONE, TWO, and there is no shop/.env")
+    assert prepare(tmp_path, {".env": "ONE=1"}, compose=True).notes == (
+        "shop: variables without a value are empty: TWO",
+    )
+
+
+def test_secrets_of_the_stack_are_variables_and_external_secrets(tmp_path: Path) -> None:
+    text = db("environment: {A: $WORD}, secrets: [key]") + "secrets: {key: {external: true}}"
+    found = prepare(tmp_path, text, compose=True, secrets={"WORD": "db", "key": "db"})
+    assert services(found)["db"]["environment"] == {"A": SECRET}
+    assert [*deployment_of(found.sources[0], found.normal["shop"], SEED).files.values()] == [SECRET.encode()]
+    assert SECRET not in json.dumps(found.plan(SEED))
+    (problem,) = refusals(tmp_path, db("user: a"), compose=True, secrets={"WORD": "db"})
+    assert "is in none of the files" in problem
+
+
+def test_the_digest_is_the_same_in_another_directory_and_follows_dotenv_and_mounted_files(tmp_path: Path) -> None:
+    files = {"compose.yaml": db("user: $A, volumes: ['${PWD}/a.conf:/a.conf']"), ".env": "A=1", "a.conf": "1"}
+    variants = ({}, {}, {".env": "A=2"}, {"a.conf": "2"})
+    first, same, *others = (
+        prepare(tmp_path / str(number), files | variant, compose=True).digests(SEED)
+        for number, variant in enumerate(variants)
+    )
+    assert first == same
+    assert first not in others
+
+
+def test_an_override_file_that_is_not_listed_is_named(tmp_path: Path) -> None:
+    files = {"compose.yaml": db("user: a"), "compose.override.yaml": db("user: b")}
+    assert "shop/compose.override.yaml is not read" in prepare(tmp_path, files, compose=True).notes[0]
+    both = prepare(tmp_path, {}, compose=True, files=[f"shop/{name}" for name in files])
+    assert (services(both)["db"]["user"], both.notes) == ("b", ())
+
+
+def test_an_included_file_must_be_on_this_machine(tmp_path: Path) -> None:
+    (problem,) = refusals(tmp_path, "include: ['oci://127.0.0.1:1/shop']", compose=True)
+    assert problem.endswith("allowed: a Compose file on this machine")
+
+
+def test_a_machine_without_compose_is_told_to_install_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(project, "find_compose", lambda: None)
+    (problem,) = refusals(tmp_path, DOTENV, compose=True)
+    assert problem.startswith("clusters.blue.stacks.shop.compose: needs Docker Compose on this machine")
+
+
+def test_validate_prints_the_document_without_secrets(tmp_path: Path) -> None:
+    (tmp_path / "stacks").mkdir()
+    for name, text in {
+        "Pulumi.prod.yaml": SETTINGS.replace("shop.yml,", "shop.yml, compose: true,"),
+        "inventory.yaml": "hosts: {n1: {address: 10.9.1.1, bmc: none}}",
+        "stacks/shop.yml": db("environment: {A: 'db://$WORD@$TAG', B: $PASSWORD}, mem_limit: 1g, build: ."),
+        "stacks/.env": "WORD='made$up'",
+    }.items():
+        (tmp_path / name).write_text(text)
+    done = CliRunner().invoke(app, [str(tmp_path / "Pulumi.prod.yaml"), "--show"])
+    assert done.exit_code == 0, done.output
+    assert "shop: Swarm ignores build (db)" in done.stderr
+    shown = yaml.safe_load(done.stdout)["services"]["db"]
+    assert shown["environment"] == {"A": "db://${WORD}@geheim", "B": "${PASSWORD}"}
+    assert shown["deploy"] == {"resources": {"limits": {"memory": "1073741824"}}}
