@@ -122,6 +122,7 @@ class DockerHostArgs(TypedDict, total=False):
 
 
 class DockerStackArgs(TypedDict, total=False):
+    compose: Input[bool | None]
     environment: Input[Mapping[str, str | int]]
     files: Required[Input[str | Sequence[str]]]
     secrets: Input[Mapping[str, str]]

@@ -63,7 +63,7 @@ def read_project(
     result = translate(name, reading.document, local, project.variables)
     source = project.source(result)
     notes = [*project.notes(reading), *result.notes]
-    return replace(source, notes=tuple(f"{name}: {note}" for note in notes))
+    return replace(source, notes=tuple(f"{name}: {note}" for note in dict.fromkeys(notes)))
 
 
 class _Project:

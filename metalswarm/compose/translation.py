@@ -232,6 +232,9 @@ def _one_shot(service: Service) -> None:
     if not ends or "mode" in deploy:
         if read.get("restart") == "no":
             service.ignore("restart")
+        elif "restart" in service.keys and not serves and "mode" not in deploy:
+            # Workers have `on-failure` too, so the file does not tell.
+            service.note(f"{service.name} must keep running. If it is meant to end, set `deploy.mode: replicated-job`")
         return
     service.at("deploy")["mode"] = "replicated-job"
     how = "runs once per deployment"

@@ -63,7 +63,7 @@ def test_a_line_of_an_env_file_has_a_warning_only_if_compose_differs(tmp_path: P
 
 
 @pytest.mark.usefixtures("compose_bin")
-@pytest.mark.parametrize("later", ["ports: ['80:82']", "ports: ['83:82']", "ports: !reset []", "read_only: false"])
+@pytest.mark.parametrize("later", ["ports: ['80:81/udp']", "ports: ['83:82']", "ports: !reset []", "read_only: false"])
 def test_merged_files_have_a_warning_only_if_compose_differs(tmp_path: Path, later: str) -> None:
     files = {"compose.yaml": db("ports: ['80:81'], read_only: true"), "b.yaml": db(later)}
     paths = [f"shop/{name}" for name in files]

@@ -113,6 +113,11 @@ def test_a_job_is_retried_while_the_services_that_it_needs_start(tmp_path: Path)
     assert "deploy" not in found["db"]
 
 
+def test_a_service_that_may_be_a_worker_or_a_job_is_named(tmp_path: Path) -> None:
+    (note,) = prepare(tmp_path, db("restart: on-failure"), compose=True).notes
+    assert note == "shop: db must keep running. If it is meant to end, set `deploy.mode: replicated-job`"
+
+
 def test_a_relative_file_is_a_config(tmp_path: Path) -> None:
     found = prepare(tmp_path, RELATIVE, compose=True)
     deployment = deployment_of(found.sources[0], found.normal["shop"], SEED)
