@@ -39,7 +39,7 @@ _COMPOSE_FORMS = re.compile(
     r"(ports\.\d+|networks\.\S+|(secrets|configs)\.\S+|volumes\.\d+\S*) Additional property (host_ip|name|app_protocol"
     r"|enable_ipv6|gateway|ip_range|priority|content|environment|create_host_path|selinux) is"
     r"|environment\.\S+ must be a string|cpus must be a string|unsupported Compose file version: 2"
-    r"|contains whitespaces|version must be a string"
+    r"|variable 'export |version must be a string"
 )
 
 
@@ -176,7 +176,7 @@ def _explain(source: Source, errors: str) -> str:
     if source.place:
         return f"{source.place}: {text}"
     files = source.written or source.files
-    text, advice = (source.masked(text), "") if source.written else (text, _advice(source, text))
+    text, advice = (source.masked(text), "") if source.written else (text, _advice(source, errors))
     for path, content in reversed([*files.items()]):
         if line := find_line(read_document(content), text):
             return f"{path}: line {line}: {text}{advice}"

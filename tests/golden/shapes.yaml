@@ -61,6 +61,7 @@ a database that listens on one address:
     services:
       db: {image: "postgres:16", ports: ["127.0.0.1:5432:5432"], tmpfs: [/tmp], shm_size: 1g}
   notes:
+    - "a: warning: Docker Compose reads this differently: shm_size, tmpfs have no effect; a loopback port is open on each host. Set `compose: true` in the stack for Compose's reading, which changes running services, or `compose: false` to keep this one"
     - "a: Swarm ignores shm_size (db) and tmpfs (db)"
     - "a: port 5432 of db is open on all addresses of each host, not only on 127.0.0.1"
 
@@ -175,7 +176,7 @@ a file for docker compose with its own network:
       app: {build: ./app, image: "shop/app:1", networks: [internal], container_name: app}
     networks: {internal: {driver: bridge}}
   refused:
-    - "a.yml: line 3: networks.internal.driver = bridge: is a driver for networks of one host, and Swarm refuses its services; allowed: overlay, or no driver"
+    - "a.yml: line 3: networks.internal.driver = bridge: is a driver for networks of one host, and Swarm refuses its services; allowed: overlay, or no driver, or `compose: true` in the stack"
 
 a file for docker compose that builds:
   file: |
@@ -186,7 +187,7 @@ a file for docker compose that builds:
           - .:/app
   refused:
     - "a.yml: line 2: services.app.image: is missing, and Swarm builds none; allowed: the name of an image that you have built and pushed, or given to the hosts: metalswarm image push"
-    - "a.yml: line 4: services.app.volumes = .: exists only on this machine; allowed: `configs` or `secrets` for files, a volume for data, or an absolute path on the hosts"
+    - "a.yml: line 4: services.app.volumes = .: exists only on this machine; allowed: `configs` or `secrets` for files, a volume for data, or an absolute path on the hosts; `compose: true` in the stack makes a config of a file"
 
 a database with its first contents:
   file: |
@@ -198,7 +199,7 @@ a database with its first contents:
           - ./init.sql:/docker-entrypoint-initdb.d/init.sql:ro
     volumes: {data: }
   refused:
-    - "a.yml: line 4: services.db.volumes = ./init.sql: exists only on this machine; allowed: `configs` or `secrets` for files, a volume for data, or an absolute path on the hosts"
+    - "a.yml: line 4: services.db.volumes = ./init.sql: exists only on this machine; allowed: `configs` or `secrets` for files, a volume for data, or an absolute path on the hosts; `compose: true` in the stack makes a config of a file"
 
 metrics on the port of Consul:
   file: |

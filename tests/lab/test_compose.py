@@ -55,7 +55,7 @@ services:
     networks: [back]
   migrate:
     extends: {file: base.yaml, service: base}
-    command: /bin/busybox sh -c '/bin/busybox wget -T 5 -qO- shop-db:5432 && echo done >>/log/runs'
+    command: /bin/busybox sh -c '/bin/busybox nslookup -type=a shop-db. && echo done >>/log/runs'
     depends_on: [db]
     volumes: ["log:/log"]
     networks: [back]
@@ -142,7 +142,9 @@ def test_services_get_what_compose_would_give_them(stack: LabStack) -> None:
     assert in_web("env /scripts/hello.sh") == "hello"
     assert in_web("grep outside /etc/hosts")[0].isdigit()
     for name in ("db", "shop-db", "store", "database"):
-        assert in_web(f"wget -T 20 -qO- {name}:5432") == "metalswarm"
+        # The static busybox looks up names only with this command.
+        address = in_web(f"nslookup -type=a {name}.").split()[-1]
+        assert in_web(f"wget -qO- {address}:5432") == "metalswarm"
     assert stack.ssh("n1", f"curl --silent --fail {stack.address(host)}:{PORT}/page.html") == "costs $5"
     assert stack.ssh(running(stack, "probe")[0], "curl --silent --fail 127.0.0.1:8089") == "metalswarm"
     assert {one["Name"]: one["Driver"] for one in stack.docker("/networks")}["shop_back"] == "overlay"

@@ -173,7 +173,8 @@ REFUSED = {
     "a file of this machine": (
         ["services:\n  web:\n    image: nginx\n    volumes: ['./nginx.conf:/etc/nginx/nginx.conf:ro']"],
         "a.yml: line 4: services.web.volumes = ./nginx.conf: exists only on this machine; allowed: `configs` or "
-        "`secrets` for files, a volume for data, or an absolute path on the hosts",
+        "`secrets` for files, a volume for data, or an absolute path on the hosts; "
+        "`compose: true` in the stack makes a config of a file",
     ),
     "a network that two stacks create": (
         ["networks: {web: {name: public}}\n" + WEB % "networks: [web]"] * 2,
@@ -191,7 +192,7 @@ REFUSED = {
     "a network of one host": (
         ["networks: {default: {driver: bridge}}\n" + WEB % "init: true"],
         "a.yml: line 1: networks.default.driver = bridge: is a driver for networks of one host, and Swarm refuses its "
-        "services; allowed: overlay, or no driver",
+        "services; allowed: overlay, or no driver, or `compose: true` in the stack",
     ),
     "subnets of two stacks that overlap": (
         [MANY % "172.31.8.0/24", MANY % "172.31.0.0/16"],

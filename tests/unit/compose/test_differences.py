@@ -80,6 +80,7 @@ def test_merged_files_have_a_warning_only_if_compose_differs(tmp_path: Path, lat
         (KEYS, "accepts pids_limit, platform, profiles, pull_policy"),
         (RELATIVE, "makes a config of a file"),
         ({"compose.yaml": db("user: $A"), ".env": "A=1"}, "which reads it from .env"),
+        ({"compose.yaml": db("env_file: a.env"), "a.env": "export A=1"}, "whitespaces"),
         (db("mem_limit: 1g"), "mem_limit"),
         (db("user: a") + "  web: {extends: db}", "extends"),
         ({"compose.yaml": "include: [b.yaml]\n" + db("user: a"), "b.yaml": "services: {b: {image: b}}"}, "include"),

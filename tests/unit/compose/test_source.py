@@ -37,12 +37,15 @@ WRONG = {
         "services: {web: {image: 'nginx:$KNOWN-alpine'}}",
         [
             "stack.yml: line 1: has $KNOWN-..., and Docker takes the text after it for a default or a message; "
-            "allowed: ${KNOWN}-..."
+            "allowed: ${KNOWN}-..., or `compose: true` in the stack"
         ],
     ),
     "a limit for one host": (
         "services:\n  web:\n    image: nginx\n    mem_limit: 1g\n",
-        [f"{FILE}: line 4: service web has mem_limit, which only `docker compose` takes; allowed: deploy.resources"],
+        [
+            f"{FILE}: line 4: service web has mem_limit, which only `docker compose` takes; allowed: deploy.resources, "
+            "or `compose: true` in the stack"
+        ],
     ),
     "a missing file": (
         "services: {web: {image: nginx}}\nsecrets: {key: {file: keys/key.txt}}\n",

@@ -78,7 +78,7 @@ def test_keys_that_only_compose_has_are_translated_or_named(tmp_path: Path) -> N
         ("extra_hosts: ['six:::1', 'four:192.0.2.1']", {"extra_hosts": ["four:192.0.2.1", "six:::1"]}),
         ("ulimits: {core: {soft: 0, hard: 1}}", {"ulimits": {"core": {"soft": 0, "hard": 1}}}),
         ("network_mode: host, ports: ['80:80'], hostname: a", {"networks": {"host": None}, "ports": None}),
-        ("network_mode: bridge, container_name: a", {"networks": {"default": {"aliases": ["a"]}}}),
+        ("network_mode: bridge, container_name: ab", {"networks": {"default": {"aliases": ["ab"]}}}),
         (
             "ports: ['0.0.0.0:80:81', '[::]:80:81', '[::1]:82:82']",
             {"ports": [{"mode": "ingress", "target": 81, "published": 80, "protocol": "tcp"}]},
