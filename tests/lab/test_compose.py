@@ -52,6 +52,7 @@ services:
     ulimits: {core: 0}
     ports: ["127.0.0.1:5432:5432"]
     volumes: ["/srv:/data"]
+    deploy: {endpoint_mode: dnsrr}  # some kernels have no IPVS
     networks: [back]
   migrate:
     extends: {file: base.yaml, service: base}
@@ -66,7 +67,7 @@ services:
     links: ["db:database"]
     extra_hosts: ["outside:host-gateway"]
     environment: {PASSWORD: "${PASSWORD:-example}", FORMAT: "{{.Name}} $$1"}
-    ports: ["${PORT}:8088"]
+    ports: [{target: 8088, published: "${PORT}", mode: host}]
     volumes: ["./page.html:/www/page.html", "./scripts:/scripts:ro", "log:/log"]
     secrets: [password]
     configs: [motto]
