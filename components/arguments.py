@@ -20,6 +20,7 @@ __all__ = [
     "HostNetworkArgs",
     "HostSettingsArgs",
     "IdentityArgs",
+    "LinkArgs",
     "ManagerArgs",
     "NicArgs",
     "PoolArgs",
@@ -158,8 +159,10 @@ class HostArgs(TypedDict, total=False):
 
 class HostNetworkArgs(TypedDict, total=False):
     bond: Input[Literal["lacp", "active-backup"] | None]
+    links: Input[Mapping[str, LinkArgs]]
     mtu: Input[int]
     nics: Input[NicArgs | None]
+    routes: Input[Sequence[str]]
     vlans: Input[Mapping[str, VlanArgs]]
 
 
@@ -173,6 +176,16 @@ class IdentityArgs(TypedDict, total=False):
     gossip: Input[int]
     join: Input[int]
     swarm: Input[int]
+
+
+class LinkArgs(TypedDict, total=False):
+    addresses: Input[Mapping[str, Any]]
+    bond: Input[Literal["lacp", "active-backup"] | None]
+    gateway: Input[Any | None]
+    mtu: Input[int]
+    nics: Input[NicArgs | None]
+    subnet: Input[str | None]
+    vlans: Input[Mapping[str, VlanArgs]]
 
 
 class ManagerArgs(TypedDict, total=False):
@@ -285,6 +298,8 @@ class SwarmClusterArgs(TypedDict, total=False):
 
 
 class VlanArgs(TypedDict, total=False):
+    addresses: Input[Mapping[str, Any]]
+    gateway: Input[Any | None]
     id: Required[Input[int]]
     mtu: Input[int | None]
     subnet: Required[Input[str]]

@@ -19,7 +19,7 @@ from metalswarm.project.new_project import complete_project, new_project
 from metalswarm.project.pulumi_cli import find_project
 from metalswarm.settings.credentials import secret_names, setup_commands
 from metalswarm.settings.fields import is_name
-from metalswarm.settings.initial import first_fleet
+from metalswarm.settings.initial import Fitness, first_fleet
 from metalswarm.settings.inventory import read_inventory
 from metalswarm.settings.load import load_fleet
 from metalswarm.settings.problems import Problems
@@ -54,8 +54,8 @@ def init(
         typer.Option(
             "--from",
             metavar="FILE",
-            help="List of servers: CSV or workbook, instackenv.json, or from Ansible, MAAS, NetBox, k0sctl. "
-            "For a configured stack, it adds the new ones to the inventory.",
+            help="List of servers: CSV or workbook, instackenv.json, or from Ansible, MAAS, NetBox, k0sctl, "
+            "Tinkerbell. For a configured stack, it adds the new ones to the inventory.",
         ),
     ] = None,
     column: Annotated[
@@ -126,16 +126,17 @@ def init(
     described: list[str] = []
     logins: set[str] = set()
     if not inventory:
-        content, logins, described = server_list.first_inventory(source or entries or [], user or "root", how)
+        given = source or entries or []
+        content, logins, described, fitness = server_list.first_inventory(given, user or "root", how)
         texts[new_inventory] = settings_text("inventory", content, new_inventory, head, notes=_INVENTORY_NOTES)
         with TemporaryDirectory(prefix="metalswarm-") as folder:
             # Errors name the file, so it has the name of the argument.
             name = source.name if source else "HOST"
             Path(folder, name).write_text(texts[new_inventory], encoding="utf-8")
-            document, fleet = _settings([name], Path(folder), stack, cluster)
+            document, fleet = _settings([name], Path(folder), stack, cluster, fitness)
         document["inventory"] = [str(new_inventory.relative_to(root))]
     else:
-        document, fleet = _settings([os.path.relpath(file, root) for file in inventory or []], root, stack, cluster)
+        document, fleet = _settings([os.path.relpath(file, root) for file in inventory or []], root, stack, cluster, {})
     texts[stack_file] = settings_text("stack", document, stack_file, head, notes=_STACK_NOTES)
     existed = stack_file.exists()
     before = stack_file.read_text(encoding="utf-8") if existed else ""
@@ -154,7 +155,9 @@ def init(
     typer.echo(said.replace("pulumi stack init", "pulumi stack select --create") if existed else said)
 
 
-def _settings(inventory: list[str], root: Path, stack: str, cluster: str) -> tuple[dict[str, Any], Fleet]:
+def _settings(
+    inventory: list[str], root: Path, stack: str, cluster: str, fitness: dict[str, Fitness]
+) -> tuple[dict[str, Any], Fleet]:
     """Return the fleet document and its resolved form.
 
     :raises SettingsError: an inventory, or the name of the cluster, is invalid.
@@ -168,7 +171,7 @@ def _settings(inventory: list[str], root: Path, stack: str, cluster: str) -> tup
     problems.raise_if_any()
     if not hosts:
         raise InputError([f"--inventory = {', '.join(inventory)}: contains no hosts; allowed: a file with hosts"])
-    document = first_fleet(inventory, hosts, cluster)
+    document = first_fleet(inventory, hosts, cluster, fitness)
     return document, load_fleet(document, root=root, owner=f"metalswarm/{stack}")
 
 

@@ -12,6 +12,7 @@ from metalswarm.compose.constraints import Constraint, facts_of
 from metalswarm.compose.conversion_checks import check_conversion
 from metalswarm.compose.definition_checks import check_files, check_objects, check_service
 from metalswarm.compose.objects import object_name
+from metalswarm.compose.overlay_size import check_overlay_sizes
 from metalswarm.compose.source import Source
 from metalswarm.settings.checks import ports_in_use
 from metalswarm.settings.networks import overlays, parse_address
@@ -59,7 +60,7 @@ def check_stacks(
     _check_makers(stacks)
     _check_subnets(stacks, hosts, overlays(spec.swarm, {})["ingress"])
     _check_addresses(stacks, services)
-    return notes
+    return notes + check_overlay_sizes(stacks, services, hosts, spec.swarm)
 
 
 def _awaited_label(service: CheckedService) -> str:

@@ -17,8 +17,19 @@ from metalswarm.context import Context
 from metalswarm.errors import SILENT, HostError, HostFault, PlanRefused
 from metalswarm.host.facts import observe_facts
 from metalswarm.host.firewall import was_ready
-from metalswarm.host.hardware import Nic, is_nic
-from metalswarm.host.network_plan import Target, choose_cards, is_same, network_document, objection, targets
+from metalswarm.host.network_plan import (
+    Target,
+    choose_cards,
+    configured_cards,
+    further_addresses,
+    is_same,
+    kept_cards,
+    link_cards,
+    network_document,
+    objection,
+    targets,
+)
+from metalswarm.host.uplink import answering, lost_uplink, refuse_removal
 from metalswarm.settings.access import Access
 from metalswarm.settings.layout import BOND, NetworkSpec
 from metalswarm.ssh.session import Ssh
@@ -40,10 +51,14 @@ _USUAL_MTU = 1500
 
 @dataclass(frozen=True)
 class NetworkChange:
-    """The netplan documents of a host before and after a change."""
+    """The netplan documents of a host before and after a change.
+
+    :ivar cards: names of the cards of `links` in either document.
+    """
 
     old: Mapping[str, Any]
     new: Mapping[str, Any]
+    cards: tuple[str, ...] = ()
 
     @property
     def links(self) -> list[str]:
@@ -59,10 +74,10 @@ def plan_network(ctx: Context, ssh: Ssh, wanted: NetworkSpec) -> NetworkChange |
     """
     host = ssh.access.host
     old = (yaml.safe_load(ssh.read(_FILE) or b"") or {}).get("network") or {}
-    cards = sorted((old.get("ethernets") or {}).items())
-    macs = [mac for _, card in cards if (mac := str(card.get("match", {}).get("macaddress", "")).lower())]
-    if macs and _still_fit(wanted, macs, observe_facts(ssh).nics):
-        new = network_document(wanted, macs)
+    configured, cards = configured_cards(old), observe_facts(ssh).nics
+    macs = configured.get("")
+    if kept := kept_cards(wanted, configured, cards):
+        new = network_document(wanted, kept)
         if is_same(new, old):
             return None
     else:
@@ -85,23 +100,14 @@ def plan_network(ctx: Context, ssh: Ssh, wanted: NetworkSpec) -> NetworkChange |
             next_step="correct `network` of its pool in the stack file. To move a swarm to another network, add the "
             "new VLAN, then change `swarm.interface`, then remove the old VLAN, each in an update of its own",
         )
-    return NetworkChange(old, new)
-
-
-def _still_fit(wanted: NetworkSpec, macs: list[str], cards: tuple[Nic, ...]) -> bool:
-    """Return True if the configured cards can stay. One without a link has no speed to compare."""
-    if wanted.nics is None:
-        return len(macs) == 1
-    nics = wanted.nics
-    fit = [
-        card for card in cards if card.mac in macs and is_nic(nics if card.speed else replace(nics, speed=None), card)
-    ]
-    return len(fit) == len(macs) and nics.count.fits(len(macs))
+    refuse_removal(ssh, old, new)
+    further = link_cards(old) | link_cards(new)
+    return NetworkChange(old, new, tuple(card.name for card in cards if card.mac in further))
 
 
 def _await_cards(ctx: Context, ssh: Ssh, wanted: NetworkSpec, first: str) -> list[str]:
     """Choose the cards. An unused one tells its speed only after it is switched on."""
-    if wanted.nics and wanted.nics.speed:
+    if any(nics and nics.speed for nics in (wanted.nics, *(link.nics for link in wanted.links))):
         ssh.script('for card in /sys/class/net/*; do [ ! -e "$card/device" ] || ip link set "${card##*/}" up; done')
 
     def probe() -> list[str] | Pending:
@@ -118,7 +124,7 @@ def _await_cards(ctx: Context, ssh: Ssh, wanted: NetworkSpec, first: str) -> lis
         fail=lambda _, seen: PlanRefused(
             "its network is not changed, because its cards do not match",
             seen=seen,
-            next_step="correct `network.nics` of its pool in the stack file, or its cables",
+            next_step="correct `nics` in `network` of its pool in the stack file, or its cables",
         ),
         interval=2,
         host=ssh.access.host,
@@ -126,7 +132,7 @@ def _await_cards(ctx: Context, ssh: Ssh, wanted: NetworkSpec, first: str) -> lis
 
 
 def change_network(ctx: Context, access: Access, change: NetworkChange) -> None:
-    """Apply a configuration, and keep it if a new SSH connection and full-size packets to a peer work with it.
+    """Apply a configuration, and keep it if SSH, full-size packets to a peer, the gateway and DNS work with it.
 
     :raises HostError: it was not confirmed, and the host has its old configuration again.
     """
@@ -134,14 +140,15 @@ def change_network(ctx: Context, access: Access, change: NetworkChange) -> None:
     _await_no_trial(ctx, access)
     peers = _find_peers(ctx, host)
     ssh = ctx.ssh.connect(access, deadline=ctx.run.deadline(limits.ssh))
-    routed = _routed(ctx, ssh, peers)
+    routed, uplink = _routed(ctx, ssh, peers), answering(ssh, change.old)
     ssh.write(_TRIAL, files(__package__).joinpath("network_trial.sh").read_text(), mode=0o600)
     ctx.run.progress(f"{host}: changing its network; it rolls back after {limits.network:.0f} s unless confirmed")
     ctx.run.record(Action(Verb.CHANGE_NETWORK, host))
     deadline = ctx.run.deadline(limits.network)
     document = json.dumps({"network": change.new}, indent=2)
-    ssh.run(["sh", _TRIAL, "try", f"{limits.network:.0f}", " ".join(change.links)], stdin=document)
-    lost = ""
+    renewed = (" ".join(change.links), " ".join(change.cards))
+    ssh.run(["sh", _TRIAL, "try", f"{limits.network:.0f}", *renewed], stdin=document)
+    lost, wanted = "", further_addresses(change.new)
     tested: list[Target] = []
 
     def confirm() -> bool | Pending:
@@ -149,8 +156,12 @@ def change_network(ctx: Context, access: Access, change: NetworkChange) -> None:
         fresh, state = _look(ctx, access)
         if fresh is None or state != "applied":
             return False if state == "none" else Pending(lost or state)
-        tested = targets(_addresses(fresh), peers, routed)
-        if lost := next((why for target in tested if (why := _ping(fresh, target))), ""):
+        own = _addresses(fresh)
+        tested = targets(own, peers, routed)
+        # An interface gets its address only when it has a link.
+        down = (f"the {name} has no link" for address, name in wanted.items() if address not in own)
+        silent = (why for target in tested if (why := _ping(fresh, target)))
+        if lost := next(down, "") or next(silent, "") or lost_uplink(fresh, uplink, change.new):
             return Pending(lost)
         return fresh.run(["sh", _TRIAL, "keep"], check=False).rc == 0
 
@@ -160,7 +171,8 @@ def change_network(ctx: Context, access: Access, change: NetworkChange) -> None:
             fault=HostFault.NOT_READY,
             host=host,
             seen=lost or f"no new SSH connection within {limits.network:.0f} s: {seen}",
-            next_step="correct or revert `network` of its pool in the stack file; or configure the switch for it",
+            next_step="correct or revert `network` of its pool, `boot.gateway` or `boot.dns` in the stack file; "
+            "or configure the switch for it",
         )
 
     try:
@@ -206,11 +218,11 @@ def _links(ssh: Ssh) -> list[dict[str, Any]]:
 
 
 def _addresses(ssh: Ssh) -> dict[str, int]:
-    """Return the MTU at each IPv4 address of the host's cards, bonds and VLANs."""
+    """Return the MTU at each IPv4 address of the host's cards, bonds and VLANs. A container's cards are veths."""
     return {
         f"{entry['local']}/{entry['prefixlen']}": link["mtu"]
         for link in _links(ssh)
-        if link.get("linkinfo", {}).get("info_kind", "bond") in ("bond", "vlan")
+        if link.get("linkinfo", {}).get("info_kind", "bond") in ("bond", "veth", "vlan")
         for entry in link.get("addr_info", ())
         if entry["family"] == "inet" and entry["scope"] == "global"
     }
@@ -252,10 +264,10 @@ def _routed(ctx: Context, ssh: Ssh, peers: Collection[str]) -> Target | None:
 
 
 def _has_networks(addresses: Mapping[str, int], wanted: NetworkSpec | None) -> bool:
-    """Return True if a peer has all VLANs and the MTU of a configuration."""
+    """Return True if a peer has all VLANs, all links and the MTU of a configuration."""
     has = {ip_interface(address).network: mtu for address, mtu in addresses.items()}
-    vlans = wanted.vlans if wanted else ()
-    return all(has.get(ip_interface(vlan.address).network, 0) >= vlan.mtu for vlan in vlans) and (
+    further = wanted.further if wanted else ()
+    return all(has.get(ip_interface(each.address).network, 0) >= each.mtu for each in further) and (
         wanted is None or max(has.values(), default=0) >= wanted.mtu
     )
 

@@ -2,39 +2,96 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from ipaddress import ip_address, ip_interface
+from ipaddress import ip_address, ip_interface, ip_network
 from typing import Any
 
 from metalswarm.host.hardware import Nic, is_nic
-from metalswarm.settings.layout import BOND, Bond, NetworkSpec
+from metalswarm.settings.layout import BOND, Bond, LinkSpec, NetworkSpec, VlanSpec
+from metalswarm.settings.requirements import NicSpec
 
-__all__ = ["Target", "choose_cards", "is_same", "network_document", "objection", "targets"]
+__all__ = [
+    "Target",
+    "choose_cards",
+    "configured_cards",
+    "further_addresses",
+    "is_same",
+    "kept_cards",
+    "link_cards",
+    "network_document",
+    "objection",
+    "sections",
+    "targets",
+]
 
 _MODES = {
     Bond.LACP: {"mode": "802.3ad", "lacp-rate": "fast", "transmit-hash-policy": "layer3+4"},
     Bond.ACTIVE_BACKUP: {"mode": "active-backup"},
 }
+# The id of a card of `links`, with the name of its link.
+_OF_LINK = re.compile(r"lan-(.+)-\d+")
+_ANYWHERE = "0.0.0.0/0"
 
 
 def choose_cards(spec: NetworkSpec, cards: Sequence[Nic], first: str) -> list[str]:
-    """Return the MACs of the cards to use.
+    """Return the MACs of the cards to use: those with the inventory's address, then those of each link.
 
     :param first: MAC of the card that has the host's address. It must be one of them, and the bond gets its MAC.
     :raises ValueError: the cards do not match exactly.
     """
-    if spec.nics is None:
-        return [first]
-    found = [card.mac for card in cards if is_nic(spec.nics, card)]
     present = ", ".join(f"{card} ({card.mac})" for card in cards)
-    if not spec.nics.count.fits(len(found)):
-        raise ValueError(
-            f"{len(found)} cards fit `network.nics`, and {spec.nics.count.spell()} must. Present: {present}"
-        )
+
+    def choose(key: str, nics: NicSpec, taken: Sequence[str]) -> list[str]:
+        found = sorted(card.mac for card in cards if is_nic(nics, card) and card.mac not in taken)
+        if not nics.count.fits(len(found)):
+            fit = f"{len(found)} {'remaining ' if taken else ''}cards fit `{key}`"
+            raise ValueError(f"{fit}, and {nics.count.spell()} must. Present: {present}")
+        return found
+
+    found = choose("network.nics", spec.nics, ()) if spec.nics else [first]
     if first not in found:
         raise ValueError(f"`network.nics` leaves out {first}, which has the host's address. Present: {present}")
-    return [first, *sorted(set(found) - {first})]
+    macs = [first, *(mac for mac in found if mac != first)]
+    for link in spec.links:
+        macs += choose(f"network.links.{link.name}.nics", link.nics, macs)
+    return macs
+
+
+def configured_cards(document: Mapping[str, Any]) -> dict[str, list[str]]:
+    """Return the MACs in a document by link. The link with the inventory's address has an empty name."""
+    found: dict[str, list[str]] = {}
+    for name, card in sorted((document.get("ethernets") or {}).items()):
+        if mac := str(card.get("match", {}).get("macaddress", "")).lower():
+            found.setdefault(link[1] if (link := _OF_LINK.fullmatch(name)) else "", []).append(mac)
+    return found
+
+
+def link_cards(document: Mapping[str, Any]) -> set[str]:
+    """Return the MACs of the cards of `links` in a document."""
+    return {mac for name, macs in configured_cards(document).items() if name for mac in macs}
+
+
+def kept_cards(spec: NetworkSpec, configured: Mapping[str, Sequence[str]], cards: Sequence[Nic]) -> list[str]:
+    """Return what :func:`choose_cards` does if all configured cards can stay; otherwise nothing.
+
+    :param configured: result of :func:`configured_cards`.
+    """
+    wanted = {"": spec.nics, **{link.name: link.nics for link in spec.links}}
+    if all(_still_fit(nics, configured.get(name, ()), cards) for name, nics in wanted.items()):
+        return [mac for name in wanted for mac in configured[name]]
+    return []
+
+
+def _still_fit(nics: NicSpec | None, macs: Sequence[str], cards: Sequence[Nic]) -> bool:
+    if nics is None:
+        return len(macs) == 1
+    # A card without a link has no speed to compare.
+    fit = [
+        card for card in cards if card.mac in macs and is_nic(nics if card.speed else replace(nics, speed=None), card)
+    ]
+    return len(fit) == len(macs) and nics.count.fits(len(macs))
 
 
 def network_document(spec: NetworkSpec, macs: Sequence[str]) -> dict[str, Any]:
@@ -42,25 +99,64 @@ def network_document(spec: NetworkSpec, macs: Sequence[str]) -> dict[str, Any]:
 
     :param macs: result of :func:`choose_cards`.
     """
-    # A DHCP server knows the machine by its MAC; systemd would send another identifier.
-    own: dict[str, Any] = {"addresses": [spec.address]} if spec.address else {"dhcp4": True, "dhcp-identifier": "mac"}
-    own |= {"routes": [{"to": "0.0.0.0/0", "via": spec.gateway}]} if spec.gateway else {}
-    own |= {"nameservers": {"addresses": list(spec.dns)}} if spec.dns else {}
-    # A boot must not wait for a member of a bond.
-    each = {"optional": True} if spec.bond else own
-    cards = {f"lan{at}": {"match": {"macaddress": mac}, "mtu": spec.mtu, **each} for at, mac in enumerate(macs)}
-    document: dict[str, Any] = {"version": 2, "ethernets": cards}
-    if spec.bond:
-        parameters = {**_MODES[spec.bond], "mii-monitor-interval": 100}
-        bond = {"interfaces": list(cards), "macaddress": macs[0], "mtu": spec.mtu, "parameters": parameters}
-        document["bonds"] = {BOND: bond | own}
-    if spec.vlans:
-        link = BOND if spec.bond else "lan0"
-        document["vlans"] = {
-            vlan.name: {"id": vlan.id, "link": link, "mtu": vlan.mtu, "addresses": [vlan.address]}
-            for vlan in spec.vlans
-        }
+    document: dict[str, Any] = {"version": 2, "ethernets": {}}
+
+    def add(link: NetworkSpec | LinkSpec, bond: str, card: str, own: Sequence[str]) -> None:
+        addressing = _addressing(spec, link)
+        # A boot must not wait for a member of a bond.
+        each = {"optional": True} if link.bond else addressing
+        cards = {f"{card}{at}": {"match": {"macaddress": mac}, "mtu": link.mtu, **each} for at, mac in enumerate(own)}
+        document["ethernets"] |= cards
+        if link.bond:
+            parameters = {**_MODES[link.bond], "mii-monitor-interval": 100}
+            made = {"interfaces": list(cards), "macaddress": own[0], "mtu": link.mtu, "parameters": parameters}
+            document.setdefault("bonds", {})[bond] = made | addressing
+        for vlan in link.vlans:
+            made = {"id": vlan.id, "link": bond if link.bond else f"{card}0", "mtu": vlan.mtu}
+            document.setdefault("vlans", {})[vlan.name] = made | _addressing(spec, vlan)
+
+    counts = [link.nics.count.exactly or 0 for link in spec.links]
+    start = len(macs) - sum(counts)
+    add(spec, BOND, "lan", macs[:start])
+    for link, count in zip(spec.links, counts, strict=True):
+        add(link, link.name, f"lan-{link.name}-", macs[start : start + count])
+        start += count
     return document
+
+
+def _addressing(spec: NetworkSpec, part: NetworkSpec | LinkSpec | VlanSpec) -> dict[str, Any]:
+    """Return the address, routes and DNS servers of one interface."""
+    own: dict[str, Any] = {"addresses": [part.address]} if part.address else {}
+    if part is spec and not spec.address:
+        # A DHCP server knows the machine by its MAC; systemd would send another identifier.
+        own = {"dhcp4": True, "dhcp-identifier": "mac"}
+    routes = (_ANYWHERE,) if part.gateway == spec.default_gateway else spec.routes
+    own |= {"routes": [{"to": to, "via": part.gateway} for to in routes]} if part.gateway and routes else {}
+    dns = [server for server in spec.dns if _way_to(spec, server) is part]
+    return own | ({"nameservers": {"addresses": dns}} if dns else {})
+
+
+def _way_to(spec: NetworkSpec, server: str) -> NetworkSpec | LinkSpec | VlanSpec:
+    """Return the interface for a DNS server. systemd-resolved sends queries only through the one that names it."""
+    default = next((each for each in spec.further if each.gateway), None)
+    if default is None:
+        return spec
+    parts: tuple[NetworkSpec | LinkSpec | VlanSpec, ...] = (spec, *spec.further)
+    near = next((each for each in parts if ip_address(server) in ip_interface(each.address).network), None)
+    return near or (spec if any(ip_address(server) in ip_network(to) for to in spec.routes) else default)
+
+
+def sections(document: Mapping[str, Any]) -> dict[str, Mapping[str, Any]]:
+    """Return the cards, bonds and VLANs of a document by their id."""
+    return {name: one for kind in ("ethernets", "bonds", "vlans") for name, one in (document.get(kind) or {}).items()}
+
+
+def further_addresses(document: Mapping[str, Any]) -> dict[str, str]:
+    """Return the addresses of the VLANs and links in a document, each with a description such as "VLAN swarm"."""
+    names = {name: f"link {link[1]}" for name in document.get("ethernets") or () if (link := _OF_LINK.fullmatch(name))}
+    names |= {name: f"link {name}" for name in document.get("bonds") or () if name != BOND}
+    names |= {name: f"VLAN {name}" for name in document.get("vlans") or ()}
+    return {address: names[name] for name in names for address in sections(document)[name].get("addresses", ())}
 
 
 def is_same(one: Any, other: Any) -> bool:
@@ -78,20 +174,23 @@ def objection(old: Mapping[str, Any], new: Mapping[str, Any], links: Sequence[An
     :param links: output of `ip -json address`.
     :param advertised: address of the host's swarm node; empty without one.
     """
-    before, after = old.get("vlans") or {}, new.get("vlans") or {}
-    wanted = {ip_interface(address): name for name, vlan in after.items() for address in vlan["addresses"]}
-    for name, vlan in before.items():
-        has = {str(ip_interface(address).ip) for address in vlan.get("addresses", ())}
-        if advertised in has - {str(address.ip) for address in wanted}:
-            return f"its swarm node uses the address {advertised} of the VLAN {name}, which would be removed"
-    for link in (link for link in links if link["ifname"] not in before):
-        if link["ifname"] in after:
+    before, after = further_addresses(old), further_addresses(new)
+    had, has = ({*(each.get("vlans") or ()), *(each.get("bonds") or ()), BOND} for each in (old, new))
+    for address, name in before.items():
+        if advertised == address.partition("/")[0] and not any(each.startswith(f"{advertised}/") for each in after):
+            return f"its swarm node uses the address {advertised} of the {name}, which would be removed"
+    added = {ip_interface(address).network: name for address, name in after.items() if name not in before.values()}
+    taken = link_cards(new) - {mac for macs in configured_cards(old).values() for mac in macs}
+    for link in links:
+        if link["ifname"] in has - had:
             return f"it already has an interface named {link['ifname']}"
-        for entry in (entry for entry in link.get("addr_info", ()) if entry["family"] == "inet"):
-            used = ip_interface(f"{entry['local']}/{entry['prefixlen']}").network
-            for address, name in wanted.items():
-                if name not in before and used.overlaps(address.network):
-                    return f"the subnet of the VLAN {name} overlaps {used} of its interface {link['ifname']}"
+        inet = (f"{one['local']}/{one['prefixlen']}" for one in link.get("addr_info", ()) if one["family"] == "inet")
+        for address in (address for address in inet if address not in before):
+            if link.get("address") in taken:
+                return f"its card {link['ifname']} has the address {address}, which a rollback could not restore"
+            used = ip_interface(address).network
+            if name := next((name for subnet, name in added.items() if used.overlaps(subnet)), ""):
+                return f"the subnet of the {name} overlaps {used} of its interface {link['ifname']}"
     return ""
 
 

@@ -1,4 +1,4 @@
-# Trial of a network configuration: try SECONDS LINKS | keep | undo. Standard input of `try` is the new file.
+# Trial of a network configuration: try SECONDS LINKS CARDS | keep | undo. Standard input of `try` is the new file.
 # The trial is a file in /run, which hides the one in /etc. So a timer, or a reset of the host, brings back the old one.
 set -eu
 name=50-cloud-init.yaml self=/run/metalswarm-network.sh state=/run/metalswarm-network unit=metalswarm-network-undo
@@ -9,6 +9,8 @@ flock 9
 apply() { # networkd changes neither the id of a VLAN nor the mode of a bond, and keeps an MTU that no file names
     netplan generate
     for link in $(cat "$state.links"); do ip link delete "$link" 2>/dev/null || true; done
+    # It also leaves the addresses on a card that no file names any more.
+    for card in $(cat "$state.cards"); do ip address flush dev "$card" scope global || true; done
     [ "$1" = new ] || while read -r card mtu; do ip link set "$card" mtu "$mtu" || true; done <"$state.mtus"
     systemctl restart systemd-networkd.service
 }
@@ -17,6 +19,7 @@ case $1 in
 try)
     [ ! -e "$trial" ] || { echo "an earlier trial has not ended yet" >&2; exit 1; }
     echo "$3" >"$state.links"
+    echo "$4" >"$state.cards"
     for card in /sys/class/net/*; do
         [ ! -e "$card/device" ] || echo "${card##*/} $(cat "$card/mtu")"
     done >"$state.mtus"

@@ -220,5 +220,6 @@ def _rows(groups: dict[str, _Group], file: str) -> tuple[Row, ...]:
             if f"ansible_ssh_{key}" in merged:
                 merged[f"ansible_{key}"] = merged.pop(f"ansible_ssh_{key}")
         texts = flatten({"inventory_hostname": host, **merged})
-        rows.append(Row(host, {title.removesuffix(".__ansible_unsafe"): text for title, text in texts.items()}))
+        texts = {title.removesuffix(".__ansible_unsafe"): text for title, text in texts.items()}
+        rows.append(Row(host, texts, tuple(sorted(member[host]))))
     return tuple(rows)

@@ -34,6 +34,8 @@ def split_bmc(text: str) -> BmcPlace:
 
     :raises ValueError: it is an invalid URL.
     """
+    if "://" not in text and "/redfish/" in text.lower():
+        text = f"https://{text}"
     if "://" not in text:
         found = re.fullmatch(r"([^:]+|\[.+\]):(\d{1,9})", text)
         return BmcPlace(found[1], int(found[2])) if found else BmcPlace(text)

@@ -20,6 +20,7 @@ class Field(StrEnum):
     BMC = "BMC"
     BMC_TYPE = "type of the BMC"
     BMC_PORT = "port of the BMC"
+    BMC_SYSTEM = "Redfish system"
     BMC_USER = "user of the BMC"
     BMC_PASSWORD = "password of the BMC"  # noqa: S105
     MAC = "MAC addresses"
@@ -58,6 +59,7 @@ _TITLES: Mapping[Field, tuple[str, ...]] = {
     Field.BMC: (f"{_BMC}{_ADDRESS}?|(redfish|pm|power|powerparameterspower){_ADDRESS}",),
     Field.BMC_TYPE: (f"{_POWER}(type|protocol|driver)",),
     Field.BMC_PORT: (f"{_POWER}port",),
+    Field.BMC_SYSTEM: (f"{_POWER}system(id)?|powerparametersnodeid",),
     Field.BMC_USER: (f"{_POWER}(user|username|login)",),
     Field.BMC_PASSWORD: (f"{_POWER}(pass|password|pwd)",),
     Field.MAC: (
@@ -75,7 +77,7 @@ _TITLES: Mapping[Field, tuple[str, ...]] = {
 # Maps of Kubernetes and Ironic around the values.
 _AROUND = re.compile(r"^(spec|metadata|driver_info)\.")
 # A list of several makers has these columns once for each maker.
-_OF_BMC = (Field.BMC, Field.BMC_TYPE, Field.BMC_PORT, Field.BMC_USER, Field.BMC_PASSWORD)
+_OF_BMC = (Field.BMC, Field.BMC_TYPE, Field.BMC_PORT, Field.BMC_SYSTEM, Field.BMC_USER, Field.BMC_PASSWORD)
 # Other titles that count if the list has no usual one.
 _SIMILAR = {Field.ADDRESS: re.compile(r"(ip|ipv?4|ipaddr|ipaddress)$"), Field.MAC: re.compile(r"mac(addr|address)?$")}
 _OF_OTHERS = re.compile(f"{_BMC}|redfish|mgmt|manage|power|pdu|switch|gateway|gw|router|dns|virtual|vip|floating")
@@ -144,10 +146,17 @@ def _usual(field: Field, columns: Mapping[str, list[str]]) -> tuple[str, ...]:
         # A column `iDRAC` may have the licence, and one titled `IPMI` the word "yes".
         fitting = [title for title in found if any(re.search("[a-z0-9][.:-]", text.lower()) for text in columns[title])]
         found = fitting or [title for title in found if title == "bmc" or not re.fullmatch(_BMC, _plain(title))]
+    elif field is Field.SERIAL:
+        found = [title for title in found if not _counts_rows(columns[title])]
     elif field is Field.ADDRESS:
         # A column `Address` may have the street. Ansible connects to `ansible_host`, whatever it is.
         found.sort(key=lambda title: ranks[title] > 0 and not any(map(_starts_with_ip, columns[title])))
     return tuple(found if field in (*_OF_BMC, Field.MAC) else found[:1])
+
+
+def _counts_rows(texts: Collection[str]) -> bool:
+    """Return True for a column such as `S/N` with 1, 2, 3. It may have gaps, start again, or end with a remark."""
+    return 2 * sum(bool(re.fullmatch(r"#?\d{1,4}(\.0*|\))?", text)) for text in texts) >= len(texts)
 
 
 def _starts_with_ip(text: str) -> bool:

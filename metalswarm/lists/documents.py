@@ -8,13 +8,14 @@ from typing import Any
 from metalswarm.errors import InputError
 from metalswarm.lists.ansible import is_ansible, read_groups
 from metalswarm.lists.columns import Field, Named, field_of
-from metalswarm.lists.rows import Row, ServerList, flatten
+from metalswarm.lists.rows import Row, ServerList, flatten, ip_in
+from metalswarm.lists.tinkerbell import hardware_rows
 
 __all__ = ["read_document", "read_documents"]
 
 # Paths of the list, and a key of its entries or of the document that tells the program.
 _PLACES = ("nodes", "spec.hosts", "hosts", "machines", "servers", "devices", "results", "items", "")
-_METAL3 = "BareMetalHost"
+_METAL3, _TINKERBELL = "BareMetalHost", "Hardware"
 _KINDS = {
     "pm_addr": "a list of nodes for OpenStack",
     "system_id": "a list of machines from MAAS",
@@ -23,7 +24,7 @@ _KINDS = {
 
 
 def read_documents(documents: Sequence[Any], file: str, named: Named | None = None) -> ServerList:
-    """Read the documents of a YAML file: one list, or a resource of Metal3 for each server.
+    """Read the documents of a YAML file: one list, or a resource of Metal3 or Tinkerbell for each server.
 
     :raises InputError: they are neither.
     """
@@ -33,9 +34,27 @@ def read_documents(documents: Sequence[Any], file: str, named: Named | None = No
         rows = tuple(Row(f"document {at}", flatten(data)) for at, (kind, data) in numbered if kind == _METAL3)
         others = ", ".join(sorted({*kinds} - {_METAL3}))
         return ServerList("resources of Metal3", rows, notes=(f"left out: documents of kind {others}",) * bool(others))
+    if found := _tinkerbell({f"document {at}": data for at, data in enumerate(documents, 1)}):
+        return found
     if len(documents) > 1:
-        raise InputError([f"{file}: has {len(documents)} YAML documents; allowed: one, or resources of kind {_METAL3}"])
+        allowed = f"one, or resources of kind {_METAL3} or {_TINKERBELL}"
+        raise InputError([f"{file}: has {len(documents)} YAML documents; allowed: {allowed}"])
     return read_document(documents[0], file, named)
+
+
+def _tinkerbell(documents: Mapping[str, Any]) -> ServerList | None:
+    """Read resources by their place; None without a `Hardware`."""
+    resources = {place: data for place, data in documents.items() if isinstance(data, Mapping) and "apiVersion" in data}
+    if not (rows := hardware_rows(resources)):
+        return None
+    others = ", ".join(sorted({str(data.get("kind")) for data in resources.values()} - {_TINKERBELL, "Machine"}))
+    return ServerList("resources of Tinkerbell", rows, notes=(f"left out: documents of kind {others}",) * bool(others))
+
+
+def _with_hostname(row: Row) -> Row:
+    """Name a host of k0sctl after the DNS name that SSH connects to, unless it has a `hostname`."""
+    names = [text for key in ("ssh", "openSSH") for text in row.values.get(f"{key}.address", ()) if not ip_in(text)]
+    return Row(row.place, {"hostname": (names[0],), **row.values}) if names else row
 
 
 def read_document(data: Any, file: str, named: Named | None = None) -> ServerList:
@@ -51,15 +70,20 @@ def read_document(data: Any, file: str, named: Named | None = None) -> ServerLis
             [f"{file}: is an inventory of Metalswarm; allowed: a list of another program"],
             next_step=f"`metalswarm init --inventory {file}`",
         )
+    # `kubectl get` prints several resources as `items`.
+    items = data.get("items") if isinstance(data, Mapping) else None
+    listed = {f"items[{at}]": item for at, item in enumerate(items)} if isinstance(items, list) else {"document": data}
+    if resources := _tinkerbell(listed):
+        return resources
     for place in _PLACES:
         found = data
         for key in filter(None, place.split(".")):
             found = found.get(key) if isinstance(found, Mapping) else None
         if isinstance(found, list) and found and all(isinstance(entry, Mapping) for entry in found):
+            rows = [Row(f"{place}[{number}]", flatten(entry)) for number, entry in enumerate(found)]
             kind = next((kind for key, kind in _KINDS.items() if any(key in entry for entry in found)), "")
             if isinstance(data, Mapping) and str(data.get("apiVersion", "")).startswith("k0sctl"):
-                kind = "a configuration of k0sctl"
-            rows = (Row(f"{place}[{number}]", flatten(entry)) for number, entry in enumerate(found))
+                kind, rows = "a configuration of k0sctl", [_with_hostname(row) for row in rows]
             return ServerList(kind or "a list of servers", tuple(rows), notes=_other_pages(data, len(found)))
         if isinstance(found, Mapping) and (by_name := _by_name(found, named)):
             return ServerList("a map of servers", by_name)

@@ -55,9 +55,11 @@ def host_entry(server: Server, profile: str, defaults: Mapping[str, Any]) -> dic
     entry: dict[str, Any] = {"address": server.address or placeholder(server.bmc, server.name)}
     wanted = {"protocol": str(server.protocol or BmcProtocol.IPMI), "credentials": profile}
     more: dict[str, Any] = {key: value for key, value in wanted.items() if defaults.get("bmc", {}).get(key) != value}
-    usual = 623 if wanted["protocol"] == BmcProtocol.IPMI else 0 if server.plain_http else 443
+    usual = 0 if server.plain_http else 443
     more |= {key: value for key, value in (("system", server.system), ("plain_http", server.plain_http)) if value}
-    more |= {"port": server.bmc_port} if server.bmc_port not in (0, usual) else {}
+    is_usual = server.bmc_port in (0, usual if server.protocol is BmcProtocol.REDFISH else 623)
+    more |= {} if is_usual else {"port": server.bmc_port}
+    more |= {"redfish_port": server.redfish_port} if server.redfish_port not in (0, usual) else {}
     entry["bmc"] = ({"address": server.bmc, **more} if more else server.bmc) if server.bmc else "none"
     login = {"user": server.user, "port": server.ssh_port}
     ssh = {key: value for key, value in login.items() if value and defaults.get("ssh", {}).get(key) != value}

@@ -18,10 +18,12 @@ class Row:
 
     :ivar place: `line 4` or `nodes[3]`, for messages.
     :ivar values: texts by title; a list has several.
+    :ivar groups: those of Ansible that it is in, also through other groups.
     """
 
     place: str
     values: Mapping[str, tuple[str, ...]]
+    groups: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)

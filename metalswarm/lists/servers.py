@@ -11,13 +11,15 @@ from typing import Any
 
 from pydantic import TypeAdapter, ValidationError
 
-from metalswarm.lists.bmc_address import split_bmc
+from metalswarm.lists.bmc_address import BmcPlace, split_bmc
 from metalswarm.lists.columns import Field, Named, choose_titles
+from metalswarm.lists.roles import fitness_of, other_device, role_titles
 from metalswarm.lists.rows import Notes, Row, ServerList, ip_in
 from metalswarm.settings.access import BmcProtocol
 from metalswarm.settings.credentials import BmcLogin
 from metalswarm.settings.fields import Address, Endpoint, Login, Mac, Port, Serial, Text, Uuid, is_name
 from metalswarm.settings.identifiers import own_serial, own_uuid
+from metalswarm.settings.initial import Fitness
 from metalswarm.settings.problems import Problems
 
 __all__ = ["Server", "Taken", "host_name", "lacking", "take_servers"]
@@ -37,6 +39,7 @@ _SINGLE = (
     "bmc",
     "protocol",
     "bmc_port",
+    "redfish_port",
     "system",
     "plain_http",
     "login",
@@ -46,6 +49,7 @@ _SINGLE = (
     "user",
     "ssh_port",
 )
+_IPMI_PORT = 623
 _SHORTENED = re.compile(r"\d([.,]\d+)?E\+\d+")
 
 
@@ -59,6 +63,7 @@ class Server:
     :ivar bmc: address of the BMC.
     :ivar system: its Redfish ID on that BMC.
     :ivar protocol: None if the list does not tell, or the BMC has one that Metalswarm does not speak.
+    :ivar redfish_port: with the protocol `auto`, whose `bmc_port` is that of IPMI.
     """
 
     place: str
@@ -78,6 +83,8 @@ class Server:
     dns_name: str = ""
     system: str = ""
     plain_http: bool = False
+    redfish_port: int = 0
+    fitness: Fitness = Fitness.UNKNOWN
 
 
 @dataclass(frozen=True)
@@ -118,16 +125,22 @@ def take_servers(found: ServerList, file: str, named: Named | None = None) -> Ta
             "", "names no server", "a column such as `name`, `ip` or `bmc_ip`, or `--column`", value=shown, file=file
         )
     servers = [_Reader(row, titles, problems, notes, file).read() for row in _servers_only(found, titles, notes)]
+    if not servers and not problems.lines:
+        problems.add("", f"has no servers ({'; '.join(notes.lines())})", "a list with at least one", file=file)
     problems.raise_if_any()
     merged = _merge(_name(servers, notes), problems, file)
     problems.raise_if_any()
     used = {title for several in titles.values() for title in several}
+    used |= {title for row in found.rows for title in role_titles(row)}
+    for server in merged if any(server.fitness is not Fitness.DEVICE for server in merged) else ():
+        if server.fitness is Fitness.DEVICE:
+            notes.add("named like a switch, PDU or access point, so never chosen as a manager", server.name)
     unused = dict.fromkeys(title for row in found.rows for title in row.values if title not in used)
     return Taken(found.kind, tuple(merged), titles, tuple(unused), (*found.notes, *notes.lines()))
 
 
 def _servers_only(found: ServerList, titles: Mapping[Field, Sequence[str]], notes: Notes) -> Iterable[Row]:
-    """Yield the rows without sums, remarks and the workstation itself."""
+    """Yield the rows without sums, remarks, other devices and the workstation itself."""
     telling = [title for field, several in titles.items() if field is not Field.NAME for title in several]
     for row in found.rows:
         name = next((text for title in titles.get(Field.NAME, ()) for text in row.values.get(title, ())), "")
@@ -140,6 +153,8 @@ def _servers_only(found: ServerList, titles: Mapping[Field, Sequence[str]], note
             notes.add("left out, because it is this computer", row.place)
         elif not _SSH.fullmatch(connection) or "ansible_network_os" in row.values:
             notes.add("left out, because Ansible does not reach it as a Linux server by SSH", row.place)
+        elif role := other_device(row):
+            notes.add(f"left out, because {role} is no role or group of servers", name or row.place)
         else:
             status = _first(row, "status", "status.value")
             if _JUMP.search(" ".join(_first(row, f"ansible_ssh_{part}args") for part in ("", "common_", "extra_"))):
@@ -186,6 +201,7 @@ class _Reader:
             rack=self._value(Field.RACK, Text),
             user=self._value(Field.SSH_USER, Login),
             ssh_port=self._port(Field.SSH_PORT),
+            fitness=fitness_of(self._row, name),
         )
         return self._with_bmc(server)
 
@@ -279,9 +295,15 @@ class _Reader:
         except ValueError:
             self._refuse(Field.BMC, text, "is not a URL; allowed: one such as redfish://10.9.0.11:443")
             return server
-        protocol = protocol or place.protocol
-        if protocol is BmcProtocol.IPMI and (place.system or place.plain_http):
-            place = replace(place, system="", plain_http=False, dropped=(*place.dropped, "those for Redfish"))
+        # Ironic gives the system as its path.
+        place = replace(place, system=self._text(Field.BMC_SYSTEM).rstrip("/").rpartition("/")[2] or place.system)
+        is_redfish = place.system or "redfish" in self._filled(Field.BMC)[0].lower()
+        protocol = protocol or place.protocol or (BmcProtocol.REDFISH if is_redfish else None)
+        of_redfish = place.port if place.protocol is BmcProtocol.REDFISH else 0
+        if protocol is BmcProtocol.IPMI and (place.system or place.plain_http or of_redfish):
+            dropped = (*place.dropped, "those for Redfish")
+            place = replace(place, system="", plain_http=False, port=0 if of_redfish else place.port, dropped=dropped)
+        port, redfish_port = self._bmc_ports(place, protocol)
         if place.dropped:
             self._notes.add("parts of the BMC's URL that are left out", f"{self._label} ({' '.join(place.dropped)})")
         if place.plain_http:
@@ -290,12 +312,27 @@ class _Reader:
             server,
             bmc=str(self._checked(Field.BMC, ip_in(place.host) or place.host, Endpoint)),
             protocol=protocol,
-            bmc_port=self._port(Field.BMC_PORT) or (place.port and self._checked(Field.BMC, place.port, Port)) or 0,
+            bmc_port=port,
+            redfish_port=redfish_port,
             # Some programs export stars instead of a password.
             login=BmcLogin(user, password) if user and password.strip("*\u2022") else place.login,
             system=place.system,
             plain_http=place.plain_http,
         )
+
+    def _bmc_ports(self, place: BmcPlace, protocol: BmcProtocol | None) -> tuple[int, int]:
+        """Return the values for the inventory's `port` and `redfish_port`."""
+        column = self._port(Field.BMC_PORT)
+        own = int(place.port and (self._checked(Field.BMC, place.port, Port) or 0))
+        is_url = place.protocol is BmcProtocol.REDFISH
+        if protocol is BmcProtocol.REDFISH:
+            # A list of several protocols may have IPMI's port in each row.
+            return (own if is_url else 0) or (0 if column == _IPMI_PORT else column) or own, 0
+        if protocol is not BmcProtocol.AUTO:
+            return column or own, 0
+        if column and "redfish" in self._filled(Field.BMC_PORT)[0].lower():
+            return (0, own or column) if is_url else (own, column)
+        return (column, own) if is_url else (column or own, 0)
 
 
 def _name(servers: Sequence[Server], notes: Notes) -> list[Server]:
@@ -338,6 +375,7 @@ def _merge(servers: Iterable[Server], problems: Problems, file: str) -> list[Ser
                 problems.add(server.place, what, "each server once", file=file)
                 break
             merged = replace(merged, **{part: one or other})
+        merged = replace(merged, fitness=min(first.fitness, server.fitness))
         found[server.name] = replace(merged, macs=tuple(dict.fromkeys((*first.macs, *server.macs))))
     return list(found.values())
 

@@ -18,9 +18,10 @@ from metalswarm.lists.entries import first_document, host_entry, profiles_of
 from metalswarm.lists.read import read_list
 from metalswarm.lists.servers import Server, Taken, lacking, take_servers
 from metalswarm.local_files import write_file
-from metalswarm.settings.access import with_port
+from metalswarm.settings.access import BmcProtocol, with_port
 from metalswarm.settings.credentials import BmcLogin, setup_commands
 from metalswarm.settings.identifiers import serial_key, uuid_key
+from metalswarm.settings.initial import Fitness
 from metalswarm.settings.inventory import read_inventory
 from metalswarm.settings.load import fleet_of
 from metalswarm.settings.parse import with_includes
@@ -117,8 +118,8 @@ def refuse_lists(files: Iterable[Path]) -> None:
 
 def first_inventory(
     source: Path | Sequence[str], user: str, how: Reading = _USUAL
-) -> tuple[dict[str, Any], set[str], list[str]]:
-    """Return the content of a new inventory, the profiles whose logins the list has, and its description.
+) -> tuple[dict[str, Any], set[str], list[str], dict[str, Fitness]]:
+    """Return a new inventory, the profiles whose logins the list has, its description, and each host's fitness.
 
     :param source: a list, or hosts as :func:`metalswarm.lists.arguments.read_arguments` takes them.
     :param user: SSH user of servers for which the list has none.
@@ -132,7 +133,8 @@ def first_inventory(
         described = list(taken.notes)
     profiles = profiles_of(taken.servers, {})
     logins = {profiles[server.name] for server in taken.servers if server.login}
-    return first_document(taken.servers, profiles, user), logins, described
+    fitness = {server.name: server.fitness for server in taken.servers}
+    return first_document(taken.servers, profiles, user), logins, described, fitness
 
 
 def login_of(source: Path, profile: str, files: Sequence[str], root: Path, how: Reading = _USUAL) -> str:
@@ -256,7 +258,8 @@ def _traits(server: Server) -> Iterator[tuple[str, str]]:
     yield "serial", serial_key(server.serial)
     yield "uuid", uuid_key(server.uuid)
     # Virtual servers have their BMCs at one address, with different ports.
-    bmc = with_port(server.bmc, server.bmc_port) if server.bmc_port else server.bmc
+    port = server.redfish_port or server.bmc_port
+    bmc = with_port(server.bmc, port) if port else server.bmc
     # An entry without `system` stands for the whole BMC.
     yield from ((f"BMC{system}", bmc) for system in (server.system, ""))
     yield from (("MAC", mac) for mac in server.macs)
@@ -273,6 +276,8 @@ def _traits_there(host: HostFacts) -> Iterator[tuple[str, str]]:
     if host.bmc:
         yield f"BMC{host.bmc.system}", host.bmc.address
         yield f"BMC{host.bmc.system}", with_port(host.bmc.address, host.bmc.port)
+        if host.bmc.protocol is BmcProtocol.AUTO:
+            yield f"BMC{host.bmc.system}", with_port(host.bmc.address, host.bmc.redfish_port)
     yield from (("MAC", mac) for mac in host.macs)
 
 

@@ -129,7 +129,9 @@ def disruptions(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection
 
 def _system_changes(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection[str]) -> Iterator[Line]:
     if "network" in keys and new.get("network"):
-        text = f"the network changes ({decode(NetworkSpec, new['network'])}; rolled back unless it works)"
+        before = decode(NetworkSpec, old["network"]) if old.get("network") else None
+        after = decode(NetworkSpec, new["network"])
+        text = f"the network changes ({'; '.join([str(after), *after.changes(before)])}; rolled back unless it works)"
         yield Line(text, may=[Action(Verb.CHANGE_NETWORK)])
     if "upgrade" in keys and new.get("upgrade"):
         text = f"packages are upgraded ({new['upgrade']}), with a reboot if needed"

@@ -6,6 +6,7 @@ import base64
 import binascii
 import ipaddress
 import re
+import unicodedata
 import uuid
 from typing import Annotated, Any
 from urllib.parse import urlsplit
@@ -241,6 +242,7 @@ def size_of(value: Any) -> int:
 
 def _label(value: str) -> str:
     # A node label stores the list of all configured keys, separated by commas.
+    _refuse_invisible(value)
     if not value.isprintable() or any(mark in value for mark in " ,="):
         raise problem("is not a label", "a key without spaces, commas, equals signs and control characters")
     if value.startswith(RESERVED_LABELS):
@@ -248,7 +250,16 @@ def _label(value: str) -> str:
     return value
 
 
+def _refuse_invisible(value: str) -> None:
+    """Name a character that looks like a space or like nothing. Text that was copied from a document may have one."""
+    for mark in value:
+        if not mark.isprintable() and unicodedata.category(mark) in ("Zs", "Cf"):
+            what = f"contains the character U+{ord(mark):04X} ({unicodedata.name(mark).lower()})"
+            raise problem(what, "the same text without it; type it again instead of pasting it")
+
+
 def _line(value: str) -> str:
+    _refuse_invisible(value)
     if not value.isprintable():
         raise problem("is not one line of text", "text without line breaks and control characters")
     return value

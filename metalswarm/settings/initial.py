@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
+from enum import IntEnum
 from typing import Any
 
 from metalswarm.settings.checks import CONSUL
@@ -11,22 +12,36 @@ from metalswarm.settings.networks import free_address_pool, parse_address
 from metalswarm.settings.spec import HostFacts
 from metalswarm.settings.validate import natural
 
-__all__ = ["first_fleet"]
+__all__ = ["Fitness", "first_fleet"]
 
 _MANAGERS = 3
 
 
-def first_fleet(inventory: Sequence[str], hosts: Collection[HostFacts], cluster: str) -> dict[str, Any]:
+class Fitness(IntEnum):
+    """How well a host suits as a manager, by what a list of servers says. The lowest suits best."""
+
+    MANAGER = 0
+    UNKNOWN = 1
+    WORKER = 2
+    OTHER_WORK = 3
+    DEVICE = 4
+    """It has the name of a switch, a PDU or the like."""
+
+
+def first_fleet(
+    inventory: Sequence[str], hosts: Collection[HostFacts], cluster: str, fitness: Mapping[str, Fitness] | None = None
+) -> dict[str, Any]:
     """Return the value of `metalswarm:fleet`.
 
     :param inventory: inventory files, relative to the project's folder.
     :param hosts: hosts in these files.
     :param cluster: name of the cluster that the hosts form; empty for none.
+    :param fitness: by host; default: unknown.
     """
     names = sorted((host.name for host in hosts), key=natural)
     if not cluster:
         return {"inventory": list(inventory), "pools": {"new": {"purpose": "ready", "hosts": names}}}
-    managers = _choose_managers(hosts)
+    managers = _choose_managers(hosts, fitness or {})
     workers = [name for name in names if name not in managers]
     pools = {"managers": {"cluster": cluster, "hosts": managers}}
     if workers:
@@ -48,11 +63,14 @@ def first_fleet(inventory: Sequence[str], hosts: Collection[HostFacts], cluster:
     }
 
 
-def _choose_managers(hosts: Collection[HostFacts]) -> list[str]:
-    """Choose three hosts in different racks, or one of fewer than three. Hosts on hold come last."""
+def _choose_managers(hosts: Collection[HostFacts], fitness: Mapping[str, Fitness]) -> list[str]:
+    """Choose the three fittest hosts, in different racks, or one of fewer than three. Hosts on hold come last."""
+    fit = {host.name: fitness.get(host.name, Fitness.UNKNOWN) for host in hosts}
+    # If all have such a name, it means something else there.
+    hosts = [host for host in hosts if fit[host.name] is not Fitness.DEVICE] or hosts
     chosen: list[HostFacts] = []
     while len(chosen) < (_MANAGERS if len(hosts) >= _MANAGERS else 1):
         racks = Counter(host.rack for host in chosen)
         left = [host for host in hosts if host not in chosen]
-        chosen.append(min(left, key=lambda host: (bool(host.hold), racks[host.rack], natural(host.name))))
+        chosen.append(min(left, key=lambda one: (bool(one.hold), fit[one.name], racks[one.rack], natural(one.name))))
     return sorted((host.name for host in chosen), key=natural)

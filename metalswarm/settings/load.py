@@ -13,7 +13,7 @@ from metalswarm.settings.boot import resolve_boot, resolve_install, resolve_syst
 from metalswarm.settings.checks import check, purpose_of
 from metalswarm.settings.hooks import resolve_hooks
 from metalswarm.settings.inventory import Inventory, read_inventory
-from metalswarm.settings.layout_checks import resolve_network
+from metalswarm.settings.links import resolve_network
 from metalswarm.settings.parse import Intent, check_text, read_intent, with_includes
 from metalswarm.settings.problems import PROGRAM, Problems
 from metalswarm.settings.spec import (
@@ -162,7 +162,7 @@ def _hosts(
             if pool.power is PowerState.ON
             else {},
             "install": resolve_install(pool, own),
-            "network": pool.network and resolve_network(pool.network, facts.access.address, intent.boot.values()),
+            "network": pool.network and resolve_network(pool.network, facts.access, intent.boot.values()),
         }
         yield HostSpec(**values)
 

@@ -189,7 +189,14 @@ def _of_swarms(fleet: Fleet, known: Mapping[str, Address | None], free: Callable
         if _waived(fleet, name):
             continue
         for network, subnet in overlays(cluster.swarm, cluster.workloads).items():
-            cut = [f"{host} ({known[host]})" for host in cluster.hosts if (own := known[host]) and own in subnet]
+            cut = [
+                f"{host} ({each.address} in {each.name})"
+                for host in cluster.hosts
+                if (links := fleet.hosts[host].network)
+                for each in links.further
+                if _overlap(ipaddress.ip_interface(each.address).network, subnet)
+            ]
+            cut += [f"{host} ({known[host]})" for host in cluster.hosts if (own := known[host]) and own in subnet]
             if cut:
                 yield Conflict(
                     f"clusters.{cluster.name}.swarm.address_pool = {cluster.swarm.address_pool}: "

@@ -15,6 +15,7 @@ from metalswarm.settings.boot_model import BootModel, SystemModel
 from metalswarm.settings.data_folder import USUAL_FOLDER
 from metalswarm.settings.docker import DockerStack, StackName
 from metalswarm.settings.fields import (
+    Address,
     Cidr,
     Duration,
     Flag,
@@ -72,11 +73,13 @@ __all__ = [
     "FleetModel",
     "HostIntent",
     "HostNetworkModel",
+    "LinkModel",
     "ManagerModel",
     "NicModel",
     "PoolModel",
     "ReadyModel",
     "StorageModel",
+    "VlanModel",
     "resolve_ready",
 ]
 
@@ -212,7 +215,21 @@ class StorageModel(Model):
 class VlanModel(Model):
     id: Annotated[int, Rules(strict=True, ge=1, le=4094)]
     subnet: Cidr = Field(description="each host has the same host number here as in its inventory address")
-    mtu: Mtu | None = Field(default=None, description="default: that of the pool's network")
+    mtu: Mtu | None = Field(default=None, description="default: that of its cards")
+    addresses: dict[Name, Address] = Field(default_factory=dict, description="of hosts with another host number")
+    gateway: Address | None = Field(default=None, description="gets the default route instead of `boot.gateway`")
+
+
+class LinkModel(Model):
+    """A further card or bond."""
+
+    nics: NicModel | None = Field(default=None, description="exactly `count` must match; default: the remaining cards")
+    bond: Bond | None = None
+    mtu: Mtu = 1500
+    subnet: Cidr | None = Field(default=None, description="untagged network, with host numbers as in a VLAN")
+    addresses: dict[Name, Address] = Field(default_factory=dict, description="of hosts with another host number")
+    gateway: Address | None = Field(default=None, description="gets the default route instead of `boot.gateway`")
+    vlans: dict[Interface, VlanModel] = Field(default_factory=dict, description="by the name of their interface")
 
 
 class HostNetworkModel(Model):
@@ -222,6 +239,18 @@ class HostNetworkModel(Model):
     bond: Bond | None = None
     mtu: Mtu = 1500
     vlans: dict[Interface, VlanModel] = Field(default_factory=dict, description="by the name of their interface")
+    links: dict[Interface, LinkModel] = Field(default_factory=dict, description="further cards and bonds, by name")
+    routes: list[Cidr] = Field(
+        default_factory=list, description="networks behind `boot.gateway`, if a VLAN or link has the default route"
+    )
+
+    @model_validator(mode="before")
+    @classmethod
+    def _is_one(cls, value: Any) -> Any:
+        if isinstance(value, list):
+            allowed = "a map for the cards with the inventory's address, with further cards and bonds under `links`"
+            raise problem("is a list", allowed, shown=False)
+        return value
 
 
 def _bios_value(value: Any) -> Any:

@@ -40,3 +40,14 @@ def test_each_network_is_tested_with_the_peer_that_takes_the_largest_packet():
 def test_a_host_that_is_alone_in_its_rack_is_tested_through_the_router(theirs, size):
     found = targets({"10.1.0.2/24": 9000}, {"n1": {"10.2.0.1/24": theirs}}, Target("n1", "10.2.0.1", 9000))
     assert found == [Target("n1", "10.2.0.1", size)]
+
+
+def test_a_change_keeps_the_swarm_on_a_second_card_and_takes_no_card_that_is_in_use():
+    card = {"match": {"macaddress": "bb"}, "addresses": ["10.5.0.2/24"]}
+    second = {"ethernets": {"lan-back-0": card}}
+    links = [
+        {"ifname": "eno2", "address": "bb", "addr_info": [{"family": "inet", "local": "10.5.0.2", "prefixlen": 24}]}
+    ]
+    assert "uses the address 10.5.0.2 of the link back" in objection(second, {}, links, "10.5.0.2")
+    assert "its card eno2 has the address 10.5.0.2/24" in objection({}, second, links, "")
+    assert not objection(second, second, links, "10.5.0.2")

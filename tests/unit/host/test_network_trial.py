@@ -14,8 +14,10 @@ import pytest
 from metalswarm.context import Context
 from metalswarm.errors import HostError
 from metalswarm.host.network import NetworkChange, change_network
+from metalswarm.host.network_plan import network_document
 from metalswarm.settings.access import Access
 from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.layout import NetworkSpec, VlanSpec
 from metalswarm.ssh.session import Completed
 from metalswarm.wait import Run
 from tests.unit.small_fleet import small_fleet
@@ -33,6 +35,7 @@ class Network:
     lasting: int = 1500
     now: float = 0
     trial_ends: float = 0
+    answering: tuple[str, ...] = ()
 
     @property
     def on_trial(self) -> bool:
@@ -60,12 +63,16 @@ class Ssh:
         network = self.network
         mtu = 9000 if self.access.host == "n1" or network.on_trial else network.lasting
         match argv:
+            case ("ip", "neighbour", *_):
+                return Completed(0, "", "")
+            case ("ping", "-c", *_, address) | ("python3", *_, address):
+                return Completed(int(address not in network.answering), "", "")
             case "ip", *_:
                 address = {"family": "inet", "scope": "global", "local": self.access.address, "prefixlen": 24}
                 return Completed(0, json.dumps([{"mtu": mtu, "addr_info": [address]}]), "")
             case "ping", "-M", "do", "-s", size, *_:
                 return Completed(int(int(size) + 28 > min(mtu, network.switch)), "", "")
-            case "sh", _, "try", seconds, _:
+            case "sh", _, "try", seconds, _, _:
                 network.trial_ends = network.now + float(seconds)
             case "sh", _, "keep":
                 network.lasting, network.trial_ends = mtu, 0
@@ -82,10 +89,10 @@ class _Run(Run):
         self.network.now += seconds
 
 
-def change(network: Network, folder: Path) -> None:
+def change(network: Network, folder: Path, old: Any = None, new: Any = None) -> None:
     run, pools = _Run(clock=lambda: network.now, network=network), SimpleNamespace(ssh=network)
     ctx = Context(small_fleet(folder), Credentials.from_config({}, {}), run, pools, {"n1": "ssh-ed25519 n1"})
-    change_network(ctx, ctx.access("n2"), NetworkChange({}, {}))
+    change_network(ctx, ctx.access("n2"), NetworkChange(old or {}, new or {}))
 
 
 def test_a_change_is_kept_if_full_size_packets_arrive(tmp_path: Path) -> None:
@@ -100,3 +107,42 @@ def test_a_change_is_rolled_back_if_the_switch_drops_full_size_packets(tmp_path:
         change(network, tmp_path)
     assert failed.value.seen == "packets of 9000 bytes do not reach n1 at 10.0.0.1"
     assert (network.lasting, network.on_trial) == (1500, False)
+
+
+GATEWAY, TYPO, DNS, SECOND = (f"10.0.0.{last}" for last in (254, 245, 53, 54))
+
+
+def document(**values: Any) -> dict[str, Any]:
+    return network_document(NetworkSpec(1500, "10.0.0.2/24", **values), ["aa"])
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "seen"),
+    [
+        ({"gateway": GATEWAY}, {"gateway": TYPO}, f"the gateway {TYPO} does not answer; {GATEWAY} answered before"),
+        ({"gateway": GATEWAY}, {}, "it has no gateway"),
+        ({"dns": (DNS,)}, {"dns": (TYPO,)}, f"the DNS server {TYPO} does not answer"),
+        ({"dns": (DNS, SECOND)}, {"dns": (DNS, TYPO)}, f"the DNS server {TYPO} does not answer"),
+        ({}, {"vlans": (VlanSpec("back", 20, "10.2.0.2/24", 1500),)}, "the VLAN back has no link"),
+    ],
+)
+def test_a_change_that_loses_a_gateway_or_dns_is_rolled_back(tmp_path: Path, old: Any, new: Any, seen: str) -> None:
+    network = Network(switch=9000, answering=(GATEWAY, DNS, SECOND))
+    with pytest.raises(HostError, match="the host has rolled it back") as failed:
+        change(network, tmp_path, document(**old), document(**new))
+    assert failed.value.seen.startswith(seen)
+    assert network.lasting == 1500
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ({"gateway": TYPO, "dns": (TYPO,)}, {"gateway": TYPO, "dns": (TYPO,)}),
+        ({"gateway": GATEWAY, "dns": (DNS, SECOND)}, {"gateway": GATEWAY, "dns": (SECOND,)}),
+        ({"dns": (DNS, TYPO)}, {"dns": (SECOND, TYPO)}),
+    ],
+)
+def test_a_gateway_or_dns_server_that_was_silent_may_stay_so(tmp_path: Path, old: Any, new: Any) -> None:
+    network = Network(switch=9000, answering=(GATEWAY, DNS, SECOND))
+    change(network, tmp_path, document(**old), document(**new))
+    assert network.lasting == 9000

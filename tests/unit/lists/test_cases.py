@@ -151,3 +151,87 @@ def test_a_wrong_list_or_option_is_refused_and_nothing_is_written(file, options,
 @pytest.mark.parametrize("file", ["wiki.md", "comment-first.ini", "netbox.json", "map-by-name.yml"])
 def test_a_list_is_found_behind_very_many_empty_lines(file):
     assert "wrote inventory/prod.yaml" in init("\n" * 300_000 + (CASES / file).read_text())
+
+
+THREE = "a,10.1.0.1,%s\nb,10.1.0.2,%s\nc,10.1.0.3,%s\n"
+
+
+@pytest.mark.parametrize(
+    ("file", "managers", "left_out"),
+    [
+        ("roles.csv", "web1, web2, web3", ["ap1", "core1", "pdu1"]),
+        ("groups.ini", "swarm1, swarm2, swarm3", []),
+        ("[switches]\na\n[rack_pdus]\nb\n[firewall]\nc\n[web]\nd\ne\nf\n", "d, e, f", ["a", "b"]),
+        ("[managers:children]\nx\n[x]\nd\ne\nf\n[web]\na\n", "d, e, f", []),
+        ("name,ip,Type\n" + THREE % ("ToR switch", "AP server", "UPS"), "b", ["a", "c"]),
+        ("name,ip\npdu-1,10.1.0.1\nsw1,10.1.0.2\nweb1,10.1.0.3\n", "web1", []),
+        ('[{"name": "a", "role": {"slug": "access-switch"}}, {"name": "b", "role": {"slug": "db"}}]\n', "b", ["a"]),
+    ],
+)
+def test_only_servers_become_managers_and_other_devices_are_named(file, managers, left_out):
+    lines = init(file, "--cluster", "c").splitlines()
+    assert f"c: managers {managers}" in lines
+    assert [line.rpartition(": ")[2] for line in lines if "no role or group of servers" in line] == left_out
+    assert not hosts().keys() & left_out
+
+
+def test_a_list_of_other_devices_is_refused():
+    with pytest.raises(SettingsError, match=r"has no servers \(left out, because PDU"):
+        init("name,ip,role\na,10.1.0.1,PDU\n")
+
+
+@pytest.mark.parametrize("as_items", [False, True])
+def test_hardware_of_tinkerbell_has_address_mac_and_bmc(as_items):
+    hardware = yaml.safe_load((CASES / "tinkerbell.yaml").read_text())
+    hardware["spec"]["bmcRef"] = {"kind": "Machine", "name": "m"}
+    bmc = {**hardware, "kind": "Machine", "metadata": {"name": "m"}, "spec": {"connection": {"host": "10.9.0.1"}}}
+    init(yaml.safe_dump_all([{"kind": "List", "items": [hardware, bmc]}] if as_items else [hardware, bmc]))
+    assert hosts() == {"web1": {"address": "192.0.2.11", "bmc": "10.9.0.1", "macs": ["02:00:00:00:00:11"]}}
+
+
+@pytest.mark.parametrize(
+    ("file", "options"), [("tinkerbell.yaml", []), ("k0sctl.yaml", ["--column=address=privateAddress"])]
+)
+def test_a_host_of_tinkerbell_or_k0sctl_keeps_its_name(file, options):
+    init(file, *options)
+    assert column("address") == {"web1": "192.0.2.11"}
+
+
+def test_a_host_of_k0sctl_is_named_after_its_ssh_address():
+    init("k0sctl.yaml")
+    assert list(hosts()) == ["web1"]
+
+
+@pytest.mark.parametrize(
+    ("table", "serials"),
+    [
+        ("name,ip,S/N,Service Tag\n" + THREE % ("1,7XA", "2,7XB", "3,7XC"), ["7XA", "7XB", "7XC"]),
+        ("name,ip,Serial No.\n" + THREE % ("07.", "08.", "12."), [None] * 3),
+        ("name,ip,Serial No.\n" + THREE % ("4711001", "4711002", "4711003"), ["4711001", "4711002", "4711003"]),
+    ],
+)
+def test_a_column_that_counts_the_rows_is_no_serial_number(table, serials):
+    init(table)
+    assert list(column("serial").values()) == serials
+
+
+@pytest.mark.parametrize(
+    ("titles", "cells", "bmc"),
+    [
+        ("bmc_url,bmc_type", "https://10.9.0.1:8443,idrac", {"protocol": "auto", "redfish_port": 8443}),
+        ("bmc_url,bmc_port", "https://10.9.0.1:8443,623", {"protocol": "redfish", "port": 8443}),
+        ("bmc_url,bmc_type", "https://10.9.0.1:8443,ipmi", {"protocol": "ipmi"}),
+        ("bmc,bmc_type,redfish_port", "10.9.0.1,ilo,8443", {"protocol": "auto", "redfish_port": 8443}),
+        ("bmc", "10.9.0.1:8443/redfish/v1/Systems/2", {"protocol": "redfish", "port": 8443, "system": "2"}),
+        ("redfish_address,redfish_system_id", "10.9.0.1,/redfish/v1/Systems/2", {"protocol": "redfish", "system": "2"}),
+        ("pm_addr,pm_type,pm_system_id", "10.9.0.1,idrac,System.1", {"protocol": "auto", "system": "System.1"}),
+        ("power_address,power_parameters.node_id", "10.9.0.1,2", {"protocol": "redfish", "system": "2"}),
+    ],
+)
+def test_port_and_system_of_redfish_become_its_settings(titles, cells, bmc):
+    table = f"name,ip,{titles}\nb1,10.1.0.1,{cells}\n"
+    init(table)
+    defaults, own = yaml.safe_load(Path("inventory/prod.yaml").read_text())["defaults"]["bmc"], hosts()["b1"]["bmc"]
+    own = own if isinstance(own, dict) else {"address": own}
+    assert defaults | own == {"address": "10.9.0.1", "credentials": "default", **bmc}
+    assert "the inventory has all of them" in init(table.replace("b1", "renamed"))

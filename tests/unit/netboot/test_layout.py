@@ -8,7 +8,7 @@ from metalswarm.netboot.server.answers import grub_script, machine_script, parse
 from metalswarm.netboot.server.image import DiskImage, Release
 from metalswarm.netboot.task import InstallTask
 from metalswarm.settings.installation import System
-from metalswarm.settings.layout import Bond, NetworkSpec, StorageSpec
+from metalswarm.settings.layout import Bond, LinkSpec, NetworkSpec, StorageSpec
 from metalswarm.settings.requirements import Amount, DiskKind, DiskSpec, NicSpec
 
 FIRST, SECOND = "52:54:00:00:00:02", "52:54:00:00:00:01"
@@ -66,3 +66,10 @@ def test_cards_that_do_not_fit_get_time_for_their_links(changes, said):
 def test_grub_starts_the_ram_system_only_for_an_armed_installation():
     assert "linux (http,b:1)/ram/kernel " in grub_script("http://b:1", armed=True, ended=False, mask="")
     assert grub_script("http://b:1", armed=True, ended=True, mask="").endswith("from disk\nexit 1\n")
+
+
+def test_an_installation_gives_the_remaining_cards_to_a_second_bond():
+    fast = LinkSpec("fast", NETWORK.nics, 9000, Bond.LACP, "10.5.0.2/24")
+    network, slow = NetworkSpec(1500, "10.0.0.2/24", links=(fast,)), "52:54:00:00:00:03"
+    assert f'"macaddress": "{FIRST}",\n      "mtu": 9000' in script(network=network, booted=slow)
+    assert "1 remaining cards fit `network.links.fast.nics`, and exactly 2 must" in script(network=network)

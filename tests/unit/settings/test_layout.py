@@ -105,7 +105,7 @@ def test_a_reinstall_is_refused_until_wipe_names_the_disk_of_docker(tmp_path, mo
 @pytest.mark.parametrize(
     ("new", "said"),
     [
-        ({"network": NETWORK}, "the network changes (lacp bond of 2 cards, MTU 9000, VLAN 20 as swarm; rolled back"),
+        ({"network": NETWORK}, "the network changes (lacp bond of 2 cards, MTU 9000, VLAN 20 as swarm; gateway 10."),
         ({"upgrade": "march"}, "packages are upgraded (march), with a reboot if needed; drained"),
         ({"mtu": 1400}, "blue: the ingress network is created again with MTU 1400"),
     ],

@@ -1,0 +1,216 @@
+"""Checks of a pool's `network`."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from ipaddress import IPv4Network, ip_address, ip_network
+from typing import TYPE_CHECKING
+
+import yaml
+
+from metalswarm.settings.layout import BOND
+from metalswarm.settings.links import ANY_CARD, address_in, links_in_order, nics_of, resolve_network, selector_of
+from metalswarm.settings.networks import overlays
+from metalswarm.settings.problems import Path, Problems
+from metalswarm.settings.stack_model import ClusterModel, HostNetworkModel, LinkModel, PoolModel, VlanModel
+from metalswarm.settings.swarm import SwarmSpec
+
+if TYPE_CHECKING:
+    from metalswarm.settings.inventory import Inventory
+    from metalswarm.settings.parse import Intent
+
+__all__ = ["check_networks"]
+
+_TAKEN_NAMES = re.compile(rf"{BOND}|(lan|lo|docker|eth|eno)\d*|en[psx]\d\w*|docker_gwbridge")
+# Names that other tools give to a bond, or to a VLAN with its id.
+_USUAL_NAMES = re.compile(r"bond\d+|(?:vlan|.+\.)(\d+)")
+
+
+@dataclass(frozen=True)
+class _Part:
+    """A VLAN, or an entry of `links`."""
+
+    path: Path
+    model: LinkModel | VlanModel
+    mtu: int
+
+    @property
+    def name(self) -> str:
+        return str(self.path[-1])
+
+    @property
+    def is_card(self) -> bool:
+        return isinstance(self.model, LinkModel) and not self.model.bond
+
+
+def _parts(path: Path, network: HostNetworkModel | LinkModel) -> Iterator[_Part]:
+    for name, vlan in network.vlans.items():
+        yield _Part((*path, "vlans", name), vlan, vlan.mtu or network.mtu)
+    for name, link in network.links.items() if isinstance(network, HostNetworkModel) else ():
+        yield _Part((*path, "links", name), link, link.mtu)
+        yield from _parts((*path, "links", name), link)
+
+
+def check_networks(intent: Intent, inventory: Inventory, problems: Problems) -> None:
+    """Add the problems of all pools."""
+    networks = {name: (pool, pool.network) for name, pool in intent.pools.items() if pool and pool.network}
+    # A BMC behind a jump host may be in another network with the same addresses.
+    bmcs = {name: facts.bmc for name, facts in inventory.facts.items() if facts.bmc and not facts.bmc.jump}
+    owners = {bmc.address: f"the BMC of {name}" for name, bmc in bmcs.items()}
+    for _, network in networks.values():
+        owners |= {part.model.gateway: "the gateway" for part in _parts((), network) if part.model.gateway}
+    owners |= {facts.access.address: name for name, facts in inventory.facts.items()}
+    for name, (pool, network) in networks.items():
+        path: Path = ("pools", name, "network")
+        parts, cluster = list(_parts(path, network)), intent.clusters.get(pool.cluster or "")
+        if "network" in (yaml.safe_load(pool.user_data or "") or {}):
+            problems.add(path, "cannot be combined with the key `network` in `user_data`", "one of the two")
+        _check_cards(path, network, problems)
+        _check_parts(parts, _taken_subnets(pool, cluster, intent), problems)
+        _check_routes(path, pool, network, intent, inventory, problems)
+        for part in parts:
+            _check_addresses(part, pool, inventory, owners, problems)
+        if cluster:
+            _check_swarm(path, pool, network, cluster, intent, problems)
+
+
+def _check_cards(path: Path, network: HostNetworkModel, problems: Problems) -> None:
+    links: dict[Path, HostNetworkModel | LinkModel] = {path: network}
+    links |= {(*path, "links", name): link for name, link in links_in_order(network)}
+    earlier: dict[Path, HostNetworkModel | LinkModel] = {}
+    for place, link in links.items():
+        count = nics_of(link).count.exactly or 0
+        if count < 2 if link.bond else count != 1:
+            allowed = "1 without a bond, or a number from 2 with one"
+            problems.add((*place, "nics", "count"), "does not fit `bond`", allowed)
+        for other, its in earlier.items():
+            if selector_of(its) in (ANY_CARD, selector_of(link)):
+                problems.add((*other, "nics"), f"also takes the cards of {place[-1]}", "a `speed` or `name` of its own")
+        # Without either key, it has the card that booted.
+        if place != path or link.nics or link.bond:
+            earlier[place] = link
+        ids: dict[int, str] = {}
+        for name, vlan in link.vlans.items():
+            if ids.setdefault(vlan.id, name) != name:
+                problems.add((*place, "vlans", name, "id"), f"is that of {ids[vlan.id]}", "another id", value=vlan.id)
+            if (vlan.mtu or 0) > link.mtu:
+                what = "is above the MTU of the cards"
+                problems.add((*place, "vlans", name, "mtu"), what, f"at most {link.mtu}", value=vlan.mtu)
+
+
+def _taken_subnets(pool: PoolModel, cluster: ClusterModel | None, intent: Intent) -> dict[str, str]:
+    taken = {f"boot.subnet {boot.subnet}": boot.subnet for boot in intent.boot.values() if boot and boot.subnet}
+    taken |= {"reserved addresses": "224.0.0.0/3", "the loopback network": "127.0.0.0/8"}
+    # The default is so large that only its start is used.
+    if cluster and cluster.swarm.address_pool != SwarmSpec.address_pool:
+        taken[f"the address_pool of {pool.cluster}"] = cluster.swarm.address_pool
+    return taken
+
+
+def _check_parts(parts: list[_Part], taken: Mapping[str, str], problems: Problems) -> None:
+    """:param taken: subnets by their description."""
+    names: set[str] = set()
+    for part in parts:
+        model = part.model
+        if _TAKEN_NAMES.fullmatch(part.name) or part.name in names:
+            problems.add(part.path, "is the name of another interface", "a name like swarm or vlan20")
+        names.add(part.name)
+        if model.subnet is None:
+            if model.gateway or model.addresses or (isinstance(model, LinkModel) and not model.vlans):
+                problems.add((*part.path, "subnet"), "is missing", "the untagged network, or only `vlans`")
+            continue
+        for other, subnet in taken.items():
+            if ip_network(subnet).overlaps(ip_network(model.subnet)):
+                problems.add((*part.path, "subnet"), f"overlaps {other}", "another network", value=model.subnet)
+        taken = {**taken, f"the subnet of {part.name}": model.subnet}
+
+
+def _check_routes(
+    path: Path, pool: PoolModel, network: HostNetworkModel, intent: Intent, inventory: Inventory, problems: Problems
+) -> None:
+    routers = [part for part in _parts(path, network) if part.model.gateway]
+    for part in routers:
+        place, gateway, subnet = (*part.path, "gateway"), str(part.model.gateway), part.model.subnet
+        if part is not routers[0]:
+            problems.add(place, f"is a second default route, beside that of {routers[0].name}", "one", value=gateway)
+        elif subnet and not _is_host_in(gateway, subnet):
+            problems.add(place, f"is not a host's address in {subnet}", "an address inside", value=gateway)
+    if not network.routes:
+        return
+    hosts = (inventory.facts[host].access for host in pool.hosts if host in inventory.facts)
+    if not routers:
+        problems.add((*path, "routes"), "has no effect", "`routes` with a `gateway` in a VLAN or link")
+    elif without := [one.host for one in hosts if not resolve_network(network, one, intent.boot.values()).gateway]:
+        problems.add((*path, "routes"), f"needs `boot.gateway` in the network of {without[0]}", "`boot.gateway` too")
+    if "0.0.0.0/0" in network.routes:
+        problems.add((*path, "routes"), "has a second default route", "smaller networks", value="0.0.0.0/0")
+
+
+def _is_host_in(address: str, subnet: str) -> bool:
+    network = IPv4Network(subnet)
+    return ip_address(address) in network and ip_address(address) not in (network[0], network[-1])
+
+
+def _check_addresses(
+    part: _Part, pool: PoolModel, inventory: Inventory, owners: dict[str, str], problems: Problems
+) -> None:
+    """:param owners: user of each address so far. Those of this pool are added."""
+    model = part.model
+    for host in (host for host in model.addresses if host not in inventory.files):
+        problems.unknown((*part.path, "addresses"), host, inventory.files, "host in the inventory")
+    for host in (host for host in pool.hosts if model.subnet and host in inventory.facts):
+        address = address_in(model, inventory.facts[host].access)
+        is_usable = _is_host_in(address, str(model.subnet))
+        if is_usable and owners.setdefault(address, host) == host:
+            continue
+        if host in model.addresses:
+            what = f"is that of {owners[address]}" if is_usable else f"is not a host's address in {model.subnet}"
+            problems.add((*part.path, "addresses", host), what, "a free address of `subnet`", value=address)
+        else:
+            whose = f"that of {owners[address]}" if is_usable else "reserved"
+            what = f"gives {host} the address {address}, which is {whose}"
+            allowed = f"another network, or `addresses: {{{host}: ADDRESS}}` beside it"
+            problems.add((*part.path, "subnet"), what, allowed, value=model.subnet)
+
+
+def _check_swarm(
+    path: Path, pool: PoolModel, network: HostNetworkModel, cluster: ClusterModel, intent: Intent, problems: Problems
+) -> None:
+    """Check that the swarm's interface exists, carries its packets, and is outside of its ingress network."""
+    where: Path = ("clusters", pool.cluster or "", "swarm")
+    interface, parts = cluster.swarm.interface or "", list(_parts(path, network))
+    used = next((part for part in parts if part.name == interface), None)
+    others = [other.network for other in intent.pools.values() if other and other.cluster == pool.cluster]
+    is_made = interface == BOND or any(part.name == interface for one in others if one for part in _parts((), one))
+    if used and not used.model.subnet:
+        problems.add((*used.path, "subnet"), "is missing, and the swarm uses this interface", "its untagged network")
+    elif used and used.is_card:
+        what = f"is a single card in pool {path[1]}, which keeps the name that the system gives it"
+        problems.add((*where, "interface"), what, "that name, like eno2", value=interface)
+    elif is_made and not (used or (interface == BOND and network.bond)):
+        problems.add(path, f"has no interface {interface}, which its swarm uses", "a `bond` or VLAN of this name")
+    elif not is_made and (usual := _USUAL_NAMES.fullmatch(interface)):
+        vlans = (part for part in parts if isinstance(part.model, VlanModel) and str(part.model.id) == usual[1])
+        used = next(vlans, None)
+        has_hooks = (
+            intent.hooks or pool.hooks or any((own := intent.hosts.get(one)) and own.hooks for one in pool.hosts)
+        )
+        if used or not (pool.user_data or has_hooks):
+            made = [part.name for part in ([used] if used else parts) if part.model.subnet and not part.is_card]
+            allowed = ", ".join(made) or "the name of a card, or of a VLAN in `network`"
+            problems.add((*where, "interface"), f"is not created by pool {path[1]}", allowed, value=interface)
+    # The name of a card does not tell its link.
+    most = used.mtu if used else max([network.mtu, *(part.mtu for part in parts if part.is_card and interface)])
+    if (cluster.swarm.mtu or 1500) > most:
+        what = f"is above the MTU of pool {path[1]}"
+        problems.add((*where, "mtu"), what, f"at most {most}", value=cluster.swarm.mtu or 1500)
+    # Other networks are refused only before the swarm is created; see :func:`network_conflicts`.
+    ingress = overlays(cluster.swarm, {})["ingress"]
+    if cluster.swarm.address_pool == SwarmSpec.address_pool and "networks" not in cluster.override:
+        for part in (part for part in parts if part == used or part.model.gateway):
+            if part.model.subnet and ingress.overlaps(ip_network(part.model.subnet)):
+                what = f"overlaps the ingress network of {pool.cluster} ({ingress}), so published ports fail there"
+                allowed = f"another network or `swarm.address_pool`; to accept it: clusters.{pool.cluster}.override"
+                problems.add((*part.path, "subnet"), what, f"{allowed}: [networks]", value=part.model.subnet)

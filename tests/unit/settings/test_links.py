@@ -1,0 +1,111 @@
+"""Further cards, own addresses and gateways in a pool's `network`."""
+
+import pytest
+
+from metalswarm.errors import SettingsError
+from metalswarm.host.network_plan import network_document
+from metalswarm.settings.codec import encode
+from metalswarm.settings.networks import network_conflicts
+from tests.unit import previewing
+from tests.unit.settings.test_layout import VLAN, fleet
+
+PUBLIC = {"id": 100, "subnet": "203.0.113.0/26", "gateway": "203.0.113.62"}
+BACK = {"subnet": "10.5.0.0/24"}
+
+
+def swarm(**keys):
+    return {"clusters": {"blue": {"swarm": keys}}}
+
+
+def test_a_vlan_of_a_second_bond_has_an_own_address_the_default_route_and_dns(tmp_path):
+    link = {"bond": "lacp", "vlans": {"public": PUBLIC | {"addresses": {"n2": "203.0.113.7"}}}}
+    network = {"routes": ["10.8.0.0/16"], "links": {"fast": link}}
+    hosts = fleet(tmp_path, edit={"boot": {"dns": ["10.0.0.53", "192.0.2.53"]}}, network=network).hosts
+    made = network_document(hosts["n2"].network, ["aa", "bb", "cc"])
+    public, first = made["vlans"]["public"], made["ethernets"]["lan0"]
+    assert (public["link"], public["addresses"], made["bonds"]["fast"]["macaddress"]) == (
+        "fast",
+        ["203.0.113.7/26"],
+        "bb",
+    )
+    assert public["routes"] == [{"to": "0.0.0.0/0", "via": "203.0.113.62"}]
+    assert first["routes"] == [{"to": "10.8.0.0/16", "via": "10.0.0.254"}]
+    assert [each["nameservers"]["addresses"] for each in (first, public)] == [["10.0.0.53"], ["192.0.2.53"]]
+    assert hosts["n1"].network.further[0].address == "203.0.113.1/26"
+
+
+def test_a_network_without_the_new_keys_has_the_inputs_and_the_document_of_earlier_releases(tmp_path):
+    spec = (
+        fleet(tmp_path, edit={"boot": {"dns": ["10.77.20.53"]}}, network={"vlans": {"swarm": VLAN}}).hosts["n2"].network
+    )
+    vlan = {"name": "swarm", "id": 20, "address": "10.77.20.2/24", "mtu": 1500}
+    own = {"address": "10.0.0.2/24", "gateway": "10.0.0.254", "dns": ["10.77.20.53"]}
+    assert encode(spec) == {"mtu": 1500, **own, "vlans": [vlan]}
+    card = {"match": {"macaddress": "aa"}, "mtu": 1500, "addresses": ["10.0.0.2/24"]}
+    card |= {"routes": [{"to": "0.0.0.0/0", "via": "10.0.0.254"}], "nameservers": {"addresses": ["10.77.20.53"]}}
+    vlans = {"swarm": {"id": 20, "link": "lan0", "mtu": 1500, "addresses": ["10.77.20.2/24"]}}
+    assert network_document(spec, ["aa"]) == {"version": 2, "ethernets": {"lan0": card}, "vlans": vlans}
+
+
+@pytest.mark.parametrize(
+    ("network", "edit", "said"),
+    [
+        ([{"bond": "lacp"}, {"bond": "lacp"}], {}, "is a list; allowed: .* under `links`"),
+        ({"links": {"back": {}}}, {}, "back.subnet: is missing"),
+        ({"bond": "lacp", "links": {"back": BACK}}, {}, "network.nics: also takes the cards of back"),
+        ({"links": {"a": BACK}, "vlans": {"a": VLAN}}, {}, "is the name of another interface"),
+        ({"links": {"a": BACK}, "vlans": {"b": VLAN | BACK}}, {}, "overlaps the subnet of b"),
+        ({"links": {"a": BACK | {"gateway": "10.6.0.1"}}}, {}, "is not a host's address in 10.5.0.0/24"),
+        (
+            {"links": {"a": BACK | {"gateway": "10.5.0.1"}}},
+            {},
+            "gives n1 the address 10.5.0.1, which is that of the gat",
+        ),
+        ({"links": {"a": BACK | {"gateway": "10.5.0.99"}}, "vlans": {"b": PUBLIC}}, {}, "is a second default route"),
+        ({"links": {"a": BACK | {"addresses": {"n2": "10.5.0.1"}}}}, {}, "addresses.n2 = 10.5.0.1: is that of n1"),
+        ({"links": {"a": BACK | {"addresses": {"n2": "10.6.0.1"}}}}, {}, "is not a host's address in"),
+        ({"links": {"a": BACK | {"addresses": {"m2": "10.5.0.9"}}}}, {}, "no such host in the inventory"),
+        ({"routes": ["10.8.0.0/16"]}, {}, "routes: has no effect"),
+        ({"links": {"back": BACK}}, swarm(interface="back"), "is a single card in pool core"),
+        (
+            {"bond": "lacp", "vlans": {"a": VLAN}},
+            swarm(interface="bond0.20"),
+            "is not created by pool core; allowed: a",
+        ),
+    ],
+)
+def test_a_network_that_cannot_work_is_refused(tmp_path, network, edit, said):
+    with pytest.raises(SettingsError, match=said):
+        fleet(tmp_path, edit=edit, network=network)
+
+
+def test_a_host_does_not_get_the_address_of_a_bmc(tmp_path):
+    bmc = fleet(tmp_path).hosts["n1"].bmc.address
+    vlan = {"id": 30, "subnet": f"{bmc.rpartition('.')[0]}.0/24", "addresses": {"n2": bmc}}
+    with pytest.raises(SettingsError, match="is that of the BMC of n1"):
+        fleet(tmp_path, network={"vlans": {"oob": vlan}})
+
+
+def test_the_vlan_of_the_swarm_is_outside_of_ingress_and_another_one_is_noted(tmp_path):
+    network = {"vlans": {"a": {"id": 20, "subnet": "10.0.1.0/24"}}}
+    large = {"address_pool": "10.0.0.0/8", "subnet_size": 23}
+    with pytest.raises(SettingsError, match="overlaps the ingress network of blue"):
+        fleet(tmp_path, edit=swarm(interface="a", **large), network=network)
+    accepted = {"clusters": {"blue": {"swarm": {"interface": "a", **large}, "override": ["networks"]}}}
+    assert not network_conflicts(fleet(tmp_path, edit=accepted, network=network))
+    (conflict,) = network_conflicts(fleet(tmp_path, edit=swarm(**large), network=network))
+    assert "could not reach n1 (10.0.1.1/24 in a)" in conflict.text
+
+
+def test_a_label_with_a_no_break_space_is_refused_with_its_name(tmp_path):
+    with pytest.raises(SettingsError, match=r"U\+00A0 \(no-break space\)"):
+        fleet(tmp_path, labels={"owner": "shop\u00a0team"})
+
+
+def test_the_preview_shows_old_and_new_gateway_and_dns_servers(tmp_path):
+    old, new = (
+        fleet(tmp_path, edit={"boot": {"gateway": f"10.0.0.{last}", "dns": [f"10.1.0.{last}"]}}, network={})
+        for last in (254, 245)
+    )
+    said = "gateway 10.0.0.254 to 10.0.0.245; DNS servers 10.1.0.254 to 10.1.0.245; rolled back unless it works"
+    assert said in "\n".join(previewing.preview_of(old, new).lines)
