@@ -71,5 +71,5 @@ def test_grub_starts_the_ram_system_only_for_an_armed_installation():
 def test_an_installation_gives_the_remaining_cards_to_a_second_bond():
     fast = LinkSpec("fast", NETWORK.nics, 9000, Bond.LACP, "10.5.0.2/24")
     network, slow = NetworkSpec(1500, "10.0.0.2/24", links=(fast,)), "52:54:00:00:00:03"
-    assert f'"macaddress": "{FIRST}",\n      "mtu": 9000' in script(network=network, booted=slow)
+    assert '"macaddress": "52:54:00:00:00:01",\n      "mtu": 9000' in script(network=network, booted=slow)
     assert "1 remaining cards fit `network.links.fast.nics`, and exactly 2 must" in script(network=network)

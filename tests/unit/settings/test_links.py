@@ -88,7 +88,7 @@ def test_a_host_does_not_get_the_address_of_a_bmc(tmp_path):
 
 def test_the_vlan_of_the_swarm_is_outside_of_ingress_and_another_one_is_noted(tmp_path):
     network = {"vlans": {"a": {"id": 20, "subnet": "10.0.1.0/24"}}}
-    large = {"address_pool": "10.0.0.0/8", "subnet_size": 23}
+    large = {"address_pool": None, "subnet_size": 23}
     with pytest.raises(SettingsError, match="overlaps the ingress network of blue"):
         fleet(tmp_path, edit=swarm(interface="a", **large), network=network)
     accepted = {"clusters": {"blue": {"swarm": {"interface": "a", **large}, "override": ["networks"]}}}
