@@ -1,4 +1,4 @@
-"""What the roles and groups in a list say about a device."""
+"""Roles and groups in a list, which tell servers from other devices."""
 
 from __future__ import annotations
 

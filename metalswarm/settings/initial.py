@@ -18,7 +18,7 @@ _MANAGERS = 3
 
 
 class Fitness(IntEnum):
-    """How well a host suits as a manager, by what a list of servers says. The lowest suits best."""
+    """Suitability of a host as a manager, by what a list of servers says. The lowest suits best."""
 
     MANAGER = 0
     UNKNOWN = 1

@@ -103,7 +103,8 @@ class NetworkSpec:
     @property
     def further(self) -> tuple[LinkSpec | VlanSpec, ...]:
         """The VLANs and links in which the host has an address, beside that of the inventory."""
-        return (*self.vlans, *(each for link in self.links for each in (link, *link.vlans) if each.address))
+        tagged = (vlan for link in self.links for vlan in link.vlans)
+        return (*self.vlans, *(link for link in self.links if link.address), *tagged)
 
     @property
     def default_gateway(self) -> str:

@@ -1,4 +1,4 @@
-"""What a pool's `network` means for each host."""
+"""The network of each host, from the `network` of its pool."""
 
 from __future__ import annotations
 

@@ -44,10 +44,9 @@ GATEWAY, DNS = str(BACK[1]), "10.97.0.53"
 """The router in the second network, and an address behind it."""
 LINK = {"subnet": str(BACK), "addresses": {"n2": "10.96.0.77"}}
 
-# A veth has no permanent MAC. Without udev, networkd configures links only if /sys is read-only.
+# A veth has no permanent MAC.
 IN_A_CONTAINER = """\
 [Service]
-ReadOnlyPaths=/sys
 ExecStartPre=+sh -c 'sed -i s/^PermanentMACAddress/MACAddress/ /run/systemd/network/*.network'
 """
 ROUTE = f"""
@@ -56,7 +55,7 @@ ip address add {DNS}/32 dev lo
 systemd-run --quiet dnsmasq --keep-in-foreground --no-resolv --bind-interfaces --listen-address={DNS} \\
     --address=/shop.test/10.97.0.80
 """
-CONVERT = "cloud-init devel net-convert --network-data /dev/stdin --kind yaml --distro debian --output-kind netplan -d"
+CONVERT = "cloud-init devel net-convert --network-data /dev/stdin --kind yaml --distro debian --output-kind netplan -d /"
 
 
 @pytest.fixture(scope="module")
@@ -67,7 +66,7 @@ def rack() -> Iterator[Rack]:
         reinstall_all(lab, (*HOSTS, ROUTER))
         rack = Rack(lab, HOSTS[:1], HOSTS[1:])
         output(["ip", "-netns", spec.switch, "link", "add", "back", "up", "type", "bridge"])
-        packages = {"n1": more[:3], "n2": more[:3], ROUTER: more[3:]}
+        packages = {"n1": more[:3], "n2": (more[0], more[2]), ROUTER: more[3:]}
         together(*(lambda name=name: prepare(rack, name, packages[name]) for name in packages))
         rack.ssh(ROUTER).script(ROUTE)
         keys = {name: rack.ssh(name).read("/etc/ssh/ssh_host_ed25519_key.pub") for name in HOSTS}
@@ -91,7 +90,8 @@ def prepare(rack: Rack, name: str, packages: tuple[str, ...]) -> None:
     process = dict(line.split() for line in listed)[namespace]
     plug = f"link add {name}-2 up master back type veth peer name eth1 netns {process}"
     output(["ip", "-netns", spec.switch, *plug.split()])
-    ssh.script("systemctl daemon-reload; ip link set eth1 up")
+    # Otherwise networkd waits for udev, which does not run in a container.
+    ssh.script("mount -o remount,bind,ro /sys; systemctl daemon-reload; ip link set eth1 up")
 
 
 def show_card(rack: Rack, host: str) -> None:
@@ -117,6 +117,12 @@ def shown(rack: Rack, host: str, command: str) -> str:
     return rack.ssh(host).script(command).stdout.strip()
 
 
+def from_cloud_init(rack: Rack, document: dict[str, Any]) -> str:
+    """Return the file that cloud-init writes for the document of an installation."""
+    aside = f"mkdir -p /etc/netplan; mount -t tmpfs tmpfs /etc/netplan; {CONVERT} >&2; cat {FILE}"
+    return rack.ssh("n1").run(["unshare", "--mount", "sh", "-ec", aside], stdin=json.dumps(document)).stdout
+
+
 def resolves(rack: Rack, host: str) -> bool:
     return "10.97.0.80" in shown(rack, host, "resolvectl query --cache=no -4 shop.test || true")
 
@@ -126,7 +132,7 @@ def test_the_document_of_an_installation_configures_the_second_card(rack: Rack) 
     for host, network in (("n1", {"links": {"back": LINK}}), ("n2", {})):
         ssh, spec = rack.ssh(host), wanted(rack, host, network)
         macs = choose_cards(spec, observe_facts(ssh).nics, rack.lab.spec.machine(host).mac)
-        ssh.run([*CONVERT.split(), "/"], stdin=json.dumps(network_document(spec, macs)))
+        ssh.write(FILE, from_cloud_init(rack, network_document(spec, macs)), mode=0o600)
         ssh.script("netplan generate; systemctl restart systemd-networkd systemd-resolved")
         wait_for(f"{host} resolves names", lambda host=host: resolves(rack, host), interval=1)
         assert plan_network(rack.ctx, ssh, spec) is None
@@ -139,7 +145,7 @@ def test_netplan_makes_units_for_a_second_bond_and_a_gateway_on_a_vlan(rack: Rac
     tagged = {"vlans": {"backup": {"id": 30, "subnet": "10.99.0.0/24"}}}
     network = {"bond": "active-backup", "routes": ["10.95.0.0/16"], "links": {"fast": fast, "tagged": tagged}}
     document = network_document(wanted(rack, "n1", network), [f"02:00:00:00:00:0{at}" for at in range(5)])
-    rack.ssh("n1").run([*CONVERT.split(), "/tmp/new"], stdin=json.dumps(document))
+    rack.ssh("n1").write(f"/tmp/new{FILE}", from_cloud_init(rack, document), mode=0o600)
     rack.ssh("n1").run(["netplan", "generate", "--root-dir", "/tmp/new"])
     for unit, lines in {
         "lan1.network": {"PermanentMACAddress=02:00:00:00:00:01", "Bond=bond0"},
