@@ -55,7 +55,7 @@ ip address add {DNS}/32 dev lo
 systemd-run --quiet dnsmasq --keep-in-foreground --no-resolv --bind-interfaces --listen-address={DNS} \\
     --address=/shop.test/10.97.0.80
 """
-CONVERT = "cloud-init devel net-convert --network-data /dev/stdin --kind yaml --distro debian --output-kind netplan -d /"
+CONVERT = "cloud-init devel net-convert -p /dev/stdin --kind yaml --distro debian --output-kind netplan -d /"
 
 
 @pytest.fixture(scope="module")
