@@ -79,27 +79,21 @@ def locate(known: Evidence, census: Census, limits: Limits) -> Found | Doubt | N
         return _choose(known, census, limits, claims) if claims else _unclaimed(known, census, limits)
     home, heirs = binding.host, _heirs(name, binding, census)
     intact = _is_intact(known, binding, census) and not (heirs and census.usable(name, home) is None)
-    moved = known.rejoined or _has_left(name, census, [home])  # an installation erases the signs of a move
     dismissed = {*binding.abandoned} - {*known.running} - heirs
     if known.shared:
         claims &= {*known.running, *(known.history if known.free else ())}
     claims = (claims - dismissed - {home}) | heirs | ({home} if intact else set())
     if not (intact or heirs or is_abandoned(limits.abandon, home, [name])):
-        return _lost(name, census, [home], sorted(claims), moved=moved)
+        return _lost(name, census, [home], sorted(claims))
     if len(claims) > 1 or (claims and known.free):  # it may have roamed to a host that is silent now
         claims |= {host for host in known.history if host in census.silent and host in known.nodes} - dismissed
     if claims:
         return _choose(known, census, limits, claims, dismissed)
-    if moved:
-        silent = (host for host in sorted(census.silent) if host in known.nodes and host not in dismissed)
-        if hosts := [host for host in silent if not is_abandoned(limits.abandon, host, [name])]:
-            return _silent(name, census, hosts)
+    # It may have moved since the binding, and an installation erases all signs of that.
+    silent = (host for host in sorted(census.silent) if host in known.nodes and host not in dismissed)
+    if hosts := [host for host in silent if not is_abandoned(limits.abandon, host, [name])]:
+        return _silent(name, census, hosts)
     return _fall_back(known, census, limits) or Found(home, given_up=tuple(sorted(dismissed)), lost=True)
-
-
-def _has_left(name: str, census: Census, hosts: Collection[str]) -> bool:
-    """Return True if these hosts have set a copy aside, so that another host may have continued with the volume."""
-    return any(one.host in hosts for one in census.copies(name, Kind.STALE, Kind.ABANDONED, Kind.KEPT))
 
 
 def _heirs(name: str, binding: Binding, census: Census) -> set[str]:
@@ -156,7 +150,7 @@ def _unclaimed(known: Evidence, census: Census, limits: Limits) -> Found | Doubt
         return older
     if all(is_abandoned(limits.abandon, host, [name]) for host in hosts):
         return None
-    return _lost(name, census, hosts, [], moved=True)
+    return _lost(name, census, hosts, [])
 
 
 def _fall_back(known: Evidence, census: Census, limits: Limits) -> Found | Doubt | None:
@@ -164,7 +158,7 @@ def _fall_back(known: Evidence, census: Census, limits: Limits) -> Found | Doubt
     copy = next((one for one in older if f"{one.host}/{one.volume}" in limits.fall_back), None)
     chosen = [one for one in limits.fall_back if one.partition("/")[2] == known.volume]
     if copy or not chosen:
-        return copy and Found(copy.host, copy, lost=True)
+        return Found(copy.host, copy, lost=True) if copy else None
     host = chosen[0].partition("/")[0]
     why = f"cannot continue with an older copy on {host}: that host has none, or does not answer"
     cure = f"correct that; or remove `{chosen[0]}` from `limits.fall_back` in the stack file"
@@ -192,18 +186,17 @@ def _diverged(name: str, census: Census, hosts: Collection[str]) -> Doubt:
     return Doubt(why, cure, tuple(hosts), tuple(_keep_choices(name, hosts)), copies)
 
 
-def _lost(name: str, census: Census, hosts: Collection[str], rivals: Collection[str], *, moved: bool) -> Doubt:
+def _lost(name: str, census: Census, hosts: Collection[str], rivals: Collection[str]) -> Doubt:
     """Return the doubt about data that is gone.
 
     :param hosts: those that had it last.
     :param rivals: hosts with a usable copy that did not come from it.
-    :param moved: another host may have continued with it.
     """
     older = [] if rivals else older_copies(census, name)
     choices = _keep_choices(name, rivals, hosts) or [*fall_back_choices(name, older, hosts), give_up(hosts, [name])]
     copies = (*(census.usable(name, host) or Copy(host, name) for host in rivals), *older)
     cure = f"restore it on {min(hosts)} from a backup"
-    if silent := sorted(census.silent) if moved else ():
+    if silent := sorted(census.silent):
         cure = f"bring back {', '.join(silent)}, to which it may have moved; or {cure}"
     why = f"is no longer on {', '.join(hosts)}"
     return Doubt(why, cure, (*hosts, *rivals, *silent), tuple(choices), copies, missing=True)

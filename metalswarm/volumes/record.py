@@ -13,7 +13,7 @@ from metalswarm.settings.codec import encode
 from metalswarm.swarm.listing import service_of
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.services import replace_tasks
-from metalswarm.volumes.observe import Seen, observe, read_bindings
+from metalswarm.volumes.observe import Seen, consumer_of, observe, read_bindings
 from metalswarm.volumes.spec import Binding
 from metalswarm.wait import Pending, wait_until
 
@@ -96,7 +96,7 @@ class Record:
         self.ask(call)
 
     def constrain(self, service: str, *, volumes: Collection[str] = (), own: Sequence[str] | None = None) -> None:
-        """Change the constraints of a service. Swarm keeps a task whose node meets them.
+        """Change the constraints of a service. Swarm keeps a task whose node meets them. A writer becomes stop-first.
 
         Jobs are left to the next deployment of their stack, because each update runs them again.
 
@@ -113,8 +113,9 @@ class Record:
             if wanted != found.constraints:
                 template = dict(entry["Spec"]["TaskTemplate"])
                 template["Placement"] = {**(template.get("Placement") or {}), "Constraints": wanted}
-                api.service_update(
-                    found.id, int(entry["Version"]["Index"]), {**entry["Spec"], "TaskTemplate": template}
-                )
+                spec = {**entry["Spec"], "TaskTemplate": template}
+                if (spec.get("UpdateConfig") or {}).get("Order") == "start-first" and consumer_of(entry).written:
+                    spec["UpdateConfig"] = {**spec["UpdateConfig"], "Order": "stop-first"}
+                api.service_update(found.id, int(entry["Version"]["Index"]), spec)
 
         self.ask(call)

@@ -86,6 +86,7 @@ HISTORIES = {
         "reinstall @a; up; avoid a; up cut=3:@a; restore; reinstall @a; up",
         "to which it may have moved",
     ),
+    "start-first is deployed by hand before a move": ("start-first a; up; by-hand a; avoid a; up", "moved here"),
     "a rename by hand and a lost state": (
         "by-hand a; lose-state; keep-names a; rename-stack a; up",
         "is still written by",
