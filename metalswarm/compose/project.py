@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from itertools import islice
 from pathlib import Path
@@ -76,6 +78,7 @@ class _Project:
         self._environment = spec.environment
         self._texts: dict[str, str] = {}
         self._from_files: list[tuple[str, str]] = []
+        self._cut: list[str] = []
         self.first = self._files[0]
         self.folder = os.path.dirname(self.first)
         self.dotenv = os.path.join(self.folder, ".env")
@@ -100,7 +103,11 @@ class _Project:
         variables = {name: value for name, value in self._given.items() if name in used or name not in external}
         here = self._root / self.folder
         files = [os.path.relpath(self._root / path, here) for path in self._files]
-        return self._run(self.first, files, variables)
+        reading = self._run(self.first, files, variables)
+        # Any other name is the rest of a value with a `$`.
+        if {*reading.unset} - used and not self._cut:
+            self._cut.append("a value in an `env_file`")
+        return replace(reading, unset=tuple(name for name in reading.unset if name in used))
 
     def _run(self, shown: str, files: list[str], variables: Mapping[str, str], text: str = "") -> Reading:
         try:
@@ -119,7 +126,15 @@ class _Project:
             text = write_document({"services": {"values": service}})
             named = read_file(self._root / path).decode(errors="replace")
             variables = {name: value for name, value in self._given.items() if name in named}
-            found = self._run(path, ["-"], variables, text).document["services"]["values"].get("environment") or {}
+            try:
+                reading = self._run(path, ["-"], variables, text)
+            except SettingsError as error:
+                broken = "a value has a `${` that begins no variable; put it in single quotes"
+                raise SettingsError([re.sub("(?i)invalid template.*", broken, one) for one in error.problems]) from None
+            for unset in reading.unset:
+                keys = re.findall(rf"^\s*(?:export\s+)?([\w.-]+)\s*=.*\$\{{?{unset}\b", named, re.MULTILINE)
+                self._cut += [f"{key} in {path}" for key in keys]
+            found = reading.document["services"]["values"].get("environment") or {}
             self._from_files += [(name, value) for name, value in found.items() if value is not None]
 
     def _follow(self, path: str, base: str) -> None:
@@ -169,6 +184,8 @@ class _Project:
     def notes(self, reading: Reading) -> Iterator[str]:
         if reading.unset:
             yield f"variables without a value are empty: {', '.join(reading.unset)}"
+        for what in self._cut:
+            yield f"{what} loses the word after its `$`, which is no variable; single quotes around the value keep it"
         stem, suffix = os.path.splitext(self.first)
         if (override := f"{stem}.override{suffix}") not in self._texts and (self._root / override).is_file():
             yield f"{override} is not read; add it to `files` of the stack if you need it"
@@ -179,15 +196,23 @@ class _Project:
         names = [f"{self._name}_{name}" for section in document.values() for name in section]
         # Such a value gives nothing away, and would hide names that do not come from it.
         public = "\n".join([*self._texts.values(), *self._environment.values(), *self._texts, *names])
+        private = (*self._secrets.items(), *self._from_files)
         return Source(
             self._name,
             {"compose.json": write_document(escape(document))},
             result.attached if result else {},
             secrets=self._secrets,
             written=self._texts,
-            hidden={value: name for name, value in self._from_files if value not in public},
+            hidden={form: name for name, value in private for form in _forms(value) if form not in public},
             faults=tuple(result.faults) if result else (),
         )
+
+
+def _forms(value: str) -> Iterator[str]:
+    """Yield a value as the result may have it: whole, safe from Swarm's templates, and as the words of a command."""
+    yield from (value, value.replace("{{", '{{"{{"}}'))
+    with suppress(ValueError):
+        yield from shlex.split(value)
 
 
 def _external_secrets(document: Mapping[str, Any]) -> Iterator[str]:

@@ -53,8 +53,9 @@ def _tinkerbell(documents: Mapping[str, Any]) -> ServerList | None:
 
 def _with_hostname(row: Row) -> Row:
     """Name a host of k0sctl after the DNS name that SSH connects to, unless it has a `hostname`."""
-    names = [text for key in ("ssh", "openSSH") for text in row.values.get(f"{key}.address", ()) if not ip_in(text)]
-    return Row(row.place, {"hostname": (names[0],), **row.values}) if names else row
+    values = {title.replace("openSSH.", "ssh."): texts for title, texts in row.values.items()}
+    names = [text for text in values.get("ssh.address", ()) if not ip_in(text)]
+    return Row(row.place, {"hostname": (names[0],), **values} if names else values)
 
 
 def read_document(data: Any, file: str, named: Named | None = None) -> ServerList:

@@ -16,7 +16,8 @@ _TITLE = re.compile(
 _DEVICE = r"switch(es)?|pdus?|access ?points?|w?aps?|ups|patch ?panels?|printers?|power (strip|distribution)"
 # In Ansible, a group of this name often has Linux servers.
 _APPLIANCE = r"routers?|firewalls?|leaf|spine|tor|console servers?|wireless|wlan"
-_MANAGER = r"managers?|masters?|controllers?|control ?planes?"
+# A domain controller or a wireless one leads no cluster.
+_MANAGER = r"managers?|masters?|(^|(swarm|docker|cluster|kube|k s) )controllers?|control ?planes?"
 _WORKER = r"workers?|agents?"
 _STORAGE = r"storage|nas|san|filers?|backups?"
 
@@ -54,4 +55,6 @@ def fitness_of(row: Row, name: str) -> Fitness:
         return Fitness.WORKER
     if _find(f"{_DEVICE}|sw", [name.partition(".")[0]]) and not _find("servers?", said):
         return Fitness.DEVICE
-    return Fitness.OTHER_WORK if _find(f"{_STORAGE}|{_APPLIANCE}", said) else Fitness.UNKNOWN
+    if _find(f"{_APPLIANCE}|network(ing)?", said) and not _find("servers?", said):
+        return Fitness.DEVICE
+    return Fitness.OTHER_WORK if _find(f"{_STORAGE}|{_APPLIANCE}|controllers?", said) else Fitness.UNKNOWN

@@ -297,7 +297,8 @@ class _Reader:
             return server
         # Ironic gives the system as its path.
         place = replace(place, system=self._text(Field.BMC_SYSTEM).rstrip("/").rpartition("/")[2] or place.system)
-        is_redfish = place.system or "redfish" in self._filled(Field.BMC)[0].lower()
+        titles = (self._filled(field)[0] for field in (Field.BMC, Field.BMC_PORT) if self._text(field))
+        is_redfish = place.system or any("redfish" in title.lower() for title in titles)
         protocol = protocol or place.protocol or (BmcProtocol.REDFISH if is_redfish else None)
         of_redfish = place.port if place.protocol is BmcProtocol.REDFISH else 0
         if protocol is BmcProtocol.IPMI and (place.system or place.plain_http or of_redfish):

@@ -15,6 +15,7 @@ _TITLES = {
     "spec.interfaces.dhcp.ip.address": "ip",
     "spec.interfaces.dhcp.mac": "mac",
 }
+_BMC_TITLES = {"spec.connection.host": "bmc_address", "spec.connection.providerOptions.redfish.port": "redfish_port"}
 
 
 def hardware_rows(resources: Mapping[str, Mapping[str, Any]]) -> tuple[Row, ...]:
@@ -23,15 +24,15 @@ def hardware_rows(resources: Mapping[str, Mapping[str, Any]]) -> tuple[Row, ...]
     :param resources: of all kinds, by their place in the file.
     """
     flat = {place: flatten(data) for place, data in resources.items()}
-    bmcs = {one.get("metadata.name"): one.get("spec.connection.host") for one in flat.values() if _is(one, "Machine")}
+    bmcs = {one.get("metadata.name"): one for one in flat.values() if _is(one, "Machine")}
     rows = []
     for place, one in flat.items():
         if _is(one, "Hardware"):
             values = {_TITLES.get(title, title): texts for title, texts in one.items()}
             if name := values.pop("metadata.name", ()):
                 values.setdefault("hostname", name)
-            if bmc := bmcs.get(one.get("spec.bmcRef.name", ())):
-                values["bmc_address"] = bmc
+            bmc = bmcs.get(one.get("spec.bmcRef.name", ()), {})
+            values |= {title: bmc[key] for key, title in _BMC_TITLES.items() if key in bmc}
             rows.append(Row(place, values))
     return tuple(rows)
 

@@ -25,7 +25,7 @@ class Fitness(IntEnum):
     WORKER = 2
     OTHER_WORK = 3
     DEVICE = 4
-    """It has the name of a switch, a PDU or the like."""
+    """It has the name or the group of a switch, a PDU or the like."""
 
 
 def first_fleet(

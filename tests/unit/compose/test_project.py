@@ -12,7 +12,7 @@ from typer.testing import CliRunner
 from metalswarm.cli.validate import app
 from metalswarm.compose import project
 from metalswarm.compose.changes import StacksUpdate
-from metalswarm.compose.deployment import deployment_of
+from metalswarm.compose.deployment import deployment_of, shown_document
 from tests.unit.compose.projects import SECRET, SEED, db, prepare, refusals, services
 from tests.unit.settings.test_validate_compose_files import SETTINGS
 
@@ -88,6 +88,23 @@ def test_values_of_dotenv_are_not_in_the_plan_the_preview_or_a_refusal(tmp_path:
     for wrong in ("PORT=private-port", "TAG='private tag'", "DIR=./private-dir", 'X="private\n', "private$=1"):
         told += refusals(tmp_path, {".env": f"{files['.env']}\n{wrong}"}, compose=True)
     assert not [text for text in told if "private" in text or "18123" in text]
+
+
+@pytest.mark.parametrize("value", ["a{{private", "two private words", 'a"b"private', "a\\\\private"])
+def test_a_value_stays_hidden_after_escaping_and_splitting(tmp_path: Path, value: str) -> None:
+    files = {"compose.yaml": db("command: 'run $WORD', environment: {A: $WORD}"), ".env": f"WORD='{value}'"}
+    found = prepare(tmp_path, files, compose=True)
+    assert "private" in json.dumps(services(found))
+    assert "private" not in json.dumps(shown_document(found.sources[0], found.normal["shop"]))
+
+
+def test_a_dollar_in_a_password_is_reported_without_the_password(tmp_path: Path) -> None:
+    files = {"compose.yaml": db("environment: {A: $WORD}"), ".env": "WORD=first$private"}
+    (note,) = prepare(tmp_path, files, compose=True).notes
+    assert note.startswith("shop: WORD in shop/.env loses the word after its `$`")
+    (problem,) = refusals(tmp_path, {".env": "WORD=first${private"}, compose=True)
+    assert "single quotes" in problem
+    assert "private" not in note + problem
 
 
 def test_a_name_from_dotenv_is_refused_because_the_state_would_show_it(tmp_path: Path) -> None:

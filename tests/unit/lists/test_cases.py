@@ -164,6 +164,8 @@ THREE = "a,10.1.0.1,%s\nb,10.1.0.2,%s\nc,10.1.0.3,%s\n"
         ("[switches]\na\n[rack_pdus]\nb\n[firewall]\nc\n[web]\nd\ne\nf\n", "d, e, f", ["a", "b"]),
         ("[managers:children]\nx\n[x]\nd\ne\nf\n[web]\na\n", "d, e, f", []),
         ("name,ip,Type\n" + THREE % ("ToR switch", "AP server", "UPS"), "b", ["a", "c"]),
+        ("[network]\na\n[tor]\nb\n[servers]\nc\n", "c", []),
+        ("[domain_controllers]\na\n[unifi_controller]\nb\n[kube_control_plane]\nc\nd\ne\n", "c, d, e", []),
         ("name,ip\npdu-1,10.1.0.1\nsw1,10.1.0.2\nweb1,10.1.0.3\n", "web1", []),
         ('[{"name": "a", "role": {"slug": "access-switch"}}, {"name": "b", "role": {"slug": "db"}}]\n', "b", ["a"]),
     ],
@@ -197,6 +199,26 @@ def test_a_host_of_tinkerbell_or_k0sctl_keeps_its_name(file, options):
     assert column("address") == {"web1": "192.0.2.11"}
 
 
+def test_tinkerbell_gives_the_port_of_redfish():
+    hardware = yaml.safe_load((CASES / "tinkerbell.yaml").read_text())
+    hardware["spec"]["bmcRef"] = {"kind": "Machine", "name": "m"}
+    connection = {"host": "10.9.0.1", "providerOptions": {"redfish": {"port": 8443}}}
+    bmc = {**hardware, "kind": "Machine", "metadata": {"name": "m"}, "spec": {"connection": connection}}
+    init(yaml.safe_dump_all([hardware, bmc]))
+    defaults = yaml.safe_load(Path("inventory/prod.yaml").read_text())["defaults"]["bmc"]
+    assert (defaults | hosts()["web1"]["bmc"]).items() >= {"protocol": "redfish", "port": 8443}.items()
+
+
+def test_hosts_of_k0sctl_may_use_both_ssh_clients():
+    listed = [
+        {"hostname": "a", "role": "worker", "ssh": {"address": "10.1.0.1"}},
+        {"hostname": "b", "role": "controller+worker", "openSSH": {"address": "10.1.0.2"}},
+    ]
+    document = {"apiVersion": "k0sctl.k0sproject.io/v1beta1", "spec": {"hosts": listed}}
+    assert "c: managers b" in init(yaml.safe_dump(document), "--cluster", "c")
+    assert column("address") == {"a": "10.1.0.1", "b": "10.1.0.2"}
+
+
 def test_a_host_of_k0sctl_is_named_after_its_ssh_address():
     init("k0sctl.yaml")
     assert list(hosts()) == ["web1"]
@@ -222,6 +244,7 @@ def test_a_column_that_counts_the_rows_is_no_serial_number(table, serials):
         ("bmc_url,bmc_port", "https://10.9.0.1:8443,623", {"protocol": "redfish", "port": 8443}),
         ("bmc_url,bmc_type", "https://10.9.0.1:8443,ipmi", {"protocol": "ipmi"}),
         ("bmc,bmc_type,redfish_port", "10.9.0.1,ilo,8443", {"protocol": "auto", "redfish_port": 8443}),
+        ("bmc,redfish_port", "10.9.0.1,8443", {"protocol": "redfish", "port": 8443}),
         ("bmc", "10.9.0.1:8443/redfish/v1/Systems/2", {"protocol": "redfish", "port": 8443, "system": "2"}),
         ("redfish_address,redfish_system_id", "10.9.0.1,/redfish/v1/Systems/2", {"protocol": "redfish", "system": "2"}),
         ("pm_addr,pm_type,pm_system_id", "10.9.0.1,idrac,System.1", {"protocol": "auto", "system": "System.1"}),
