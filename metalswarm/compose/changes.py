@@ -9,8 +9,7 @@ from typing import Any
 
 from metalswarm.actions import Line, Verb, named
 from metalswarm.cluster.preview import names_in_short
-from metalswarm.compose.differences import DIFFERENTLY
-from metalswarm.compose.names import WORKLOADS
+from metalswarm.compose.names import DIFFERENTLY, WORKLOADS
 
 __all__ = ["Plans", "StacksUpdate"]
 

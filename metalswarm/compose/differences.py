@@ -7,12 +7,10 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
 from metalswarm.compose.document import Text, entries, read_document, texts
+from metalswarm.compose.names import DIFFERENTLY
 from metalswarm.compose.source import Source
 
-__all__ = ["DIFFERENTLY", "find_differences"]
-
-DIFFERENTLY = "Docker Compose reads this differently"
-"""Words in each warning."""
+__all__ = ["find_differences"]
 
 _NAMES = re.compile(r"\$\$|\$\{?([_a-zA-Z]\w*)")
 _NESTED = re.compile(r"\$\$|(\$\{\w+:?[-?][^}]*[${]|\$\w+:?[-?])")

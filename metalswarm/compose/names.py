@@ -12,7 +12,7 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-__all__ = ["PORTAINER", "WORKLOADS", "config_name", "secret_name", "volume_name"]
+__all__ = ["DIFFERENTLY", "PORTAINER", "WORKLOADS", "config_name", "secret_name", "volume_name"]
 
 PORTAINER = "portainer"
 """Name of the Docker stack of the container manager Portainer."""
@@ -23,6 +23,8 @@ WORKLOADS = "workloads"
 _DIGITS = 10
 # Docker allows 64 characters.
 _LONGEST = 64 - _DIGITS - 1
+DIFFERENTLY = "Docker Compose reads this differently"
+"""Words that mark a note as such a warning, which a preview shows also for an unchanged stack."""
 
 
 def secret_name(name: str, content: bytes, seed: bytes) -> str:

@@ -11,6 +11,7 @@ from metalswarm.host.facts import _SCRIPT, Disk, FileSystem, Nic, parse_facts
 from metalswarm.host.plan import check_identity, degraded
 from metalswarm.host.spec import ReadySpec
 from metalswarm.settings.requirements import DiskKind
+from tests.waiting import wait_for
 
 SERVER = """machine_id=0123456789abcdef0123456789abcdef
 boot_id=38eedf7e-0da2-4d47-9790-fa9c81bb8095
@@ -125,12 +126,17 @@ def test_where_there_is_no_card_what_carries_an_address_stands_for_one() -> None
 def test_the_script_says_of_this_machine_what_can_be_read() -> None:
     """In a real shell with `-eu`, as hosts run it."""
     command = ["sh", "-eu", "-s", "--", "/etc", "/dev/shm/not/there yet"]
-    done = subprocess.run(command, input=_SCRIPT, capture_output=True, text=True, check=False)
-    assert (done.returncode, done.stderr) == (0, "")
-    facts = parse_facts(done.stdout, host="here")
-    found = os.statvfs("/dev/shm")
-    assert FileSystem("/dev/shm", found.f_bavail * found.f_frsize, found.f_ffree) in facts.file_systems
-    assert facts.fitted is None or facts.fitted >= facts.memory
+
+    def agrees() -> bool:
+        done = subprocess.run(command, input=_SCRIPT, capture_output=True, text=True, check=False)
+        assert (done.returncode, done.stderr) == (0, "")
+        facts = parse_facts(done.stdout, host="here")
+        assert facts.fitted is None or facts.fitted >= facts.memory
+        found = os.statvfs("/dev/shm")
+        return FileSystem("/dev/shm", found.f_bavail * found.f_frsize, found.f_ffree) in facts.file_systems
+
+    # The simulator's tests write there too, so the free space may change between the two readings.
+    wait_for("the script reports the free space of /dev/shm", agrees)
 
 
 def test_the_usb_link_to_the_bmc_identifies_no_server() -> None:
