@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import re
+import sys
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from fnmatch import fnmatchcase
 from ipaddress import IPv4Network, ip_address, ip_network
 from typing import TYPE_CHECKING
 
 import yaml
 
 from metalswarm.settings.layout import BOND
-from metalswarm.settings.links import ANY_CARD, address_in, links_in_order, nics_of, resolve_network, selector_of
+from metalswarm.settings.links import address_in, links_in_order, nics_of, resolve_network, selector_of
 from metalswarm.settings.networks import overlays
 from metalswarm.settings.problems import Path, Problems
+from metalswarm.settings.requirements import NicSpec
 from metalswarm.settings.stack_model import ClusterModel, HostNetworkModel, LinkModel, PoolModel, VlanModel
 from metalswarm.settings.swarm import SwarmSpec
 
@@ -21,15 +24,15 @@ if TYPE_CHECKING:
     from metalswarm.settings.inventory import Inventory
     from metalswarm.settings.parse import Intent
 
-__all__ = ["check_networks"]
+__all__ = ["Part", "check_networks", "parts_of"]
 
 _TAKEN_NAMES = re.compile(rf"{BOND}|(lan|lo|docker|eth|eno)\d*|en[psx]\d\w*|docker_gwbridge")
-# Names that other tools give to a bond, or to a VLAN with its id.
-_USUAL_NAMES = re.compile(r"bond\d+|(?:vlan|.+\.)(\d+)")
+# Names that other tools give to a VLAN, with its id.
+_USUAL_NAMES = re.compile(r"(?:vlan|.+\.)(\d+)")
 
 
 @dataclass(frozen=True)
-class _Part:
+class Part:
     """A VLAN, or an entry of `links`."""
 
     path: Path
@@ -45,12 +48,13 @@ class _Part:
         return isinstance(self.model, LinkModel) and not self.model.bond
 
 
-def _parts(path: Path, network: HostNetworkModel | LinkModel) -> Iterator[_Part]:
+def parts_of(path: Path, network: HostNetworkModel | LinkModel) -> Iterator[Part]:
+    """Yield the VLANs and links below a path."""
     for name, vlan in network.vlans.items():
-        yield _Part((*path, "vlans", name), vlan, vlan.mtu or network.mtu)
+        yield Part((*path, "vlans", name), vlan, vlan.mtu or network.mtu)
     for name, link in network.links.items() if isinstance(network, HostNetworkModel) else ():
-        yield _Part((*path, "links", name), link, link.mtu)
-        yield from _parts((*path, "links", name), link)
+        yield Part((*path, "links", name), link, link.mtu)
+        yield from parts_of((*path, "links", name), link)
 
 
 def check_networks(intent: Intent, inventory: Inventory, problems: Problems) -> None:
@@ -60,14 +64,14 @@ def check_networks(intent: Intent, inventory: Inventory, problems: Problems) -> 
     bmcs = {name: facts.bmc for name, facts in inventory.facts.items() if facts.bmc and not facts.bmc.jump}
     owners = {bmc.address: f"the BMC of {name}" for name, bmc in bmcs.items()}
     for _, network in networks.values():
-        owners |= {part.model.gateway: "the gateway" for part in _parts((), network) if part.model.gateway}
+        owners |= {part.model.gateway: "the gateway" for part in parts_of((), network) if part.model.gateway}
     owners |= {facts.access.address: name for name, facts in inventory.facts.items()}
     for name, (pool, network) in networks.items():
         path: Path = ("pools", name, "network")
-        parts, cluster = list(_parts(path, network)), intent.clusters.get(pool.cluster or "")
+        parts, cluster = list(parts_of(path, network)), intent.clusters.get(pool.cluster or "")
         if "network" in (yaml.safe_load(pool.user_data or "") or {}):
             problems.add(path, "cannot be combined with the key `network` in `user_data`", "one of the two")
-        _check_cards(path, network, problems)
+        _check_cards(path, pool, network, problems)
         _check_parts(parts, _taken_subnets(pool, cluster, intent), problems)
         _check_routes(path, pool, network, intent, inventory, problems)
         for part in parts:
@@ -76,7 +80,7 @@ def check_networks(intent: Intent, inventory: Inventory, problems: Problems) -> 
             _check_swarm(path, pool, network, cluster, intent, problems)
 
 
-def _check_cards(path: Path, network: HostNetworkModel, problems: Problems) -> None:
+def _check_cards(path: Path, pool: PoolModel, network: HostNetworkModel, problems: Problems) -> None:
     links: dict[Path, HostNetworkModel | LinkModel] = {path: network}
     links |= {(*path, "links", name): link for name, link in links_in_order(network)}
     earlier: dict[Path, HostNetworkModel | LinkModel] = {}
@@ -85,9 +89,13 @@ def _check_cards(path: Path, network: HostNetworkModel, problems: Problems) -> N
         if count < 2 if link.bond else count != 1:
             allowed = "1 without a bond, or a number from 2 with one"
             problems.add((*place, "nics", "count"), "does not fit `bond`", allowed)
+        if place != path and (mac := selector_of(link).mac) and count * len(pool.hosts) > 1:
+            what = f"matches one card, and the pool needs {count * len(pool.hosts)}"
+            problems.add((*place, "nics", "mac"), what, "`name` or `speed` instead", value=mac)
         for other, its in earlier.items():
-            if selector_of(its) in (ANY_CARD, selector_of(link)):
-                problems.add((*other, "nics"), f"also takes the cards of {place[-1]}", "a `speed` or `name` of its own")
+            if _includes(selector_of(its), selector_of(link)):
+                allowed = "a `name` of its own, or a `speed` like {exactly: 1Gb/s}; a plain speed is a minimum"
+                problems.add((*other, "nics"), f"also takes the cards of {place[-1]}", allowed)
         # Without either key, it has the card that booted.
         if place != path or link.nics or link.bond:
             earlier[place] = link
@@ -100,6 +108,19 @@ def _check_cards(path: Path, network: HostNetworkModel, problems: Problems) -> N
                 problems.add((*place, "vlans", name, "mtu"), what, f"at most {link.mtu}", value=vlan.mtu)
 
 
+def _includes(wide: NicSpec, narrow: NicSpec) -> bool:
+    """Return True if each card that matches `narrow` certainly matches `wide`."""
+    speed = narrow.speed
+    ends = (speed.exactly or speed.at_least or 0, speed.exactly or speed.at_most or sys.maxsize) if speed else ()
+    # Only a star also matches everything that a wildcard of the other glob does.
+    by_glob = not re.search(r"[?\[]", wide.name) and fnmatchcase(re.sub(r"\[.*\]", "?", narrow.name), wide.name)
+    return (
+        wide.mac in ("", narrow.mac)
+        and (wide.name in ("", narrow.name) or by_glob)
+        and (wide.speed is None or (bool(ends) and all(map(wide.speed.fits, ends))))
+    )
+
+
 def _taken_subnets(pool: PoolModel, cluster: ClusterModel | None, intent: Intent) -> dict[str, str]:
     taken = {f"boot.subnet {boot.subnet}": boot.subnet for boot in intent.boot.values() if boot and boot.subnet}
     taken |= {"reserved addresses": "224.0.0.0/3", "the loopback network": "127.0.0.0/8"}
@@ -109,7 +130,7 @@ def _taken_subnets(pool: PoolModel, cluster: ClusterModel | None, intent: Intent
     return taken
 
 
-def _check_parts(parts: list[_Part], taken: Mapping[str, str], problems: Problems) -> None:
+def _check_parts(parts: list[Part], taken: Mapping[str, str], problems: Problems) -> None:
     """:param taken: subnets by their description."""
     names: set[str] = set()
     for part in parts:
@@ -130,7 +151,7 @@ def _check_parts(parts: list[_Part], taken: Mapping[str, str], problems: Problem
 def _check_routes(
     path: Path, pool: PoolModel, network: HostNetworkModel, intent: Intent, inventory: Inventory, problems: Problems
 ) -> None:
-    routers = [part for part in _parts(path, network) if part.model.gateway]
+    routers = [part for part in parts_of(path, network) if part.model.gateway]
     for part in routers:
         place, gateway, subnet = (*part.path, "gateway"), str(part.model.gateway), part.model.subnet
         if part is not routers[0]:
@@ -146,6 +167,12 @@ def _check_routes(
         problems.add((*path, "routes"), f"needs `boot.gateway` in the network of {without[0]}", "`boot.gateway` too")
     if "0.0.0.0/0" in network.routes:
         problems.add((*path, "routes"), "has a second default route", "smaller networks", value="0.0.0.0/0")
+    for part in (part for part in parts_of(path, network) if part.model.subnet):
+        for route in (
+            route for route in network.routes if IPv4Network(route).subnet_of(IPv4Network(part.model.subnet))
+        ):
+            what = f"is inside the subnet of {part.name}"
+            problems.add((*path, "routes"), what, "networks behind `boot.gateway`", value=route)
 
 
 def _is_host_in(address: str, subnet: str) -> bool:
@@ -154,7 +181,7 @@ def _is_host_in(address: str, subnet: str) -> bool:
 
 
 def _check_addresses(
-    part: _Part, pool: PoolModel, inventory: Inventory, owners: dict[str, str], problems: Problems
+    part: Part, pool: PoolModel, inventory: Inventory, owners: dict[str, str], problems: Problems
 ) -> None:
     """:param owners: user of each address so far. Those of this pool are added."""
     model = part.model
@@ -180,10 +207,10 @@ def _check_swarm(
 ) -> None:
     """Check that the swarm's interface exists, carries its packets, and is outside of its ingress network."""
     where: Path = ("clusters", pool.cluster or "", "swarm")
-    interface, parts = cluster.swarm.interface or "", list(_parts(path, network))
+    interface, parts = cluster.swarm.interface or "", list(parts_of(path, network))
     used = next((part for part in parts if part.name == interface), None)
     others = [other.network for other in intent.pools.values() if other and other.cluster == pool.cluster]
-    is_made = interface == BOND or any(part.name == interface for one in others if one for part in _parts((), one))
+    is_made = interface == BOND or any(part.name == interface for one in others if one for part in parts_of((), one))
     if used and not used.model.subnet:
         problems.add((*used.path, "subnet"), "is missing, and the swarm uses this interface", "its untagged network")
     elif used and used.is_card:
@@ -193,14 +220,8 @@ def _check_swarm(
         problems.add(path, f"has no interface {interface}, which its swarm uses", "a `bond` or VLAN of this name")
     elif not is_made and (usual := _USUAL_NAMES.fullmatch(interface)):
         vlans = (part for part in parts if isinstance(part.model, VlanModel) and str(part.model.id) == usual[1])
-        used = next(vlans, None)
-        has_hooks = (
-            intent.hooks or pool.hooks or any((own := intent.hosts.get(one)) and own.hooks for one in pool.hosts)
-        )
-        if used or not (pool.user_data or has_hooks):
-            made = [part.name for part in ([used] if used else parts) if part.model.subnet and not part.is_card]
-            allowed = ", ".join(made) or "the name of a card, or of a VLAN in `network`"
-            problems.add((*where, "interface"), f"is not created by pool {path[1]}", allowed, value=interface)
+        if used := next(vlans, None):
+            problems.add((*where, "interface"), f"is not created by pool {path[1]}", used.name, value=interface)
     # The name of a card does not tell its link.
     most = used.mtu if used else max([network.mtu, *(part.mtu for part in parts if part.is_card and interface)])
     if (cluster.swarm.mtu or 1500) > most:

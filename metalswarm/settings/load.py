@@ -13,6 +13,7 @@ from metalswarm.settings.boot import resolve_boot, resolve_install, resolve_syst
 from metalswarm.settings.checks import check, purpose_of
 from metalswarm.settings.hooks import resolve_hooks
 from metalswarm.settings.inventory import Inventory, read_inventory
+from metalswarm.settings.link_warnings import network_warnings
 from metalswarm.settings.links import resolve_network
 from metalswarm.settings.parse import Intent, check_text, read_intent, with_includes
 from metalswarm.settings.problems import PROGRAM, Problems
@@ -190,12 +191,15 @@ _STACK_FILE = ("config", "encryptedkey", "encryptionsalt", "environment", "secre
 """Keys that Pulumi knows in a stack file. It ignores others, and removes them when it writes the file."""
 
 
-def load_fleet(document: Mapping[str, Any] | None, *, root: Path, owner: str) -> Fleet:
+def load_fleet(
+    document: Mapping[str, Any] | None, *, root: Path, owner: str, warnings: list[str] | None = None
+) -> Fleet:
     """Read the settings with their included files and inventories, and check everything.
 
     :param document: the value of `metalswarm:fleet`; None or empty if the stack file has none.
     :param root: the project's folder; paths in the document are relative to it.
     :param owner: `project/stack`.
+    :param warnings: a list to which probable mistakes are added.
     :raises SettingsError: with every problem found.
     """
     if not document and not isinstance(document, list):
@@ -228,7 +232,10 @@ def load_fleet(document: Mapping[str, Any] | None, *, root: Path, owner: str) ->
     if inventory.complete and inventory.files:
         check(intent, inventory, problems)
     problems.raise_if_any()
-    return resolve(intent, inventory, owner)
+    fleet = resolve(intent, inventory, owner)
+    if warnings is not None:
+        warnings += network_warnings(intent, fleet)
+    return fleet
 
 
 def load_stack_file(path: Path, *, root: Path, owner: str) -> Fleet:
@@ -242,7 +249,9 @@ def load_stack_file(path: Path, *, root: Path, owner: str) -> Fleet:
     return load_stack(data or {}, path.name, root=root, owner=owner)
 
 
-def load_stack(data: Mapping[str, Any], name: str, *, root: Path, owner: str) -> Fleet:
+def load_stack(
+    data: Mapping[str, Any], name: str, *, root: Path, owner: str, warnings: list[str] | None = None
+) -> Fleet:
     """Read the content of a `Pulumi.<stack>.yaml` as :func:`load_fleet` does.
 
     :param name: of the file.
@@ -255,7 +264,7 @@ def load_stack(data: Mapping[str, Any], name: str, *, root: Path, owner: str) ->
             allowed = f"settings below config.{FLEET_KEY}"
             problems.add(str(key), "would be ignored by Pulumi", allowed, file=name, edit=edit)
     problems.raise_if_any()
-    return load_fleet(fleet_of(data.get("config")), root=root, owner=owner)
+    return load_fleet(fleet_of(data.get("config")), root=root, owner=owner, warnings=warnings)
 
 
 def _as_written(document: Mapping[str, Any], path: Path) -> Mapping[str, Any]:

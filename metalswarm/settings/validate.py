@@ -156,8 +156,9 @@ def _check(path: Path, root: Path) -> Checked:
             return Checked(path, root, "valid, without hosts: the program has them, and `pulumi preview` checks it")
         if kind is FileKind.STACK:
             owner = f"{root.resolve().name}/{path.stem.removeprefix('Pulumi.')}"
-            fleet = load_stack(data, path.name, root=root, owner=owner)
-            return Checked(path, root, _of_stack(fleet), fleet=fleet)
+            warnings: list[str] = []
+            fleet = load_stack(data, path.name, root=root, owner=owner, warnings=warnings)
+            return Checked(path, root, "\n  warning: ".join([_of_stack(fleet), *warnings]), fleet=fleet)
         if kind is FileKind.INCLUDE:
             merged = with_includes({"include": [path.name]}, path.parent, problems)
             intent = read_intent(merged, problems)

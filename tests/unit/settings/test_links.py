@@ -1,13 +1,21 @@
 """Further cards, own addresses and gateways in a pool's `network`."""
 
+import re
+from pathlib import Path
+
 import pytest
+import yaml
 
 from metalswarm.errors import SettingsError
-from metalswarm.host.network_plan import network_document
+from metalswarm.host.hardware import Nic
+from metalswarm.host.network_plan import choose_cards, network_document
 from metalswarm.settings.codec import encode
 from metalswarm.settings.networks import network_conflicts
+from metalswarm.settings.validate import validate_files
+from tests.lab.scenario import patched
 from tests.unit import previewing
 from tests.unit.settings.test_layout import VLAN, fleet
+from tests.unit.small_fleet import document, write_inventory
 
 PUBLIC = {"id": 100, "subnet": "203.0.113.0/26", "gateway": "203.0.113.62"}
 BACK = {"subnet": "10.5.0.0/24"}
@@ -65,6 +73,10 @@ def test_a_network_without_the_new_keys_has_the_inputs_and_the_document_of_earli
         ({"links": {"a": BACK | {"addresses": {"n2": "10.5.0.1"}}}}, {}, "addresses.n2 = 10.5.0.1: is that of n1"),
         ({"links": {"a": BACK | {"addresses": {"n2": "10.6.0.1"}}}}, {}, "is not a host's address in"),
         ({"links": {"a": BACK | {"addresses": {"m2": "10.5.0.9"}}}}, {}, "no such host in the inventory"),
+        ({"nics": {"speed": "1Gb/s"}, "links": {"a": BACK | {"nics": {"speed": "25Gb/s"}}}}, {}, "is a minimum"),
+        ({"nics": {"name": "en*"}, "links": {"a": BACK | {"nics": {"name": "ens[12]"}}}}, {}, "takes the cards of a"),
+        ({"links": {"a": BACK | {"nics": {"mac": "02:00:00:00:00:01"}}}}, {}, "one card, and the pool needs 2"),
+        ({"vlans": {"a": PUBLIC}, "routes": ["203.0.113.0/27"]}, {}, "is inside the subnet of a"),
         ({"routes": ["10.8.0.0/16"]}, {}, "routes: has no effect"),
         ({"links": {"back": BACK}}, swarm(interface="back"), "is a single card in pool core"),
         (
@@ -109,3 +121,70 @@ def test_the_preview_shows_old_and_new_gateway_and_dns_servers(tmp_path):
     )
     said = "gateway 10.0.0.254 to 10.0.0.245; DNS servers 10.1.0.254 to 10.1.0.245; rolled back unless it works"
     assert said in "\n".join(previewing.preview_of(old, new).lines)
+
+
+def test_the_example_of_the_manual_finds_its_cards(tmp_path):
+    manual = (Path(__file__).parents[3] / "docs/layout.md").read_text()
+    example = next(text for text in re.findall("```yaml(.*?)```", manual, re.DOTALL) if "links:" in text)
+    network = yaml.safe_load(example.replace("r1-02", "n1").replace("r2-02", "n2"))["pools"]["web"]["network"]
+    cards = [Nic(name=mac, mac=mac, speed=speed) for mac, speed in (("aa", 25000), ("bb", 25000), ("cc", 1000))]
+    assert choose_cards(fleet(tmp_path, network=network).hosts["n1"].network, cards, "cc") == ["cc", "aa", "bb"]
+
+
+@pytest.mark.parametrize(
+    ("first", "second"),
+    [
+        ({"speed": "25Gb/s"}, {"speed": "1Gb/s"}),
+        ({"name": "eno?"}, {"name": "eno*"}),
+        ({"name": "eno*"}, {"speed": "25Gb/s"}),
+    ],
+)
+def test_a_link_may_take_the_cards_that_a_narrower_selector_leaves(tmp_path, first, second):
+    assert fleet(tmp_path, network={"nics": first, "links": {"a": BACK | {"nics": second}}}).hosts["n1"].network.links
+
+
+def warnings(root, network, edit):
+    boot = {"host": "here", "interface": "eth0", "subnet": "10.0.0.0/24"}
+    pools = {"core": {"system": "debian-13", "network": network}, "spare": {"system": "debian-13"}}
+    wanted = patched(patched(document(), {"boot": boot, "pools": pools}), edit)
+    write_inventory(root, n2={"address": "10.0.0.70"})
+    (root / "Pulumi.prod.yaml").write_text(yaml.safe_dump({"config": {"metalswarm:fleet": wanted}}))
+    (checked,), _ = validate_files([root / "Pulumi.prod.yaml"])
+    assert checked.error is None
+    return checked.says.split("\n  warning: ")[1:]
+
+
+ON_BRIDGE = {"links": {"a": {"subnet": "172.17.5.0/24"}}}
+SECOND_POOL = {"pools": {"engines": {"purpose": "swarm", "cluster": "blue", "system": "debian-13", "generation": 1}}}
+
+
+@pytest.mark.parametrize(
+    ("network", "edit", "said"),
+    [
+        (ON_BRIDGE, {}, "links.a.subnet = 172.17.5.0/24: overlaps Docker's bridge docker0 (172.17.0.0/16)"),
+        ({"vlans": {"a": VLAN | {"subnet": "172.18.0.0/24"}}}, {}, "docker_gwbridge (172.18.0.0/16)"),
+        ({"links": {"a": BACK}}, {"docker": {"daemon": {"bip": "10.5.0.254/16"}}}, "their routes conflict"),
+        ({"vlans": {"a": PUBLIC}}, {}, "too small for the host number 70 of n2, which gets 203.0.113.6"),
+        ({"vlans": {"swarm": VLAN}}, swarm(interface="swram"), "unless you create it; allowed: swarm, the name of"),
+        ({"vlans": {"swarm": VLAN}}, swarm(interface="bond1"), "interface = bond1: is not created by pool core"),
+        ({"vlans": {"swarm": VLAN}}, swarm(interface="swarm") | SECOND_POOL, "is not created by pool engines"),
+        ({"bond": "lacp"}, swarm(interface="eno1"), "whose cards are all in bond0; allowed: bond0"),
+        ({"links": {"a": {"subnet": "10.0.0.0/24"}}}, {"boot": {"subnet": None}}, "the inventory address of n1"),
+    ],
+)
+def test_a_probable_mistake_is_valid_with_a_warning(tmp_path, network, edit, said):
+    (warning,) = warnings(tmp_path, network, edit)
+    assert said in warning
+
+
+@pytest.mark.parametrize(
+    ("network", "edit"),
+    [
+        (ON_BRIDGE, {"docker": {"daemon": {"default-address-pools": [{"base": "172.26.0.0/16", "size": 24}]}}}),
+        ({"vlans": {"a": PUBLIC | {"addresses": {"n2": "203.0.113.6"}}}}, swarm(interface="a")),
+        ({"links": {"a": BACK}}, swarm(interface="enp65s0f1np1")),
+        ({"bond": "lacp"}, swarm(interface="bond0")),
+    ],
+)
+def test_a_corrected_network_has_no_warning(tmp_path, network, edit):
+    assert not warnings(tmp_path, network, edit)
