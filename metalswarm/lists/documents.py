@@ -36,6 +36,8 @@ def read_documents(documents: Sequence[Any], file: str, named: Named | None = No
         return ServerList("resources of Metal3", rows, notes=(f"left out: documents of kind {others}",) * bool(others))
     if found := _tinkerbell({f"document {at}": data for at, data in enumerate(documents, 1)}):
         return found
+    # The other documents of k0sctl configure Kubernetes.
+    documents = [data for data in documents if _is_k0sctl(data)] or documents
     if len(documents) > 1:
         allowed = f"one, or resources of kind {_METAL3} or {_TINKERBELL}"
         raise InputError([f"{file}: has {len(documents)} YAML documents; allowed: {allowed}"])
@@ -48,7 +50,16 @@ def _tinkerbell(documents: Mapping[str, Any]) -> ServerList | None:
     if not (rows := hardware_rows(resources)):
         return None
     others = ", ".join(sorted({str(data.get("kind")) for data in resources.values()} - {_TINKERBELL, "Machine"}))
-    return ServerList("resources of Tinkerbell", rows, notes=(f"left out: documents of kind {others}",) * bool(others))
+    notes = [f"left out: documents of kind {others}"] if others else []
+    if any("redfish_system" in row.values for row in rows):
+        notes.append(
+            "`systemName` is used as `bmc.system`; correct it if the system's Redfish Id differs from its name"
+        )
+    return ServerList("resources of Tinkerbell", rows, notes=tuple(notes))
+
+
+def _is_k0sctl(data: Any) -> bool:
+    return isinstance(data, Mapping) and str(data.get("apiVersion", "")).startswith("k0sctl")
 
 
 def _with_hostname(row: Row) -> Row:
@@ -83,7 +94,7 @@ def read_document(data: Any, file: str, named: Named | None = None) -> ServerLis
         if isinstance(found, list) and found and all(isinstance(entry, Mapping) for entry in found):
             rows = [Row(f"{place}[{number}]", flatten(entry)) for number, entry in enumerate(found)]
             kind = next((kind for key, kind in _KINDS.items() if any(key in entry for entry in found)), "")
-            if isinstance(data, Mapping) and str(data.get("apiVersion", "")).startswith("k0sctl"):
+            if _is_k0sctl(data):
                 kind, rows = "a configuration of k0sctl", [_with_hostname(row) for row in rows]
             return ServerList(kind or "a list of servers", tuple(rows), notes=_other_pages(data, len(found)))
         if isinstance(found, Mapping) and (by_name := _by_name(found, named)):

@@ -11,11 +11,19 @@ from metalswarm.settings.initial import Fitness
 __all__ = ["fitness_of", "other_device", "role_titles"]
 
 _TITLE = re.compile(
-    r"((device|host|node|server)[ _.-]?)?(roles?|type|function|category|class|groups?)(\.(name|slug))?", re.IGNORECASE
+    r"((asset|device|equipment|hardware|host|node|server)[ _.-]?)?"
+    r"(roles?|type|kind|function|purpose|category|class|groups?)([ _.](name|slug))?",
+    re.IGNORECASE,
 )
-_DEVICE = r"switch(es)?|pdus?|access ?points?|w?aps?|ups|patch ?panels?|printers?|power (strip|distribution)"
+_FREE_TEXT = re.compile(r"description|(device_type\.)?model|tags(\.name)?", re.IGNORECASE)
+_CERTAIN = r"(access|core|leaf|mgmt|spine|tor)?switch(es)?|(rack)?pdus?|access ?points?"
+# `ap-south` is a region.
+_DEVICE = rf"{_CERTAIN}|w?aps?(?! (north|south|east))|ups|patch ?panels?|printers?|power (strip|distribution)"
+_DEVICE_NAME = rf"{_DEVICE}|(access|core|leaf|mgmt|spine|tor)?sw|router"
+# A switch may be in the server room.
+_SERVER = r"(?<!console )(?<!terminal )servers?(?! (room|rack|switch|pdu))"
 # In Ansible, a group of this name often has Linux servers.
-_APPLIANCE = r"routers?|firewalls?|leaf|spine|tor|console servers?|wireless|wlan"
+_APPLIANCE = r"routers?|firewalls?|leaf|spine|tor|console servers?|wireless|wlan|wi ?fi"
 # A domain controller or a wireless one leads no cluster.
 _MANAGER = r"managers?|masters?|(^|(swarm|docker|cluster|kube|k s) )controllers?|control ?planes?"
 _WORKER = r"workers?|agents?"
@@ -39,22 +47,33 @@ def _find(words: str, texts: Iterable[str]) -> str:
 def other_device(row: Row) -> str:
     """Return the role or group which says that a row is no server; empty without one."""
     roles = _roles(row)
-    if found := _find(f"{_DEVICE}|{_APPLIANCE}", roles):
-        # "AP server" is short for application server.
-        return "" if _find("(?<!console )(?<!terminal )servers?", [found]) else found
+    # "AP server" is short for application server.
+    devices = (role for role in roles if not _find(f"{_SERVER}|swarm|docker", [role]))
+    # Beside the role of a server, a type is a model number.
+    if found := _find(_CERTAIN if _find(_SERVER, roles) else f"{_DEVICE}|{_APPLIANCE}", devices):
+        return found
     groups = (group for group in row.groups if not _find("servers?|hosts?|nodes?|clients?", [group]))
     return "" if _find(f"{_MANAGER}|{_WORKER}", (*roles, *row.groups)) else _find(_DEVICE, groups)
+
+
+def _is_described_as_device(row: Row) -> bool:
+    """Return True for a text such as "Core switch", but not for "on switch 2"."""
+    texts = (text for title, several in row.values.items() if _FREE_TEXT.fullmatch(title) for text in several)
+    return bool(_find(_CERTAIN, (text for text in texts if not _find(f"{_SERVER}|at|behind|on|to|via", [text]))))
 
 
 def fitness_of(row: Row, name: str) -> Fitness:
     """Return how well the server of a row suits as a manager."""
     said = (*_roles(row), *row.groups)
+    # A stack of switches has a master too.
+    if _find(_CERTAIN, row.groups) and not _find(f"{_SERVER}|swarm|docker|managers?|{_WORKER}", said):
+        return Fitness.DEVICE
     if _find(_MANAGER, said):
         return Fitness.MANAGER
     if _find(_WORKER, said):
         return Fitness.WORKER
-    if _find(f"{_DEVICE}|sw", [name.partition(".")[0]]) and not _find("servers?", said):
+    if (_find(_DEVICE_NAME, [name.partition(".")[0]]) or _is_described_as_device(row)) and not _find("servers?", said):
         return Fitness.DEVICE
-    if _find(f"{_APPLIANCE}|network(ing)?", said) and not _find("servers?", said):
+    if _find(f"{_APPLIANCE}|network(ing)?|^power$|cameras?", said) and not _find("servers?|swarm|docker", said):
         return Fitness.DEVICE
     return Fitness.OTHER_WORK if _find(f"{_STORAGE}|{_APPLIANCE}|controllers?", said) else Fitness.UNKNOWN

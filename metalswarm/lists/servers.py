@@ -27,7 +27,7 @@ __all__ = ["Server", "Taken", "host_name", "lacking", "take_servers"]
 # Types of OpenStack and MAAS. Boards with a protocol of their vendor also have one of the two.
 _PROTOCOLS = (
     (re.compile("ipmi|lanplus"), BmcProtocol.IPMI),
-    (re.compile("redfish"), BmcProtocol.REDFISH),
+    (re.compile("redfish|^https$"), BmcProtocol.REDFISH),
     (re.compile("drac|ilo|irmc|xcc|cimc|openbmc"), BmcProtocol.AUTO),
 )
 # States of a device in NetBox and MAAS.
@@ -50,6 +50,7 @@ _SINGLE = (
     "ssh_port",
 )
 _IPMI_PORT = 623
+_WEB_PORTS = (80, 443, 4443, 8000, 8080, 8443, 9443, 10443)
 _SHORTENED = re.compile(r"\d([.,]\d+)?E\+\d+")
 
 
@@ -132,9 +133,10 @@ def take_servers(found: ServerList, file: str, named: Named | None = None) -> Ta
     problems.raise_if_any()
     used = {title for several in titles.values() for title in several}
     used |= {title for row in found.rows for title in role_titles(row)}
-    for server in merged if any(server.fitness is not Fitness.DEVICE for server in merged) else ():
-        if server.fitness is Fitness.DEVICE:
-            notes.add("named like a switch, PDU or access point, so never chosen as a manager", server.name)
+    devices = [server.name for server in merged if server.fitness is Fitness.DEVICE]
+    result = "so never chosen as a manager" if len(devices) < len(merged) else "but the list has no other servers"
+    for name in devices:
+        notes.add(f"named or described like a switch, PDU or access point, {result}", name)
     unused = dict.fromkeys(title for row in found.rows for title in row.values if title not in used)
     return Taken(found.kind, tuple(merged), titles, tuple(unused), (*found.notes, *notes.lines()))
 
@@ -142,8 +144,10 @@ def take_servers(found: ServerList, file: str, named: Named | None = None) -> Ta
 def _servers_only(found: ServerList, titles: Mapping[Field, Sequence[str]], notes: Notes) -> Iterable[Row]:
     """Yield the rows without sums, remarks, other devices and the workstation itself."""
     telling = [title for field, several in titles.items() if field is not Field.NAME for title in several]
-    for row in found.rows:
-        name = next((text for title in titles.get(Field.NAME, ()) for text in row.values.get(title, ())), "")
+    names = [_first(row, *(title.lower() for title in titles.get(Field.NAME, ()))) for row in found.rows]
+    # A device with a row for each card may have its role only in the first.
+    devices = {name: role for name, row in zip(names, found.rows, strict=True) if name and (role := other_device(row))}
+    for name, row in zip(names, found.rows, strict=True):
         connection = _first(row, "ansible_connection") or "ssh"
         if found.is_table and telling and not any(title in row.values for title in telling):
             notes.add("left out, because nothing tells a server", row.place)
@@ -152,12 +156,17 @@ def _servers_only(found: ServerList, titles: Mapping[Field, Sequence[str]], note
         elif "localhost" in row.values.get("inventory_hostname", ()) or connection.endswith("local"):
             notes.add("left out, because it is this computer", row.place)
         elif not _SSH.fullmatch(connection) or "ansible_network_os" in row.values:
-            notes.add("left out, because Ansible does not reach it as a Linux server by SSH", row.place)
-        elif role := other_device(row):
-            notes.add(f"left out, because {role} is no role or group of servers", name or row.place)
+            notes.leave_out("Ansible does not reach it as a Linux server by SSH", row.place)
+        elif _first(row, "localhost.enabled") == "true":
+            notes.leave_out("it is this computer", name or row.place)
+        elif address := _first(row, "winrm.address"):
+            notes.leave_out("it is a Windows host with WinRM", name or address)
+        elif role := other_device(row) if role_titles(row) or not name else devices.get(name, ""):
+            notes.leave_out(f"{role} is no role or group of servers", name or row.place)
         else:
             status = _first(row, "status", "status.value")
-            if _JUMP.search(" ".join(_first(row, f"ansible_ssh_{part}args") for part in ("", "common_", "extra_"))):
+            options = " ".join(_first(row, f"ansible_ssh_{part}args") for part in ("", "common_", "extra_"))
+            if _JUMP.search(options) or _first(row, "ssh.bastion.address", "ssh.options.proxyjump"):
                 notes.add(
                     "behind a jump host, which you must add to `jumps` and `ssh.jump` in the inventory", row.place
                 )
@@ -295,10 +304,13 @@ class _Reader:
         except ValueError:
             self._refuse(Field.BMC, text, "is not a URL; allowed: one such as redfish://10.9.0.11:443")
             return server
+        if place.protocol is None and protocol is not BmcProtocol.IPMI and place.port in _WEB_PORTS:
+            place = replace(place, protocol=BmcProtocol.REDFISH)
         # Ironic gives the system as its path.
         place = replace(place, system=self._text(Field.BMC_SYSTEM).rstrip("/").rpartition("/")[2] or place.system)
         titles = (self._filled(field)[0] for field in (Field.BMC, Field.BMC_PORT) if self._text(field))
         is_redfish = place.system or any("redfish" in title.lower() for title in titles)
+        is_redfish = is_redfish or self._port(Field.BMC_PORT) in _WEB_PORTS
         protocol = protocol or place.protocol or (BmcProtocol.REDFISH if is_redfish else None)
         of_redfish = place.port if place.protocol is BmcProtocol.REDFISH else 0
         if protocol is BmcProtocol.IPMI and (place.system or place.plain_http or of_redfish):
@@ -331,7 +343,7 @@ class _Reader:
             return (own if is_url else 0) or (0 if column == _IPMI_PORT else column) or own, 0
         if protocol is not BmcProtocol.AUTO:
             return column or own, 0
-        if column and "redfish" in self._filled(Field.BMC_PORT)[0].lower():
+        if column in _WEB_PORTS or (column and "redfish" in self._filled(Field.BMC_PORT)[0].lower()):
             return (0, own or column) if is_url else (own, column)
         return (column, own) if is_url else (column or own, 0)
 
@@ -376,7 +388,8 @@ def _merge(servers: Iterable[Server], problems: Problems, file: str) -> list[Ser
                 problems.add(server.place, what, "each server once", file=file)
                 break
             merged = replace(merged, **{part: one or other})
-        merged = replace(merged, fitness=min(first.fitness, server.fitness))
+        known = {first.fitness, server.fitness} - {Fitness.UNKNOWN}
+        merged = replace(merged, fitness=min(known, default=Fitness.UNKNOWN))
         found[server.name] = replace(merged, macs=tuple(dict.fromkeys((*first.macs, *server.macs))))
     return list(found.values())
 

@@ -9,13 +9,19 @@ from metalswarm.lists.rows import Row, flatten
 
 __all__ = ["hardware_rows"]
 
+_NAMESPACE = "metadata.namespace"
 # Titles that the other lists have.
 _TITLES = {
     "spec.interfaces.dhcp.hostname": "hostname",
     "spec.interfaces.dhcp.ip.address": "ip",
     "spec.interfaces.dhcp.mac": "mac",
 }
-_BMC_TITLES = {"spec.connection.host": "bmc_address", "spec.connection.providerOptions.redfish.port": "redfish_port"}
+_BMC_TITLES = {
+    "spec.connection.host": "bmc_address",
+    "spec.connection.providerOptions.redfish.port": "redfish_port",
+    "spec.connection.providerOptions.redfish.systemName": "redfish_system",
+}
+_IPMI_PORTS = ("spec.connection.providerOptions.ipmitool.port", "spec.connection.port")
 
 
 def hardware_rows(resources: Mapping[str, Mapping[str, Any]]) -> tuple[Row, ...]:
@@ -24,15 +30,23 @@ def hardware_rows(resources: Mapping[str, Mapping[str, Any]]) -> tuple[Row, ...]
     :param resources: of all kinds, by their place in the file.
     """
     flat = {place: flatten(data) for place, data in resources.items()}
-    bmcs = {one.get("metadata.name"): one for one in flat.values() if _is(one, "Machine")}
+    bmcs = {(one.get(_NAMESPACE), one.get("metadata.name")): one for one in flat.values() if _is(one, "Machine")}
     rows = []
     for place, one in flat.items():
         if _is(one, "Hardware"):
             values = {_TITLES.get(title, title): texts for title, texts in one.items()}
             if name := values.pop("metadata.name", ()):
                 values.setdefault("hostname", name)
-            bmc = bmcs.get(one.get("spec.bmcRef.name", ()), {})
+            wanted = one.get("spec.bmcRef.name", ())
+            named = {space: machine for (space, own), machine in bmcs.items() if own == wanted}
+            bmc = named.get(one.get(_NAMESPACE), {})
+            # A resource without a namespace gets one when it is applied.
+            if len(named) == 1 and None in (*named, one.get(_NAMESPACE)):
+                (bmc,) = named.values()
             values |= {title: bmc[key] for key, title in _BMC_TITLES.items() if key in bmc}
+            port = next((bmc[key] for key in _IPMI_PORTS if bmc.get(key, ("0",)) != ("0",)), ())
+            if port and not {"redfish_port", "redfish_system"} & values.keys():
+                values["bmc_port"] = port
             rows.append(Row(place, values))
     return tuple(rows)
 

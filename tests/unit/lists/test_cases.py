@@ -164,6 +164,15 @@ THREE = "a,10.1.0.1,%s\nb,10.1.0.2,%s\nc,10.1.0.3,%s\n"
         ("[switches]\na\n[rack_pdus]\nb\n[firewall]\nc\n[web]\nd\ne\nf\n", "d, e, f", ["a", "b"]),
         ("[managers:children]\nx\n[x]\nd\ne\nf\n[web]\na\n", "d, e, f", []),
         ("name,ip,Type\n" + THREE % ("ToR switch", "AP server", "UPS"), "b", ["a", "c"]),
+        ("name,ip,Asset Type\n" + THREE % ("CoreSwitch", "Server rack PDU", "web"), "c", ["a", "b"]),
+        ("name,ip,Kind\n" + THREE % ("WiFi", "Power", "Swarm node and router"), "c", ["a"]),
+        ("name,ip,Description\n" + THREE % ("Core switch", "APC Rack PDU", "on switch 2"), "c", []),
+        ("name,ip,Role,Type\na,10.1.0.1,Server,X11-AP-2\n", "a", []),
+        ("name,ip,role\na,,switch\na,10.1.0.1,\nb,10.1.0.2,web\n", "b", ["a"]),
+        ("[ap_southeast]\na\n[eu]\nb\n", "a", []),
+        ("[switches:children]\nstack_master\n[stack_master]\na\n[web]\nb\n", "b", []),
+        ("[all]\ncoresw1\ncoreswitch\nrouter\nweb\n", "web", []),
+        ("[switches]\ns[1:7]\n[web]\nw\n", "w", ["s1, s2, s3, s4, s5, s6, s7"]),
         ("[network]\na\n[tor]\nb\n[servers]\nc\n", "c", []),
         ("[domain_controllers]\na\n[unifi_controller]\nb\n[kube_control_plane]\nc\nd\ne\n", "c, d, e", []),
         ("name,ip\npdu-1,10.1.0.1\nsw1,10.1.0.2\nweb1,10.1.0.3\n", "web1", []),
@@ -209,6 +218,41 @@ def test_tinkerbell_gives_the_port_of_redfish():
     assert (defaults | hosts()["web1"]["bmc"]).items() >= {"protocol": "redfish", "port": 8443}.items()
 
 
+def test_tinkerbell_gives_system_and_port_of_the_bmc_in_the_same_namespace():
+    options = {"a": {"redfish": {"systemName": "2"}}, "b": {"ipmitool": {"port": 6230}}, "c": {}}
+    resources = [
+        {"apiVersion": "v1", "kind": kind, "metadata": {"name": name, "namespace": host}, "spec": spec}
+        for at, (host, own) in enumerate(options.items(), 1)
+        for kind, name, spec in (
+            ("Hardware", host, {"bmcRef": {"name": "m"}}),
+            ("Machine", "m", {"connection": {"host": f"10.9.0.{at}", "port": 0, "providerOptions": own}}),
+        )
+    ]
+    assert "Redfish Id differs from its name" in init(yaml.safe_dump_all(resources))
+    assert column("bmc") == {
+        "a": {"address": "10.9.0.1", "protocol": "redfish", "system": "2"},
+        "b": {"address": "10.9.0.2", "port": 6230},
+        "c": "10.9.0.3",
+    }
+
+
+def test_hosts_of_k0sctl_without_ssh_are_left_out_and_a_bastion_is_named():
+    listed = [
+        {"hostname": "a", "localhost": {"enabled": True}},
+        {"winRM": {"address": "10.1.0.2"}},
+        {"hostname": "c", "ssh": {"address": "10.1.0.3", "bastion": {"address": "10.2.0.1"}}},
+    ]
+    document = {"apiVersion": "k0sctl.k0sproject.io/v1beta1", "spec": {"hosts": listed}}
+    said = init(yaml.safe_dump_all([document, {"apiVersion": "k0s.k0sproject.io/v1beta1", "kind": "ClusterConfig"}]))
+    assert column("address") == {"c": "10.1.0.3"}
+    for note in ("this computer: a", "with WinRM: 10.1.0.2", "behind a jump host"):
+        assert note in said
+
+
+def test_a_list_with_only_names_of_devices_says_so():
+    assert "but the list has no other servers: sw1, sw2" in init("[all]\nsw1\nsw2\n")
+
+
 def test_hosts_of_k0sctl_may_use_both_ssh_clients():
     listed = [
         {"hostname": "a", "role": "worker", "ssh": {"address": "10.1.0.1"}},
@@ -244,6 +288,13 @@ def test_a_column_that_counts_the_rows_is_no_serial_number(table, serials):
         ("bmc_url,bmc_port", "https://10.9.0.1:8443,623", {"protocol": "redfish", "port": 8443}),
         ("bmc_url,bmc_type", "https://10.9.0.1:8443,ipmi", {"protocol": "ipmi"}),
         ("bmc,bmc_type,redfish_port", "10.9.0.1,ilo,8443", {"protocol": "auto", "redfish_port": 8443}),
+        ("bmc", "10.9.0.1:8443", {"protocol": "redfish", "port": 8443}),
+        ("bmc", "10.9.0.1:6230", {"protocol": "ipmi", "port": 6230}),
+        ("bmc,bmc_port", "10.9.0.1,443", {"protocol": "redfish"}),
+        ("bmc,bmc_type", "10.9.0.1:8443,ipmi", {"protocol": "ipmi", "port": 8443}),
+        ("bmc,bmc_type", "10.9.0.1:8443,https", {"protocol": "redfish", "port": 8443}),
+        ("bmc,bmc_type", "10.9.0.1:8443,idrac", {"protocol": "auto", "redfish_port": 8443}),
+        ("bmc,bmc_type,bmc_port", "10.9.0.1,ilo,8443", {"protocol": "auto", "redfish_port": 8443}),
         ("bmc,redfish_port", "10.9.0.1,8443", {"protocol": "redfish", "port": 8443}),
         ("bmc", "10.9.0.1:8443/redfish/v1/Systems/2", {"protocol": "redfish", "port": 8443, "system": "2"}),
         ("redfish_address,redfish_system_id", "10.9.0.1,/redfish/v1/Systems/2", {"protocol": "redfish", "system": "2"}),
