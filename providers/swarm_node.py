@@ -15,7 +15,7 @@ from metalswarm.providers.leaving import leave_swarm
 from metalswarm.providers.resource import HostResource, spec_of
 from metalswarm.rollout.change import joins_again
 from metalswarm.runtime.provider.process import process
-from metalswarm.swarm.spec import MEMBER, NodeSpec
+from metalswarm.swarm.spec import MEMBER, NodeSpec, may_displace_tasks
 
 __all__ = ["SwarmNode"]
 
@@ -63,11 +63,8 @@ class SwarmNodeProvider(HostResource):
                 yield
 
         volumes = ClusterVolumes(ctx, spec.cluster, Path.cwd(), process.warn)
-        if (
-            known
-            and not former
-            and any(before.get(key) != props.get(key) for key in ("availability", "labels", "role"))
-        ):
+        is_edited = any(before.get(key) != props.get(key) for key in ("availability", "labels", "role"))
+        if known and not former and (is_edited or may_displace_tasks(before.get("membership") or "")):
             volumes.refit(spec.host, before.get("swarm_id"))
         report = ensure_node(ctx, spec, record, disrupt=disrupt)
         volumes.rejoin(spec.host, report.swarm)

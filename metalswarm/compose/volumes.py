@@ -23,6 +23,7 @@ __all__ = [
     "Mount",
     "bound_volumes",
     "consumers_in",
+    "custom_volumes",
     "is_pin",
     "local_device",
     "pin_of",
@@ -187,6 +188,13 @@ def consumers_in(stack: str, normal: Mapping[str, Any]) -> Iterator[Consumer]:
             (_mount(stack, normal, one) for one in service.get("volumes") or ()),
             {**(service.get("labels") or {}), **(deploy.get("labels") or {})},
         )
+
+
+def custom_volumes(stack: str, normal: Mapping[str, Any]) -> set[str]:
+    """Return the volumes with another driver or with mount options that the services of a Docker stack mount."""
+    services = (normal.get("services") or {}).values()
+    mounts = (_mount(stack, normal, one) for service in services for one in service.get("volumes") or ())
+    return {one.source for one in mounts if one.driver != "local" or one.options}
 
 
 def _mount(stack: str, normal: Mapping[str, Any], given: Mapping[str, Any]) -> Mount:

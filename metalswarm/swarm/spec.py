@@ -24,6 +24,7 @@ __all__ = [
     "NodeSpec",
     "NodeStatus",
     "SwarmRecord",
+    "may_displace_tasks",
     "merged_labels",
     "wanted_labels",
 ]
@@ -179,6 +180,11 @@ class NodeStatus:
         labels = merged_labels(self.labels, wanted.labels, wanted.host)
         changed = [key for key in sorted({*labels, *self.labels}) if labels.get(key) != self.labels.get(key)]
         return f"changed labels: {', '.join(changed)}" if changed else MEMBER
+
+
+def may_displace_tasks(difference: str) -> bool:
+    """Return True if the repair of a node's difference from the settings may stop its tasks."""
+    return difference.startswith("changed labels") or difference.endswith("wanted drain")
 
 
 class SwarmRecord(Protocol):

@@ -132,6 +132,11 @@ class Census:
         """Return the copy that containers on a host mount."""
         return next((one for one in self.copies(volume, DATA) if one.host == host), None)
 
+    def marked_on(self, host: str) -> dict[str, Copy]:
+        """Return the usable copies on a host that have data and were once bound, by volume."""
+        copies = self.stocks[host].copies if host in self.stocks else ()
+        return {one.volume: one for one in copies if one.kind is DATA and one.filled and one.marker}
+
     def is_remote(self, volume: str, hosts: Collection[str]) -> bool:
         return any(volume in self.stocks[host].remote for host in hosts if host in self.stocks)
 

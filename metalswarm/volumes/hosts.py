@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from metalswarm.compose.constraints import facts_of
-from metalswarm.compose.volumes import Consumer, consumers_in
+from metalswarm.compose.volumes import Consumer, consumers_in, custom_volumes
 from metalswarm.context import Context
 from metalswarm.deployment.deploy import read_stacks
 from metalswarm.settings.spec import HOST_LABEL, Availability
@@ -27,6 +27,8 @@ class RunNotes:
     :ivar vacated: IDs of nodes that are about to leave, and must get no volume.
     :ivar remote: volumes with another driver or mount options, by cluster.
     :ivar wanted: services of the Compose files, by cluster.
+    :ivar custom: volumes to which those files give another driver or mount options, by cluster.
+    :ivar homes: hosts on which this workstation has seen each volume, by cluster.
     :ivar cleared: hosts that have left their swarm without data that an installation would destroy.
     :ivar silent: clusters whose managers did not answer before an installation.
     :ivar warn: shows a warning at the end of the update.
@@ -37,6 +39,8 @@ class RunNotes:
     vacated: set[str] = field(default_factory=set)
     remote: dict[str, set[str]] = field(default_factory=dict)
     wanted: dict[str, list[Consumer]] = field(default_factory=dict)
+    custom: dict[str, set[str]] = field(default_factory=dict)
+    homes: dict[str, Mapping[str, tuple[str, ...]]] = field(default_factory=dict)
     cleared: set[str] = field(default_factory=set)
     silent: set[str] = field(default_factory=set)
     warn: Callable[[str], None] = lambda text: None
@@ -50,6 +54,7 @@ def wanted_services(ctx: Context, cluster: str, root: Path) -> list[Consumer]:
     notes = ctx.shared(RunNotes)
     if cluster not in notes.wanted:
         stacks = read_stacks(ctx, cluster, root).normal if ctx.fleet.clusters[cluster].has_stacks else {}
+        notes.custom[cluster] = {name for each in stacks.items() for name in custom_volumes(*each)}
         notes.wanted[cluster] = [one for each in stacks.items() for one in consumers_in(*each)]
     return notes.wanted[cluster]
 

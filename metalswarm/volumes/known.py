@@ -19,7 +19,7 @@ __all__ = ["Known", "count_data", "digest_members", "read_known", "write_known"]
 
 @dataclass(frozen=True)
 class Known:
-    """Content of a file in the data folder. No move and no refusal depends on it.
+    """Content of a file in the data folder. It can raise a doubt about a silent host, and never ends one.
 
     :ivar members: result of :func:`digest_members`. It differs if another machine has changed the cluster since.
     :ivar hosts: by bound volume.
@@ -30,6 +30,7 @@ class Known:
     :ivar anonymous: paths of anonymous volumes, by service.
     :ivar devices: path of each remote volume whose data is on its host after all.
     :ivar warned: those of `unbound` that have had their warning.
+    :ivar homes: by volume, the hosts to which it was bound, until they answer that they have no usable copy.
     """
 
     members: str = ""
@@ -41,6 +42,7 @@ class Known:
     anonymous: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     warned: tuple[str, ...] = ()
     devices: Mapping[str, str] = field(default_factory=dict)
+    homes: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
 
 
 def digest_members(fleet: Fleet, cluster: str) -> str:

@@ -24,6 +24,7 @@ class Evidence:
     :ivar shared: services that are not bound have volumes of this name on other hosts.
     :ivar rejoined: the host of its binding has another node now, so it may have been reinstalled.
     :ivar free: a service that mounts it has no constraint for it.
+    :ivar homes: hosts to which it was bound when this workstation looked. A swarm from a backup may not know them.
     """
 
     volume: str
@@ -35,6 +36,7 @@ class Evidence:
     shared: bool = False
     rejoined: bool = False
     free: bool = False
+    homes: Collection[str] = ()
 
 
 @dataclass(frozen=True)
@@ -74,6 +76,7 @@ def locate(known: Evidence, census: Census, limits: Limits) -> Found | Doubt | N
     claims = {one.host for one in census.copies(name, DATA) if one.filled} | {*known.running}
     if binding is None:
         claims |= {host for host in known.history if host not in census.stocks}
+        claims |= census.silent.keys() & {*known.homes}
         if known.shared:
             claims = claims & {*known.running} or claims
         return _choose(known, census, limits, claims) if claims else _unclaimed(known, census, limits)
@@ -85,6 +88,10 @@ def locate(known: Evidence, census: Census, limits: Limits) -> Found | Doubt | N
     claims = (claims - dismissed - {home}) | heirs | ({home} if intact else set())
     if not (intact or heirs or is_abandoned(limits.abandon, home, [name])):
         return _lost(name, census, [home], sorted(claims))
+    if home in census.silent and is_abandoned(limits.abandon, home, [name]):  # the consent may be for an earlier loss
+        others = sorted(census.silent.keys() & {*known.homes} - dismissed - claims)
+        if hosts := [host for host in others if not is_abandoned(limits.abandon, host, [name])]:
+            return _silent(name, census, hosts)
     if len(claims) > 1 or (claims and known.free):  # it may have roamed to a host that is silent now
         claims |= {host for host in known.history if host in census.silent and host in known.nodes} - dismissed
     if claims:

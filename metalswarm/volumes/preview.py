@@ -10,7 +10,7 @@ from metalswarm.actions import Action, Line, Verb, named
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.changes import StacksUpdate
 from metalswarm.compose.constraints import facts_of
-from metalswarm.compose.volumes import BY_HAND, Consumer, is_pin
+from metalswarm.compose.volumes import BY_HAND, Consumer, is_pin, pin_of
 from metalswarm.settings.spec import Availability, Fleet
 from metalswarm.volumes.announce import consumers_of
 from metalswarm.volumes.doubts import describe_choices, give_up, is_abandoned
@@ -186,6 +186,12 @@ class VolumesUpdate:
     def _unbound(self, bindable: Collection[str]) -> Iterator[Line]:
         members = (*self.old.clusters[self.cluster].hosts, *self.overdue)
         leaving = [host for host in members if host in self.erased or host not in self._hosts]
+        mounted = {name for one in self._consumers for name in (*one.volumes, *one.disposable, pin_of(one.name))}
+        for name in sorted(self.known.homes.keys() - self.known.hosts.keys() - mounted):
+            for host in sorted({*self.known.homes[name]} & {*leaving}):
+                if not is_abandoned(self.new.limits.abandon, host, [name]):
+                    edit = describe_choices([give_up([host], [name])], self.new.limits)
+                    yield Line(f"volume {name} on {host} is no longer bound, so the update may refuse. {edit}")
         declared = (what for one in self._consumers for what in unbound_data(one, bindable, self.known.remote))
         noted = (what for what in self.known.unbound if f"({BY_HAND})" not in what)  # these are bound before
         for what in sorted({*noted, *declared}) if leaving else ():

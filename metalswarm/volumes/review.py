@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from metalswarm.compose.volumes import VOLUME_LABEL, Consumer
 from metalswarm.context import Context
@@ -92,9 +92,11 @@ def review(ctx: Context, cluster: str, seen: Seen, consumers: Collection[Consume
             ctx.shared(RunNotes).remote.setdefault(cluster, set()).add(name)
     groups, found, doubts = groups_of(ctx, cluster, seen, consumers), {}, {}
     unbound = [one for one in (*consumers, *seen.foreign(beside=consumers)) if one.obstacle]
+    homes = ctx.shared(RunNotes).homes.get(cluster, {})
     for group in groups:
         for name in group.volumes:
-            answer = locate(_evidence(ctx, seen, hosts, unbound, group, name), census, ctx.fleet.limits)
+            evidence = replace(_evidence(ctx, seen, hosts, unbound, group, name), homes=homes.get(name, ()))
+            answer = locate(evidence, census, ctx.fleet.limits)
             if isinstance(answer, Doubt):
                 doubts[name] = answer.about(group.describe([name]))
             elif answer:

@@ -1,8 +1,8 @@
-"""Decision about the data that the installation of a host would destroy. No I/O."""
+"""Decisions about the data that an installation, a departure or a deployment would destroy or hide. No I/O."""
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 
@@ -13,7 +13,7 @@ from metalswarm.volumes.doubts import Doubt, give_up, is_abandoned
 from metalswarm.volumes.observe import Seen
 from metalswarm.volumes.plan import find_groups, released
 
-__all__ = ["Erasure", "at_risk"]
+__all__ = ["Erasure", "at_risk", "left_behind", "redefined"]
 
 
 @dataclass(frozen=True)
@@ -121,6 +121,44 @@ def at_risk(erasure: Erasure, fleet: Fleet) -> list[Doubt]:
             why = f"has its data on {host}, which an installation would erase"
             cure = _cure(host, fleet)
         doubts.append(Doubt(why, cure, (host,), (give_up([host], [name]),), own, what=f"volume {name}"))
+    return doubts
+
+
+def left_behind(
+    host: str, census: Census, homes: Mapping[str, Collection[str]], settled: Collection[str], fleet: Fleet
+) -> list[Doubt]:
+    """Return a doubt for each volume that was bound to a leaving host, and that its swarm no longer knows.
+
+    :param homes: hosts on which each volume was last seen. They count only if the host is silent.
+    :param settled: volumes that have a binding, or services that cannot be bound.
+    """
+    copies = census.marked_on(host)
+    names = {*copies} if host in census.stocks else {name for name, hosts in homes.items() if host in hosts}
+    why = f"has data on {host} and is no longer bound, so it would not move"
+    cure = (
+        f"keep {host} in its cluster, and run `pulumi up --refresh` with a single-replica service that uses the "
+        "volume. Then repeat the edit"
+    )
+    return [
+        Doubt(why, cure, (host,), (give_up([host], [name]),), own, what=f"volume {name}")
+        for name in sorted(names - {*settled})
+        for own in [(copies[name],) if name in copies else ()]
+        if not is_abandoned(fleet.limits.abandon, host, [name])
+    ]
+
+
+def redefined(custom: Collection[str], seen: Seen, census: Census) -> list[Doubt]:
+    """Return a doubt for each bound volume that would have its old data on its host, and other data on the rest.
+
+    :param custom: volumes with another driver or with mount options in the Compose files.
+    """
+    doubts = []
+    for name in sorted(seen.bindings.keys() & {*custom}):
+        host = seen.bindings[name].host
+        if host not in census.stocks or census.usable(name, host):
+            why = f"cannot get a `driver` or `driver_opts`: Docker would ignore them on {host}, which has its data"
+            cure = "undo that edit in the Compose file; or give the volume a new name, and copy the data yourself"
+            doubts.append(Doubt(why, cure, (host,), (), what=f"volume {name}"))
     return doubts
 
 

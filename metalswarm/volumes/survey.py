@@ -55,7 +55,22 @@ def survey(ctx: Context, cluster: str, seen: Seen, last: Known, *, ask_hosts: bo
         anonymous=anonymous,
         warned=last.warned,
         devices=devices,
+        homes=_homes(ctx, cluster, seen, last, ask_hosts=ask_hosts),
     )
+
+
+def _homes(ctx: Context, cluster: str, seen: Seen, last: Known, *, ask_hosts: bool) -> dict[str, tuple[str, ...]]:
+    """Keep the earlier hosts of volumes, which a swarm forgets when a binding ends or a backup is restored."""
+    members = {*ctx.fleet.clusters[cluster].hosts, *(node.host for node in seen.nodes)}
+    bound = {(name, one.host) for name, one in seen.bindings.items()}
+    former = {(name, host) for name, hosts in last.homes.items() for host in hosts if host in members} - bound
+    former -= {(name, host) for name, one in seen.bindings.items() for host in one.abandoned}
+    census = take_census(ctx, {host for _, host in former} if ask_hosts else ())
+    kept = {(name, host) for name, host in former if host not in census.stocks or name in census.marked_on(host)}
+    homes: dict[str, tuple[str, ...]] = {}
+    for name, host in sorted(bound | kept):
+        homes[name] = (*homes.get(name, ()), host)
+    return homes
 
 
 def _anonymous(ctx: Context, seen: Seen, last: Mapping[str, tuple[str, ...]]) -> dict[str, tuple[str, ...]]:

@@ -27,6 +27,7 @@ from metalswarm.volumes.placing import place_group, place_new, stranded
 from metalswarm.volumes.plan import released
 from metalswarm.volumes.record import Record
 from metalswarm.volumes.review import Review, explain, groups_of, refuse, review
+from metalswarm.volumes.risks import left_behind, redefined
 from metalswarm.volumes.spec import Group
 from metalswarm.volumes.survey import survey
 from metalswarm.wait import Pending, wait_until
@@ -45,6 +46,8 @@ class ClusterVolumes:
         self._ctx, self._cluster, self._root, self._warn = ctx, cluster, root, warn
         self._record, self._notes = Record(ctx, cluster, None), ctx.shared(RunNotes)
         self._notes.warn = warn
+        if cluster not in self._notes.homes:
+            self._notes.homes[cluster] = read_known(ctx.fleet, cluster, root).homes
 
     def check(self, members: tuple[str, ...], erased: Collection[str], stacks: Collection[str] = ()) -> None:
         """Bind the services, and refuse the update before its first change if a volume cannot move.
@@ -65,6 +68,7 @@ class ClusterVolumes:
                 hosts |= {host for one in seen.by_hand if seen.stack_of(one) in removed for host in seen.used_on([one])}
             now = self._bind(hosts=hosts)
             groups = self._groups(now.seen) if now.seen.bindings else ()
+            self._refuse_redefined(now)
             refuse(self._ctx, [doubt for group in groups for doubt in stranded(self._record, now, group)])
         if now.doubts:  # this update may be the one that brings a host back
             self._warn(str(explain(self._ctx, [*now.doubts.values()])))
@@ -89,6 +93,7 @@ class ClusterVolumes:
             for silent in now.census.silent:
                 if (silent in homes or now.doubts_about(silent)) and is_busy(self._ctx, silent):
                     return Pending(f"{silent} is being changed, and cannot say whether it still has its volumes")
+            self._refuse_redefined(now)
             refuse(self._ctx, [doubt for name, doubt in now.doubts.items() if now.group_of(name).consumers])
             return next(filter(None, (place_group(record, now, group) for group in now.groups)), None)
 
@@ -217,6 +222,17 @@ class ClusterVolumes:
             return bind(self._record, wanted, hosts=hosts)
         return now
 
+    def _refuse_redefined(self, now: Review) -> None:
+        refuse(self._ctx, redefined(self._notes.custom.get(self._cluster, ()), now.seen, now.census))
+
+    def _left_behind(self, now: Review, host: str) -> list[Doubt]:
+        ctx, homes = self._ctx, self._notes.homes[self._cluster]
+        census = now.census if now.groups else take_census(ctx, [host])
+        settled = {*now.seen.bindings, *released(now.seen.consumers)}
+        if not left_behind(host, census, homes, settled, ctx.fleet):  # spares the reading of the Compose files
+            return []
+        return left_behind(host, census, homes, settled | released(self._wanted()), ctx.fleet)
+
     def _loses(self, host: str) -> bool:
         """Return True if this update takes a member out of the swarm."""
         spec = self._ctx.fleet.hosts.get(host)
@@ -233,7 +249,8 @@ class ClusterVolumes:
             here = {name for name, one in now.seen.bindings.items() if one.host == host}
             groups = [group for group in (self._groups(now.seen) if here else ()) if here & {*group.volumes}]
             if leaving:
-                refuse(ctx, [doubt for one in groups for doubt in stranded(record, now, one, leaving=leaving)])
+                stuck = [doubt for one in groups for doubt in stranded(record, now, one, leaving=leaving)]
+                refuse(ctx, [*stuck, *self._left_behind(now, host)])
             if pending := next(filter(None, (place_group(record, now, one, leaving=leaving) for one in groups)), None):
                 return pending
             if leaving in self._notes.erased:
@@ -280,4 +297,5 @@ class ClusterVolumes:
         place = self._ctx.fleet, self._cluster, self._root
         known = survey(self._ctx, self._cluster, self._record.look(), read_known(*place), ask_hosts=ask_hosts)
         write_known(*place, known)
+        self._notes.homes[self._cluster] = known.homes
         return known

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import json
 import re
 import shutil
@@ -140,7 +141,7 @@ def test_the_first_update_after_an_upgrade_binds_without_a_restart(db: Database)
     assert set(stack.up().expect().changes) == {"same"}
 
 
-@pytest.mark.job("records")
+@pytest.mark.job("names")
 def test_a_new_name_is_announced_and_the_offered_edit_keeps_the_data(db: Database) -> None:
     stack, stacks = db.stack, db.stack.fleet["clusters"]["blue"]["stacks"]
     offer = f"To keep the data of {VOLUME}, set `name: {VOLUME}` for the volume"
@@ -154,6 +155,32 @@ def test_a_new_name_is_announced_and_the_offered_edit_keeps_the_data(db: Databas
     assert "STARTS EMPTY" not in stack.preview().expect().output
     with db.keeping_rows():
         stack.up(unforeseen=["not done: blue: update service shop_db"]).expect()
+
+
+@pytest.mark.job("names")
+def test_mount_options_for_a_bound_volume_are_refused(db: Database) -> None:
+    task = db.task()
+    db.write({"db": DB}, {"data": {"driver_opts": {"type": "tmpfs", "device": "tmpfs"}}})
+    assert f"Docker would ignore them on {db.host()}" in db.stack.up().expect(ok=False).output
+    assert db.task() == task
+    db.write({"db": DB})
+
+
+@pytest.mark.job("names")
+def test_a_stack_that_changes_its_cluster_starts_empty_as_announced_and_finds_its_data_again(db: Database) -> None:
+    stack, home, rows = db.stack, db.host(), db.rows()
+    clusters, away = stack.fleet["clusters"], other(home)
+    db.write({"db": {**DB, "deploy": {}}})
+    clusters["green"] = {**copy.deepcopy(clusters["blue"]), "managers": [away]}
+    clusters["blue"]["stacks"], pool_of(db, away)["cluster"] = {}, "green"
+    shown = stack.preview().expect().output
+    assert re.search(f"green: service shop_db STARTS EMPTY.*The data of {VOLUME} in blue does not move", shown)
+    stack.up().expect()
+    assert stack.ssh(away, f"head -n 1 {DATA}/rows").split() != rows[0]
+    assert db.copies() == {(home, "current"), (away, "current")}
+    clusters["blue"]["stacks"], clusters["green"]["stacks"] = clusters["green"]["stacks"], {}
+    stack.up().expect()
+    assert (db.host(), db.rows()[: len(rows)]) == (home, rows)
 
 
 @pytest.mark.job("records")

@@ -70,7 +70,9 @@ def check_departed(simulation: Simulation, outcome: Outcome) -> None:
     """No host has left with the only copy of a row, unless the user has read that or given it up."""
     world, ledger = simulation.world, simulation.world.ledger
     members = {name for pool in simulation.fleet["pools"].values() for name in pool["hosts"]}
-    command = Command(simulation.fleet["limits"].get("abandon", ()), outcome.report.lines)
+    if not outcome.ok:  # only some hosts may have left
+        members |= {name for name in world.hosts if f"delete ConsulMember {name}" not in outcome.operations}
+    command = Command(simulation.fleet["limits"].get("abandon", ()), outcome.report.lines if outcome.report else ())
     for name, host in world.hosts.items():
         for volume in host.volumes if name not in members else ():
             rows = host.rows(volume) & ledger.owed[volume]

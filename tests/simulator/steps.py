@@ -315,6 +315,7 @@ class Operator:
     def release(self, version: str) -> None:
         """Make the cluster look as if an earlier release had built it."""
         releases.go_back(self.simulation, version)
+        self.back_up()
 
     # Commands
 
@@ -338,8 +339,8 @@ class Operator:
             invariants.check_remains(self.simulation, incoming)
         if "update DockerStacks blue" in outcome.operations or outcome.ok or outcome.stopped:
             self._tried = {} if outcome.stopped else copy.deepcopy(self.simulation.stacks)
+        invariants.check_departed(self.simulation, outcome)
         if outcome.ok:
-            invariants.check_departed(self.simulation, outcome)
             self._note_good()
             if not self.drifted and (refresh or not drifted):
                 invariants.check_success(self.simulation, outcome)

@@ -91,6 +91,27 @@ HISTORIES = {
         "by-hand a; lose-state; keep-names a; rename-stack a; up",
         "is still written by",
     ),
+    "a host leaves after a stack with two replicas was removed": (
+        "replicas a 2; up; remove-stack a; up; remove n2; up; follow 1",
+        "preview: blue: volume shop_data on n2 is no longer bound",
+    ),
+    "the same from another workstation": (
+        "replicas a 2; up; remove-stack a; up; workstation; remove n2; up",
+        "error: volume shop_data has data on n2 and is no longer bound",
+    ),
+    "a host leaves with a volume that a restored swarm never had": (
+        "rename-stack a; up; restore; remove @a; up; revert; up refresh; remove @a; up",
+        "shopx_data of service shopx_db moved here",
+    ),
+    "that host is lost": ("rename-stack a; up; restore; lose @a; up; up refresh", "limits.abandon: [n3/shopx_data]"),
+    "consent for an earlier loss meets a swarm from before it": (
+        "lose @a; up; follow 2; avoid a; restore; die @a; up",
+        "may be on n3, which does not answer",
+    ),
+    "a label is repaired in a swarm from before its change": (
+        "label @a; up; avoid a; up; restore; up refresh",
+        "status: good",
+    ),
 }
 
 

@@ -102,3 +102,13 @@ def test_a_copy_of_the_data_directory_made_by_hand_is_an_older_copy(start):
     user.succeeds("avoid a; up; prune")
     assert user.simulation.status().good
     assert {one.copy.directory: one.state for one in user.simulation.list_volumes().copies}["_data-backup"] == "older"
+
+
+@pytest.mark.parametrize("edit", [{"driver": "rexray"}, {"driver_opts": {"type": "nfs", "device": ":/shop"}}])
+@pytest.mark.parametrize("steps", ["up", "lose-state; up", "release 0.2; up", "cut @a; up"])
+def test_a_bound_volume_gets_no_other_driver_or_options(start, edit, steps):
+    user = start("small")
+    before = user.db()
+    user.simulation.stacks["shop"]["volumes"]["data"] = edit
+    assert f"Docker would ignore them on {before[0].name}" in user.is_refused(steps)
+    assert user.db() == before
