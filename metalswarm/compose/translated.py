@@ -46,6 +46,7 @@ class Translated:
     :ivar local: files and directories by their path in `read`.
     :ivar attached: content of secrets and configs, by their path in `document`.
     :ivar ignored: keys without an equivalent that a service can run without, with the services that have them.
+    :ivar suggested: names of the volumes that refusals suggest, by the local path that each replaces.
     """
 
     stack: str
@@ -54,6 +55,7 @@ class Translated:
     document: dict[str, dict[str, Any]] = field(default_factory=dict, repr=False)
     attached: dict[str, bytes] = field(default_factory=dict, repr=False)
     ignored: dict[str, list[str]] = field(default_factory=dict)
+    suggested: dict[str, str] = field(default_factory=dict, repr=False)
     notes: list[str] = field(default_factory=list)
     faults: list[Fault] = field(default_factory=list, repr=False)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import posixpath
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 from metalswarm.compose.translated import Local, Service, Translated
@@ -21,7 +21,7 @@ _ENGINE = ("/var/run/docker.sock", "/run/docker.sock")
 
 def is_local(mount: Mapping[str, Any]) -> bool:
     """Return True if a mount names a path of this machine, and not one of the hosts."""
-    return mount.get("type") == "bind" and not str(mount.get("source")).startswith("/")
+    return mount.get("type") == "bind" and not str(mount.get("source", "/")).startswith("/")
 
 
 def volumes(service: Service, mounts: Sequence[Mapping[str, Any]]) -> None:
@@ -31,6 +31,9 @@ def volumes(service: Service, mounts: Sequence[Mapping[str, Any]]) -> None:
         options.pop("create_host_path", None)
         if is_local(mount):
             _local(service, mount, service.stack.local[mount["source"]])
+            continue
+        if kind == "bind" and not mount.get("source"):
+            service.refuse("volumes", "is a bind mount without a source", "a path in `source`", target)
             continue
         if kind not in ("bind", "volume", "tmpfs") or "subpath" in options:
             what = "has a subpath" if "subpath" in options else f"has the type {kind}"
@@ -56,7 +59,10 @@ def _local(service: Service, mount: Mapping[str, Any], local: Local) -> None:
     """Make configs of a file, or of the files in a read-only directory. Anything else is data."""
     target, read_only = mount["target"], mount.get("read_only")
     if why := _unfit(local, is_read_only=bool(read_only)):
-        volume = _word(f"{service.name}-{posixpath.basename(target)}")
+        # Services that share a directory must share its volume, and no other directory may get that volume.
+        suggested = service.stack.suggested
+        taken = {*suggested.values(), *(service.stack.read.get("volumes") or ())}
+        volume = suggested.setdefault(local.path, _free_name(service, target, taken))
         allowed = f"a named volume (`{volume}:{target}`, and `{volume}:` in the top-level `volumes`), "
         allowed += "or an absolute path on the hosts"
         if local.is_directory and local.files and not read_only:
@@ -69,11 +75,7 @@ def _local(service: Service, mount: Mapping[str, Any], local: Local) -> None:
             service.note(f"{posixpath.join(local.path, below)} is left out, because Docker refuses an empty config")
             continue
         place = posixpath.join(target, below) if below else target
-        first = name = _word(f"{service.name}-{posixpath.basename(place)}")
-        count = 1
-        while name in configs or name in (service.stack.read.get("configs") or {}):
-            count += 1
-            name = f"{first}-{count}"
+        name = _free_name(service, place, {*configs, *(service.stack.read.get("configs") or ())})
         path = posixpath.join(local.path, below) if below else local.path
         configs[name], service.stack.attached[path] = {"file": path}, file.content
         service.add("configs", {"source": name, "target": place, "mode": 0o555 if file.is_executable else 0o444})
@@ -93,8 +95,13 @@ def _unfit(local: Local, *, is_read_only: bool) -> str:
     return f"a config holds less than {_LARGEST_CONFIG // 1024} KiB" if max(sizes) >= _LARGEST_CONFIG else ""
 
 
-def _word(text: str) -> str:
-    return re.sub(r"[^A-Za-z0-9]+", "-", text).strip("-")
+def _free_name(service: Service, target: str, taken: Collection[str]) -> str:
+    first = name = re.sub(r"[^A-Za-z0-9]+", "-", f"{service.name}-{posixpath.basename(target)}").strip("-")
+    count = 1
+    while name in taken:
+        count += 1
+        name = f"{first}-{count}"
+    return name
 
 
 def tmpfs(service: Service, given: Sequence[str]) -> None:

@@ -21,6 +21,7 @@ _HOST = "host"
 _MACHINES = {"amd64": "x86_64", "arm64": "aarch64"}
 _SWARM_TEMPLATE = re.compile(r"\{\{-?\s*(index )?\.(Service|Node|Task)\.")
 _COMPLETED = "service_completed_successfully"
+_CONDITIONS = {"no": "none", "always": "any", "unless-stopped": "any"}
 _ATTEMPTS, _DELAY = 10, "10s"
 
 
@@ -128,8 +129,8 @@ def _platform(service: Service, key: str, platform: str) -> None:
 
 
 def _restart(service: Service, key: str, restart: str) -> None:
-    """Keep `on-failure`, which Docker translates itself. Swarm's default is `always`."""
-    if restart.startswith("on-failure"):
+    """Keep `on-failure`, which Docker translates itself, and typos for a later check. Swarm's default is `always`."""
+    if restart and restart not in _CONDITIONS:
         service.keys[key] = restart
 
 
@@ -164,7 +165,11 @@ def _ulimits(service: Service, key: str, limits: Mapping[str, Any]) -> None:
 
 def _ports(service: Service, key: str, ports: Sequence[Mapping[str, Any]]) -> None:
     for port in () if service.read.get("network_mode") == _HOST else ports:
-        address = ipaddress.ip_address(port.get("host_ip") or "::")
+        try:
+            address = ipaddress.ip_address(port.get("host_ip") or "::")
+        except ValueError:
+            service.refuse(key, "is not an IP address", "no host_ip, or 127.0.0.1", port["host_ip"])
+            continue
         published = str(port.get("published") or "0")
         entry = {name: port[name] for name in ("mode", "target", "protocol") if name in port}
         if address.is_loopback:
@@ -218,6 +223,21 @@ def _aliases(service: Service) -> None:
             networks[name] = {"aliases": aliases} if aliases else None
 
 
+def _restarts(read: Mapping[str, Any]) -> str:
+    """Return the restart condition of a service in Swarm's words; empty if the file has none."""
+    policy = (read.get("deploy") or {}).get("restart_policy") or {}
+    written = str(policy.get("condition") or read.get("restart") or "").partition(":")[0]
+    return _CONDITIONS.get(written, written)
+
+
+def _may_end(service: Service) -> bool:
+    """Return True if a service looks like a setup step. Workers look the same, so the user must decide."""
+    if condition := _restarts(service.read):
+        return condition != "any"
+    is_exception = any(map(_restarts, service.stack.read["services"].values()))
+    return is_exception or any(service.read.get(key) for key in ("command", "entrypoint", "depends_on"))
+
+
 def _one_shot(service: Service) -> None:
     """Make a job of a service that is meant to end. Swarm would start it again and again."""
     read, others = service.read, service.stack.read["services"].values()
@@ -226,14 +246,13 @@ def _one_shot(service: Service) -> None:
         for other in others
         if service.name in other.get("depends_on", ())
     }
-    serves = awaited or any(read.get(key) for key in ("ports", "expose", "healthcheck"))
-    ends = _COMPLETED in awaited or (read.get("restart") == "no" and not serves)
+    serves = "service_healthy" in awaited or any(read.get(key) for key in ("ports", "expose", "healthcheck"))
+    ends = _COMPLETED in awaited or (_restarts(read) == "none" and not serves and not awaited)
     deploy = service.keys.get("deploy", {})
     if not ends or "mode" in deploy:
         if read.get("restart") == "no":
             service.ignore("restart")
-        elif "restart" in service.keys and not serves and "mode" not in deploy:
-            # Workers have `on-failure` too, so the file does not tell.
+        if not serves and "mode" not in deploy and _may_end(service):
             service.note(f"{service.name} must keep running. If it is meant to end, set `deploy.mode: replicated-job`")
         return
     service.at("deploy")["mode"] = "replicated-job"
@@ -263,9 +282,16 @@ def _network(result: Translated, name: str, entry: dict[str, Any]) -> None:
     if entry.get("driver", "bridge") == "bridge":
         entry.pop("driver", None)
         options = entry.pop("driver_opts", {})
+        if "encrypted" in options:
+            entry["driver_opts"] = {"encrypted": options.pop("encrypted")}
         for option in options:
             result.ignore(option, f"network {name}")
-    parts = entry.pop("ipam", {}).get("config") or ()
+    ipam = entry.pop("ipam", {})
+    parts = ipam.get("config") or ()
+    if ipam.get("driver", "default") != "default":
+        result.ignore("ipam.driver", f"network {name}")
+    if any(":" in part.get("subnet", "") for part in parts):
+        result.ignore("an IPv6 subnet", f"network {name}")
     subnets = [{"subnet": part["subnet"]} for part in parts if "." in part.get("subnet", "")]
     unknown = entry.keys() - {"name", "driver", "driver_opts", "external", "internal", "attachable", "labels"}
     for key in sorted({key for key in unknown if entry[key]} | {key for part in parts for key in part} - {"subnet"}):

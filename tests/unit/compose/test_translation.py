@@ -74,6 +74,10 @@ def test_keys_that_only_compose_has_are_translated_or_named(tmp_path: Path) -> N
         ("cpu_quota: 50000, pids_limit: -1", {"deploy": {"resources": {"limits": {"cpus": "0.5"}}}}),
         ("entrypoint: [], command: [run, it]", {"entrypoint": ["run", "it"], "command": None}),
         ("restart: 'on-failure:3'", {"restart": "on-failure:3"}),
+        (
+            "deploy: {restart_policy: {condition: none}}",
+            {"deploy": {"mode": "replicated-job", "restart_policy": {"condition": "none"}}},
+        ),
         ("restart: 'no', expose: [1]", {"deploy": None}),
         ("extra_hosts: ['six:::1', 'four:192.0.2.1']", {"extra_hosts": ["four:192.0.2.1", "six:::1"]}),
         ("ulimits: {core: {soft: 0, hard: 1}}", {"ulimits": {"core": {"soft": 0, "hard": 1}}}),
@@ -197,3 +201,49 @@ def test_two_ports_in_host_mode_with_one_target_are_refused(tmp_path: Path, comp
     (problem,) = refusals(tmp_path, db(ports % "tcp"), compose=compose)
     assert "services.db.ports = 80: is the target of two ports in host mode" in problem
     assert len(services(prepare(tmp_path, db(ports % "udp"), compose=compose))["db"]["ports"]) == 2
+
+
+@pytest.mark.parametrize(
+    ("keys", "other", "is_named"),
+    [
+        ("restart: on-failure", "depends_on: [db]", True),
+        ("restart: 'no'", "depends_on: [db]", True),
+        ("deploy: {restart_policy: {condition: on-failure}}", "", True),
+        ("command: [seed]", "", True),
+        ("depends_on: [web]", "", True),
+        ("", "restart: always", True),
+        ("command: [work], restart: unless-stopped", "", False),
+        ("command: [work], deploy: {mode: replicated}", "", False),
+        ("restart: on-failure", "depends_on: {db: {condition: service_healthy}}", False),
+    ],
+)
+def test_a_possible_setup_step_is_named(tmp_path: Path, keys: str, other: str, is_named: bool) -> None:
+    found = prepare(tmp_path, db(keys) + f"  web: {{image: a, expose: [80], {other}}}", compose=True)
+    assert any("db must keep running" in note for note in found.notes) == is_named
+
+
+def test_each_directory_gets_one_suggested_volume_of_its_own(tmp_path: Path) -> None:
+    text = db("volumes: ['./a:/a/data', './b:/b/data', 'db-data:/c']")
+    text += "  web: {image: a, volumes: ['./a/:/files']}\nvolumes: {db-data: }"
+    suggested = [problem.split("`")[1] for problem in refusals(tmp_path, text, compose=True)]
+    assert suggested == ["db-data-2:/a/data", "db-data-3:/b/data", "db-data-2:/files"]
+
+
+def test_a_network_stays_encrypted_and_its_dropped_settings_are_named(tmp_path: Path) -> None:
+    network = "{driver_opts: {encrypted: ''}, ipam: {driver: own, config: [{subnet: 'fd00::/64'}]}}"
+    found = prepare(tmp_path, db("") + f"networks: {{default: {network}}}", compose=True)
+    assert found.normal["shop"]["networks"]["default"] == {"driver_opts": {"encrypted": ""}}
+    assert found.notes == ("shop: Swarm ignores ipam.driver (network default) and an IPv6 subnet (network default)",)
+
+
+@pytest.mark.parametrize(
+    ("keys", "told"),
+    [
+        ("ports: [{target: 1, host_ip: localhost}]", "localhost"),
+        ("volumes: [{type: bind, target: /a}]", "without a source"),
+        ("restart: on-falure", "on-falure"),
+    ],
+)
+def test_a_mistake_that_compose_lets_through_is_refused(tmp_path: Path, keys: str, told: str) -> None:
+    (problem,) = refusals(tmp_path, db(keys), compose=True)
+    assert told in problem
