@@ -15,7 +15,10 @@ from typing import Any
 
 from metalswarm.errors import SettingsError
 
-__all__ = ["Reading", "find_compose", "read_with_compose"]
+__all__ = ["FIXED_VARIABLES", "Reading", "find_compose", "read_with_compose"]
+
+FIXED_VARIABLES = {"PWD": ".", "HOME": "~"}
+"""With these values, paths stay the same on every machine."""
 
 _SECONDS = 60
 # Source: docker/cli, cli-plugins/manager/manager_unix.go.
@@ -62,8 +65,7 @@ def read_with_compose(
     :raises SettingsError: Compose refuses the files. The problem may have values of variables.
     """
     options = ["--context", "default", f"--project-name={project}", *(f"--file={file}" for file in files)]
-    # With these two, paths stay the same on every machine.
-    environment = {"PWD": ".", "HOME": "~", **variables}
+    environment = {**FIXED_VARIABLES, **variables}
     try:
         asked = subprocess.run(
             [program, *options, "config", "--format=json", _RELATIVE],
@@ -82,6 +84,8 @@ def read_with_compose(
         said = "; ".join(line.strip() for line in asked.stderr.splitlines() if line.strip() and line[:5] != "time=")
         # Compose repeats the line of a broken file of variables, which may have a password.
         said = re.sub(r"(line \d+: (?:unterminated quoted value|unexpected character)).*", r"\1 in a variable", said)
+        broken = "a value has a `${` that begins no variable; put it in single quotes"
+        said = re.sub("(?i)invalid template.*", broken, said)
         raise SettingsError([said.replace(f"{folder.resolve()}/", "") or f"exit status {asked.returncode}"])
     unset = re.findall(r'The \\?"(\w+)\\?" variable is not set', asked.stderr)
     return Reading(json.loads(asked.stdout.replace("$$", "$")), tuple(sorted(set(unset))))

@@ -12,9 +12,9 @@ from itertools import islice
 from pathlib import Path
 from typing import Any
 
-from metalswarm.compose.document import entries, read_document, write_document
-from metalswarm.compose.program import Reading, find_compose, read_with_compose
-from metalswarm.compose.source import Source, read_file, secret_values
+from metalswarm.compose.document import entries, read_document, texts, write_document
+from metalswarm.compose.program import FIXED_VARIABLES, Reading, find_compose, read_with_compose
+from metalswarm.compose.source import Source, read_file, secret_values, variables_in
 from metalswarm.compose.translated import MOST_FILES, Local, LocalFile, Translated
 from metalswarm.compose.translation import local_paths, translate
 from metalswarm.compose.variables import escape, substitute
@@ -55,14 +55,12 @@ def read_project(
     for key in given:
         if what := project.unused(key, reading.document):
             problems.add((*place, "secrets", key), what, "the name of a variable, or of a secret with `external: true`")
+    local = {path: _read_local(root, project.folder, path) for path in local_paths(reading.document)}
+    result = translate(name, reading.document, local, project.variables)
     if reading.unset and not project.has_dotenv:
         # As in a new clone, where the update would take away the passwords.
         what = f"no value for {', '.join(reading.unset)}, and there is no {project.dotenv}"
-        problems.add(
-            "", what, "a value in that file, or in `environment` or `secrets` of the stack", file=project.first
-        )
-    local = {path: _read_local(root, project.folder, path) for path in local_paths(reading.document)}
-    result = translate(name, reading.document, local, project.variables)
+        result.refuse((), what, "a value in that file, or in `environment` or `secrets` of the stack")
     source = project.source(result)
     notes = [*project.notes(reading), *result.notes]
     return replace(source, notes=tuple(f"{name}: {note}" for note in dict.fromkeys(notes)))
@@ -107,7 +105,13 @@ class _Project:
         # Any other name is the rest of a value with a `$`.
         if {*reading.unset} - used and not self._cut:
             self._cut.append("a value in an `env_file`")
-        return replace(reading, unset=tuple(name for name in reading.unset if name in used))
+        unset = tuple(name for name in reading.unset if name in used)
+        # Compose also names variables without effect, as in an inactive profile or an unused default.
+        with suppress(SettingsError):
+            filled = variables | dict.fromkeys(unset, "1")
+            if unset and self._run(self.first, files, filled).document == reading.document:
+                unset = ()
+        return replace(reading, unset=unset)
 
     def _run(self, shown: str, files: list[str], variables: Mapping[str, str], text: str = "") -> Reading:
         try:
@@ -123,19 +127,19 @@ class _Project:
         """Have Compose parse a file of variables, if it exists. Version 2.26 has no command for that."""
         if (self._root / path).is_file():
             service = {"image": "none", "env_file": [escape(str((self._root / path).resolve()))]}
-            text = write_document({"services": {"values": service}})
+            # A value that refers to another variable may differ between `${NAME}` and `env_file: .env`.
+            names = sorted(variables_in(self._root / path)) if path == self.dotenv else []
+            services = {"variables": {"image": "none", "environment": names}, "values": service}
+            text = write_document({"services": services})
             named = read_file(self._root / path).decode(errors="replace")
             variables = {name: value for name, value in self._given.items() if name in named}
-            try:
-                reading = self._run(path, ["-"], variables, text)
-            except SettingsError as error:
-                broken = "a value has a `${` that begins no variable; put it in single quotes"
-                raise SettingsError([re.sub("(?i)invalid template.*", broken, one) for one in error.problems]) from None
+            reading = self._run(path, ["-"], variables, text)
             for unset in reading.unset:
                 keys = re.findall(rf"^\s*(?:export\s+)?([\w.-]+)\s*=.*\$\{{?{unset}\b", named, re.MULTILINE)
                 self._cut += [f"{key} in {path}" for key in keys]
-            found = reading.document["services"]["values"].get("environment") or {}
-            self._from_files += [(name, value) for name, value in found.items() if value is not None]
+            for reader in services:
+                found = reading.document["services"][reader].get("environment") or {}
+                self._from_files += [(name, value) for name, value in found.items() if value is not None]
 
     def _follow(self, path: str, base: str) -> None:
         """Read a Compose file and those that it names. Compose would download one that is not on this machine.
@@ -168,8 +172,8 @@ class _Project:
                     self._follow(file, folder)
 
     def _paths(self, base: str, written: Any) -> list[str]:
-        texts = [one for one in (written if isinstance(written, list) else [written]) if isinstance(one, str)]
-        return [os.path.normpath(os.path.join(base, substitute(text, self.variables))) for text in texts]
+        paths = [one for one in (written if isinstance(written, list) else [written]) if isinstance(one, str)]
+        return [os.path.normpath(os.path.join(base, substitute(text, self.variables))) for text in paths]
 
     def unused(self, secret: str, document: Mapping[str, Any]) -> str:
         """Return why the value of a secret would reach no service; empty if it does."""
@@ -189,30 +193,53 @@ class _Project:
         stem, suffix = os.path.splitext(self.first)
         if (override := f"{stem}.override{suffix}") not in self._texts and (self._root / override).is_file():
             yield f"{override} is not read; add it to `files` of the stack if you need it"
+        listed = self._paths(self.folder, re.findall("[^:]+", self.variables.get("COMPOSE_FILE", "")))
+        if listed and listed != self._files:
+            yield "COMPOSE_FILE has no effect; list its files in `files` of the stack"
+        used = {name for text in self._texts.values() for name in _container_variables(read_document(text))}
+        for name in sorted(used & FIXED_VARIABLES.keys() - self._given.keys()):
+            yield (
+                f"${name} is `{FIXED_VARIABLES[name]}`, not the value of your shell. Set it in `environment` of the "
+                f"stack, or write $${name} for the variable of the container"
+            )
 
     def source(self, result: Translated | None = None) -> Source:
         """Return the stack. Without a result, it only knows the values to keep out of messages."""
         document = result.document if result else {}
         names = [f"{self._name}_{name}" for section in document.values() for name in section]
         # Such a value gives nothing away, and would hide names that do not come from it.
-        public = "\n".join([*self._texts.values(), *self._environment.values(), *self._texts, *names])
+        public = "\n".join([*self._texts.values(), *self._environment.values(), *self._texts, *names, "true false"])
         private = (*self._secrets.items(), *self._from_files)
+        services = document.get("services", {}).values()
+        commands = "\n".join(word for one in services for key in ("command", "entrypoint") for word in one.get(key, ()))
         return Source(
             self._name,
             {"compose.json": write_document(escape(document))},
             result.attached if result else {},
             secrets=self._secrets,
             written=self._texts,
-            hidden={form: name for name, value in private for form in _forms(value) if form not in public},
+            hidden={form: name for name, value in private for form in _forms(value, commands) if form not in public},
             faults=tuple(result.faults) if result else (),
         )
 
 
-def _forms(value: str) -> Iterator[str]:
+def _forms(value: str, commands: str) -> Iterator[str]:
     """Yield a value as the result may have it: whole, safe from Swarm's templates, and as the words of a command."""
     yield from (value, value.replace("{{", '{{"{{"}}'))
+    # Depending on the quotes around the variable, Compose splits a value or drops these characters.
+    words = re.split(r"""[\s"'\\;&|<>]""", value)
     with suppress(ValueError):
-        yield from shlex.split(value)
+        words += shlex.split(value)
+    words += [value.replace(sign, "") for sign in "\\'\""]
+    yield from (word for word in words if word in commands)
+
+
+def _container_variables(document: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the variables whose values reach a container, unlike those in paths of this machine."""
+    for _, service in entries(document, "services"):
+        keys = ("command", "entrypoint", "environment", "healthcheck", "labels", "working_dir")
+        for text in texts([service.get(key) for key in keys]):
+            yield from re.findall(r"\$\{?(\w+)", text.replace("$$", ""))
 
 
 def _external_secrets(document: Mapping[str, Any]) -> Iterator[str]:

@@ -22,7 +22,7 @@ from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import DockerStackSpec
 from metalswarm.settings.yaml_files import decode
 
-__all__ = ["Fault", "Source", "below", "read_file", "read_source", "secret_values"]
+__all__ = ["Fault", "Source", "below", "read_file", "read_source", "secret_values", "variables_in"]
 
 _BY_CHANCE = 3
 _LARGEST_FILE = 16 * 2**20
@@ -156,8 +156,8 @@ def secret_values(spec: DockerStackSpec, values: Mapping[str, str], problems: Pr
     return given
 
 
-def _variables_in(path: Path) -> frozenset[str]:
-    """Return the names in a file of variables. They are only for advice, so the file may be unreadable."""
+def variables_in(path: Path) -> frozenset[str]:
+    """Return the names in a file of variables; none if it is missing or unreadable."""
     try:
         text = read_file(path).decode(errors="replace") if path.is_file() else ""
     except OSError:
@@ -186,7 +186,7 @@ class _Reader:
         self._root, self._problems = root, problems
         self._first = os.path.normpath(spec.files[0])
         self._secrets: dict[str, Any] = {}
-        self.dotenv = _variables_in((root / self._first).with_name(".env"))
+        self.dotenv = variables_in((root / self._first).with_name(".env"))
         self.awaited: set[str] = set()
 
     def read(self, path: str) -> None:

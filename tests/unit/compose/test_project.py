@@ -29,7 +29,7 @@ ALTERNATIVE = db("environment: {A: '${APP:+--verbose}'}")
     [
         (DOTENV, {"A": "made-up-value"}),
         (QUOTES, {"A": "made up"}),
-        ({"compose.yaml": NESTED, ".env": ""}, {"A": "shop", "B": "shop", "C": "$user"}),
+        (NESTED, {"A": "shop", "B": "shop", "C": "$user"}),
         (ALTERNATIVE, {"A": "--verbose"}),
         (
             {"compose.yaml": db("environment: [APP, A]"), ".env": "APP=other\nA=${APP}-1"},
@@ -177,3 +177,60 @@ def test_validate_prints_the_document_without_secrets(tmp_path: Path) -> None:
     shown = yaml.safe_load(done.stdout)["services"]["db"]
     assert shown["environment"] == {"A": "db://${WORD}@geheim", "B": "${PASSWORD}"}
     assert shown["deploy"] == {"resources": {"limits": {"memory": "1073741824"}}}
+
+
+@pytest.mark.parametrize(
+    ("command", "line"),
+    [
+        ('sh -c "run $WORD"', r"WORD='a\private'"),
+        ("run $WORD", "WORD=private&more"),
+        ("run $WORD", "WORD=${COMPOSE_PROJECT_NAME}private"),
+        ("run $WORD", "WORD=${LATER}private\nLATER=1"),
+    ],
+)
+def test_a_value_that_compose_changes_stays_hidden(tmp_path: Path, command: str, line: str) -> None:
+    found = prepare(tmp_path, {"compose.yaml": db(f"command: '{command}'"), ".env": line}, compose=True)
+    assert "private" in json.dumps(services(found))
+    assert "private" not in json.dumps(shown_document(found.sources[0], found.normal["shop"]))
+
+
+@pytest.mark.parametrize("value", ["xyz", "changeme"])
+def test_a_short_or_default_password_is_not_in_the_plan(tmp_path: Path, value: str) -> None:
+    keys = "environment: {A: '${A:-changeme}'}, command: [$A], labels: {a: $A}, healthcheck: {test: $A}"
+    found = prepare(tmp_path, {"compose.yaml": db(keys), ".env": f"A={value}"}, compose=True)
+    assert value not in json.dumps([found.plan(SEED), found.notes])
+
+
+def test_a_broken_env_file_is_refused_without_its_value(tmp_path: Path) -> None:
+    (problem,) = refusals(tmp_path, {"compose.yaml": db("env_file: a.env"), "a.env": "A=private${"}, compose=True)
+    assert "single quotes" in problem
+    assert "private" not in problem
+
+
+def test_ordinary_words_in_dotenv_do_not_garble_advice(tmp_path: Path) -> None:
+    plain = prepare(tmp_path, db("volumes: ['/srv/a:/a']"), compose=True)
+    assert prepare(tmp_path, {".env": "DEBUG=false\nTITLE=Our first wiki"}, compose=True).notes == plain.notes
+
+
+def test_an_unset_variable_is_listed_with_the_other_problems(tmp_path: Path) -> None:
+    found = "\n".join(refusals(tmp_path, db("user: $A, privileged: true"), compose=True))
+    assert "no value for A" in found
+    assert "services.db.privileged" in found
+
+
+def test_files_in_the_variable_compose_file_are_not_left_out_silently(tmp_path: Path) -> None:
+    files = {"compose.yaml": db(""), "b.yaml": db("user: b"), ".env": "COMPOSE_FILE=compose.yaml:b.yaml"}
+    assert "COMPOSE_FILE has no effect" in prepare(tmp_path, files, compose=True).notes[0]
+    assert not prepare(tmp_path, files, compose=True, files=["shop/compose.yaml", "shop/b.yaml"]).notes
+
+
+def test_a_directory_of_the_shell_in_a_value_is_named(tmp_path: Path) -> None:
+    text = db("environment: {A: $PWD/a, B: $$HOME}")
+    (note,) = prepare(tmp_path, text, compose=True).notes
+    assert note.startswith("shop: $PWD is `.`, not the value of your shell")
+    assert not prepare(tmp_path, text, compose=True, environment={"PWD": "/srv"}).notes
+
+
+def test_a_variable_of_an_inactive_profile_needs_no_value(tmp_path: Path) -> None:
+    found = prepare(tmp_path, db("") + "  mail: {image: a, user: $A, profiles: [mail]}", compose=True)
+    assert ([*services(found)], found.notes) == (["db"], ())
