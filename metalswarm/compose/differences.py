@@ -9,11 +9,14 @@ from typing import Any
 from metalswarm.compose.document import Text, entries, read_document, texts
 from metalswarm.compose.names import DIFFERENTLY
 from metalswarm.compose.source import Source
+from metalswarm.compose.variables import substitute
 
 __all__ = ["find_differences"]
 
 _NAMES = re.compile(r"\$\$|\$\{?([_a-zA-Z]\w*)")
 _NESTED = re.compile(r"\$\$|(\$\{\w+:?[-?][^}]*[${]|\$\w+:?[-?])")
+# Docker looks for `:-` and `-` first, wherever they are. Source: docker/cli, cli/compose/template.
+_HYPHEN = re.compile(r"\$\$|\$\{(\w+)(?::?\?[^}]*-|-[^}]*:-)")
 _TAGS = re.compile(r"^[^#\n]*:\s+(!reset|!override)\b", re.MULTILINE)
 # Quotes, variables, comments and spaces. Source: compose-go, dotenv/parser.go.
 _SPECIAL = re.compile(r"""^["'\s]|\$[\w{$]|\s#|\s$""")
@@ -50,6 +53,8 @@ def _dotenv(source: Source, names: Collection[str], documents: Mapping[str, Any]
     used |= {line.strip() for text in source.env_files.values() for line in text.decode(errors="replace").splitlines()}
     if unread := sorted(used & {*names} - source.environment.keys()):
         yield f".env is not read, although it sets {', '.join(unread)}"
+    if "COMPOSE_PROJECT_NAME" in used - {*names, *source.environment}:
+        yield "COMPOSE_PROJECT_NAME has no value"
 
 
 def _env_files(source: Source) -> Iterator[str]:
@@ -64,6 +69,8 @@ def _defaults(documents: Mapping[str, Any]) -> Iterator[str]:
         if lines := sorted({text.line for text in texts(document) if any(_NESTED.findall(text))}):
             where = f"line{'s' if len(lines) > 1 else ''} {', '.join(map(str, lines))}"
             yield f"{path}: {where}: a default is plain text up to the first }}"
+        if names := sorted({name for text in texts(document) for name in _HYPHEN.findall(text) if name}):
+            yield f"{path}: the text after a hyphen in the message or default replaces the value of {', '.join(names)}"
 
 
 def _merged(source: Source, documents: Mapping[str, Any]) -> Iterator[str]:
@@ -101,8 +108,10 @@ def _dropped(source: Source, normal: Mapping[str, Any], documents: Mapping[str, 
         yield f"{', '.join(dropped)} {'have' if len(dropped) > 1 else 'has'} no effect"
     written = [service for document in documents.values() for _, service in entries(document, "services")]
     ports = [port for service in written if isinstance(service.get("ports"), list) for port in service["ports"]]
-    if any(isinstance(port, Text) and re.search(r"(^|-)(127\.[\d.]+|\[::1\])}?:", port) for port in ports):
+    if any(substitute(one, source.environment).startswith(("127.", "[::1]")) for one in ports if isinstance(one, Text)):
         yield "a loopback port is open on each host"
+    if any(service.get("entrypoint") in ("", []) for service in written):
+        yield "an empty entrypoint does not replace that of the image"
     for name, service in services.items():
         deploy = service.get("deploy") or {}
         ends = name in source.awaited or service.get("restart") == "no"

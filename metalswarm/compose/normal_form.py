@@ -32,14 +32,14 @@ _SETTING = r"(?:services|networks|volumes|secrets|configs)\.\S+"
 _ONLY_COMPOSE = (
     *("annotations", "attach", "blkio_config", "cpu_count", "cpu_percent", "cpu_period", "cpus", "develop", "dns_opt"),
     *("mem_reservation", "mem_swappiness", "oom_kill_disable", "oom_score_adj", "pids_limit", "platform", "profiles"),
-    *("pull_policy", "scale", "storage_opt"),
+    *("pull_policy", "scale", "storage_opt", "cpu_rt_period", "cpu_rt_runtime", "label_file"),
 )
 # Docker's words for other forms that only Compose has.
 _COMPOSE_FORMS = re.compile(
     r"(ports\.\d+|networks\.\S+|(secrets|configs)\.\S+|volumes\.\d+\S*) Additional property (host_ip|name|app_protocol"
     r"|enable_ipv6|gateway|ip_range|priority|content|environment|create_host_path|selinux) is"
     r"|environment\.\S+ must be a string|cpus must be a string|unsupported Compose file version: 2"
-    r"|variable 'export |version must be a string"
+    r"|variable '(export |\w+: |\w+ ')|version must be a string"
 )
 
 

@@ -53,6 +53,8 @@ def find_faults(
                 )
                 if name in dotenv:
                     allowed = f"{WITH_COMPOSE}, which reads it from .env, or `environment` of the stack"
+                elif name == "COMPOSE_PROJECT_NAME":
+                    allowed = f"{WITH_COMPOSE}, which sets it, or `environment` of the stack"
                 yield line, f"variable {name} has no value{told}", allowed
 
 

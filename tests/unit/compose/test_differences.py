@@ -30,6 +30,10 @@ def warning(notes: tuple[str, ...]) -> str:
         (QUOTES, "shop/db.env: quotes, $, comments and spaces stay in the value of A"),
         (NESTED, "shop/compose.yaml: line 2: a default is plain text up to the first }"),
         (LOOPBACK, "a loopback port is open on each host"),
+        (db("ports: ['${BIND:-127.0.0.1:80}:80']"), "a loopback port is open on each host"),
+        (db("user: '${APP:?must be non-empty}'"), "hyphen in the message or default replaces the value of APP"),
+        (db("user: '${COMPOSE_PROJECT_NAME:-a}'"), "COMPOSE_PROJECT_NAME has no value"),
+        (db("entrypoint: []"), "an empty entrypoint does not replace that of the image"),
         (DROPPED, "container_name, shm_size, tmpfs have no effect"),
         (ONE_SHOT, "migrate starts again each time it ends, because it is not a job"),
         (ONE_SHOT.replace(", restart: 'no'", ""), "migrate starts again"),
@@ -81,6 +85,10 @@ def test_merged_files_have_a_warning_only_if_compose_differs(tmp_path: Path, lat
         (RELATIVE, "makes a config of a file"),
         ({"compose.yaml": db("user: $A"), ".env": "A=1"}, "which reads it from .env"),
         ({"compose.yaml": db("env_file: a.env"), "a.env": "export A=1"}, "whitespaces"),
+        ({"compose.yaml": db("env_file: a.env"), "a.env": "A = 1"}, "whitespaces"),
+        ({"compose.yaml": db("env_file: a.env"), "a.env": "A: 1"}, "whitespaces"),
+        (db("user: $COMPOSE_PROJECT_NAME"), "which sets it"),
+        (db("cpu_rt_period: 1000"), "accepts cpu_rt_period"),
         (db("mem_limit: 1g"), "mem_limit"),
         (db("user: a") + "  web: {extends: db}", "extends"),
         ({"compose.yaml": "include: [b.yaml]\n" + db("user: a"), "b.yaml": "services: {b: {image: b}}"}, "include"),
@@ -100,3 +108,9 @@ def test_a_refusal_names_the_key_if_it_helps(tmp_path: Path, files, told: str) -
 def test_other_refusals_do_not_name_the_key(tmp_path: Path, keys: str) -> None:
     (problem,) = refusals(tmp_path, db(keys))
     assert "compose: true" not in problem
+
+
+def test_a_loopback_address_in_a_variable_has_a_warning(tmp_path: Path) -> None:
+    text = db("ports: ['${BIND:-127.0.0.1}:80:80']")
+    assert not warning(prepare(tmp_path, text, environment={"BIND": "[::]"}).notes)
+    assert "loopback" in warning(prepare(tmp_path, db("ports: ['$PORT']"), environment={"PORT": "[::1]:80:80"}).notes)
