@@ -72,6 +72,20 @@ services:
     secrets: [password]
     configs: [motto]
     networks: [back]
+  worker:
+    extends: {file: base.yaml, service: base}
+    command: /bin/busybox httpd -f -p 8090 -h /www
+    restart: on-failure:3
+    scale: 2
+    cpu_quota: 25000
+    network_mode: bridge
+    environment: {SLOT: "{{.Task.Slot}}"}
+    deploy: {endpoint_mode: dnsrr}
+  seed:
+    extends: {file: base.yaml, service: base}
+    command: /bin/busybox true
+    restart: "no"
+    networks: [back]
   console:
     image: metalswarm/missing:1
     profiles: [debug]
@@ -131,7 +145,7 @@ def test_services_get_what_compose_would_give_them(stack: LabStack) -> None:
     stack.fleet["clusters"]["blue"]["stacks"] = {"shop": {"files": "shop/compose.yaml", "compose": True}}
     stack.up().expect()
     services = {one["Spec"]["Name"]: one["Spec"] for one in stack.docker("/services")}
-    assert services.keys() == {"shop_db", "shop_migrate", "shop_probe", "shop_web"}
+    assert services.keys() == {"shop_db", "shop_migrate", "shop_probe", "shop_seed", "shop_web", "shop_worker"}
     (host, web), (db_host, db) = running(stack, "web"), running(stack, "db")
 
     def in_web(command: str) -> str:
@@ -157,9 +171,25 @@ def test_services_get_what_compose_would_give_them(stack: LabStack) -> None:
     limits = json.loads(stack.ssh(db_host, f"docker inspect {db}"))[0]["HostConfig"]
     assert (limits["Memory"], limits["PidsLimit"], limits["NanoCpus"]) == (64 * 2**20, 150, 500_000_000)
     assert "shop_db.pinned" in " ".join(services["shop_db"]["TaskTemplate"]["Placement"]["Constraints"])
+    assert "node.platform.arch" in " ".join(services["shop_db"]["TaskTemplate"]["Placement"]["Constraints"])
+    assert services["shop_db"]["TaskTemplate"]["Resources"]["Reservations"]["MemoryBytes"] == 8 * 2**20
+    assert limits["Ulimits"] == [{"Name": "core", "Soft": 0, "Hard": 0}]
+
+    workers = tasks(stack, "worker", "running")
+    assert len(workers) == 2
+    hosts = {node["id"]: name for name, node in stack.swarm_nodes().items()}
+    for task in workers:
+        container = task["Status"]["ContainerStatus"]["ContainerID"]
+        (found,) = json.loads(stack.ssh(hosts[task["NodeID"]], f"docker inspect {container}"))
+        assert f"SLOT={task['Slot']}" in found["Config"]["Env"]
+        assert found["HostConfig"]["NanoCpus"] == 250_000_000
+        assert "shop_default" in found["NetworkSettings"]["Networks"]
+    policy = services["shop_worker"]["TaskTemplate"]["RestartPolicy"]
+    assert (policy["Condition"], policy["MaxAttempts"]) == ("on-failure", 3)
 
     assert set(stack.up().expect().changes) == {"same"}
     assert len(tasks(stack, "migrate", "complete")) == 1
+    assert len(tasks(stack, "seed", "complete")) == 1
     assert in_web("cat /log/runs") == "done"
     kept = stack.project.state_text() + "".join(stack.said)
     assert "hunter2" not in kept
