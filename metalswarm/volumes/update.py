@@ -18,6 +18,7 @@ from metalswarm.swarm.record import open_record
 from metalswarm.volumes.binding import bind, volumes_lock
 from metalswarm.volumes.census import take_census
 from metalswarm.volumes.copies import Volume
+from metalswarm.volumes.doubts import Doubt
 from metalswarm.volumes.guard import erased_data, roaming
 from metalswarm.volumes.hosts import RunNotes, is_busy, list_hosts, wanted_services
 from metalswarm.volumes.known import Known, read_known, write_known
