@@ -106,7 +106,7 @@ class _Pools:
     def __init__(self, fleet: Fleet, credentials: Credentials, folder: Path) -> None:
         self._fleet = fleet
         self._credentials = credentials
-        self._folder = folder
+        self.folder = folder
         self._guard = threading.Lock()
         self.slots = RolloutSlots()
         self.departures = Departures()
@@ -140,7 +140,7 @@ class _Pools:
                     per_subnet=limits.bmc_per_subnet,
                     timeout=self._fleet.deadlines.bmc,
                     records=self.bmc_records,
-                    root=self._folder,
+                    root=self.folder,
                     memory=self._records / "protocols",
                     others=[host.bmc for host in self._fleet.hosts.values() if host.bmc and not host.hold],
                     ssh=lambda: self.ssh,
@@ -155,7 +155,7 @@ class _Pools:
 
     @property
     def _records(self) -> Path:
-        return self._fleet.data(self._folder).records
+        return self._fleet.data(self.folder).records
 
     def shared(self, kind: type[T]) -> T:
         with self._guard:
@@ -229,6 +229,11 @@ class Context:
         """
         pools = _Pools(fleet, credentials, folder or Path.cwd())
         return cls(fleet, credentials, run, pools, {} if pins is None else pins, replaced, settled, known_guid)
+
+    @property
+    def folder(self) -> Path:
+        """The project's folder."""
+        return self._pools.folder
 
     @property
     def ssh(self) -> SshPool:

@@ -46,7 +46,7 @@ def measure_copies(ctx: Context, copies: Collection[Copy]) -> dict[Copy, Usage]:
 
     def measure(copy: Copy) -> Usage | None:
         try:
-            return Volume(ctx, copy.host, copy.volume).measure(copy.directory)
+            return None if off_limits(ctx, copy.host) else Volume(ctx, copy.host, copy.volume).measure(copy.directory)
         except HostError as error:
             ctx.run.progress(f"{copy.host}: cannot measure volume {copy.volume} ({error.brief})")
             return None

@@ -55,8 +55,10 @@ class Doubt:
 
 def describe_copy(copy: Copy, usage: Mapping[Copy, Usage]) -> str:
     place = copy.host if copy.kind is DATA else f"{copy.host}, directory {copy.directory}"
+    if copy not in usage:
+        return f"{place}: size and last write unknown"
     origin = "" if copy.kind is not DATA else "; was bound" if copy.marker else "; was never bound"
-    return f"{place}: {usage.get(copy, 'size and last write unknown')}{origin}"
+    return f"{place}: {usage[copy]}{origin}"
 
 
 def entries(hosts: Iterable[str], volumes: Collection[str]) -> tuple[str, ...]:

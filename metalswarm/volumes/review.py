@@ -13,6 +13,7 @@ from metalswarm.volumes.census_spec import DATA, Census
 from metalswarm.volumes.copies import off_limits
 from metalswarm.volumes.doubts import Doubt, refusal
 from metalswarm.volumes.hosts import RunNotes, list_hosts
+from metalswarm.volumes.known import read_known
 from metalswarm.volumes.locate import Evidence, Found, locate
 from metalswarm.volumes.observe import Seen
 from metalswarm.volumes.plan import find_groups
@@ -92,7 +93,7 @@ def review(ctx: Context, cluster: str, seen: Seen, consumers: Collection[Consume
             ctx.shared(RunNotes).remote.setdefault(cluster, set()).add(name)
     groups, found, doubts = groups_of(ctx, cluster, seen, consumers), {}, {}
     unbound = [one for one in (*consumers, *seen.foreign(beside=consumers)) if one.obstacle]
-    homes = ctx.shared(RunNotes).homes.get(cluster, {})
+    homes = read_known(ctx.fleet, cluster, ctx.folder).homes if census.silent else {}
     for group in groups:
         for name in group.volumes:
             evidence = replace(_evidence(ctx, seen, hosts, unbound, group, name), homes=homes.get(name, ()))

@@ -47,8 +47,6 @@ class ClusterVolumes:
         self._ctx, self._cluster, self._root, self._warn = ctx, cluster, root, warn
         self._record, self._notes = Record(ctx, cluster, None), ctx.shared(RunNotes)
         self._notes.warn = warn
-        if cluster not in self._notes.homes:
-            self._notes.homes[cluster] = read_known(ctx.fleet, cluster, root).homes
 
     def check(self, members: tuple[str, ...], erased: Collection[str], stacks: Collection[str] = ()) -> None:
         """Bind the services, and refuse the update before its first change if a volume cannot move.
@@ -227,7 +225,7 @@ class ClusterVolumes:
         refuse(self._ctx, redefined(self._notes.custom.get(self._cluster, ()), now.seen, now.census))
 
     def _left_behind(self, now: Review, host: str) -> list[Doubt]:
-        ctx, homes = self._ctx, self._notes.homes[self._cluster]
+        ctx, homes = self._ctx, read_known(self._ctx.fleet, self._cluster, self._root).homes
         census = now.census if now.groups else take_census(ctx, [host])
         settled = {*now.seen.bindings, *released(now.seen.consumers)}
         if not left_behind(host, census, homes, settled, ctx.fleet):  # spares the reading of the Compose files
@@ -298,5 +296,4 @@ class ClusterVolumes:
         place = self._ctx.fleet, self._cluster, self._root
         known = survey(self._ctx, self._cluster, self._record.look(), read_known(*place), ask_hosts=ask_hosts)
         write_known(*place, known)
-        self._notes.homes[self._cluster] = known.homes
         return known

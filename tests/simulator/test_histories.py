@@ -108,6 +108,10 @@ HISTORIES = {
         "lose @a; up; follow 2; avoid a; restore; die @a; up",
         "may be on n3, which does not answer",
     ),
+    "a drain in a swarm from before any binding, while the host with the data is lost": (
+        "release 0.2; avoid a; up; lose @a; restore; patch web; up; up",
+        "n3: size and last write unknown\n",
+    ),
     "a label is repaired in a swarm from before its change": (
         "label @a; up; avoid a; up; restore; up refresh",
         "status: good",
