@@ -11,7 +11,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
-from metalswarm.bmc.errors import AGAIN, failure, usual
+from metalswarm.bmc.errors import AGAIN, NO_PROTOCOL, advice, failure
 from metalswarm.bmc.redfish.connection import ROOT
 from metalswarm.bmc.redfish.http import CertificateRefused, Garbled, Hangup, Http, Silence, Wire
 from metalswarm.bmc.redfish.tls import AnyCertificate
@@ -222,7 +222,7 @@ class ProtocolChoice:
                     f"Redfish service root, TCP port {address.redfish_port}",
                     f"RMCP presence ping, UDP port {address.port}",
                 ),
-                next_step=usual(BmcFault.TIMEOUT, address),
+                next_step=advice(NO_PROTOCOL, address),
             )
         found = preferred if preferred in answering else answering[0]
         may_be_slow = results.get(BmcProtocol.REDFISH, False) is None

@@ -13,6 +13,7 @@ from metalswarm.wait import Deadline
 
 __all__ = [
     "AGAIN",
+    "NO_PROTOCOL",
     "RESTART",
     "SET_BY_HAND",
     "advice",
@@ -47,11 +48,21 @@ _STORE = (
     "metalswarm:bmc-{profile}`"
 )
 
+_SILENT = "check the power of the server, and the BMC's network cable: {where} does not answer. "
+
+_USE_REDFISH = "set `hosts.{host}.bmc.protocol: redfish` in the inventory"
+
+NO_PROTOCOL = (
+    _SILENT + "A firewall may block it. If the BMC's web page {page} answers, enable Redfish or IPMI over LAN there. "
+    "If one is already enabled, restart the BMC there" + _SKIP
+)
+
 _NEXT_STEPS = {
-    BmcFault.TIMEOUT: "check the power of the server, and the BMC's network cable: {where} does not answer. A firewall "
-    "may block UDP to it. If the BMC's web page {page} answers, restart the BMC there" + _SKIP,
-    BmcFault.UNREACHABLE: "enable IPMI over LAN on the BMC's web page {page}, because nothing uses {where}. If this is "
-    "the address of another device, or the BMC has another port, correct `hosts.{host}.bmc` in the inventory" + _SKIP,
+    BmcFault.TIMEOUT: _SILENT + "A firewall may block UDP to it. If the BMC's web page {page} answers, enable IPMI "
+    "over LAN there, or " + _USE_REDFISH + ". If IPMI over LAN is already enabled, restart the BMC there" + _SKIP,
+    BmcFault.UNREACHABLE: "enable IPMI over LAN on the BMC's web page {page}, because nothing uses {where}. If the BMC "
+    "has Redfish, you can " + _USE_REDFISH + " instead. If this is the address of another device, or the BMC has "
+    "another port, correct `hosts.{host}.bmc` in the inventory" + _SKIP,
     BmcFault.AUTH: _STORE + ". If other BMCs accept it, name a new profile as `hosts.{host}.bmc.credentials` in "
     "the inventory instead" + _ONCE,
     BmcFault.PRIVILEGE: "give the user of credential profile '{profile}' the privilege administrator or operator on "
@@ -83,8 +94,7 @@ _BUSY_NEXT_STEP = (
 
 # Next steps that differ over Redfish.
 _REDFISH_NEXT_STEPS = {
-    BmcFault.TIMEOUT: "check the power of the server, and the BMC's network cable: {where} does not answer. If the "
-    "BMC is restarting, wait two minutes, then " + AGAIN + _SKIP,
+    BmcFault.TIMEOUT: _SILENT + "If the BMC is restarting, wait two minutes, then " + AGAIN + _SKIP,
     BmcFault.UNREACHABLE: "check that the BMC has Redfish, and that its web server is enabled: nothing uses {where}. "
     "If this is the address of another device, correct `hosts.{host}.bmc` in the inventory" + _SKIP,
     BmcFault.PRIVILEGE: "give the user of credential profile '{profile}' the role Administrator or Operator on the "

@@ -85,6 +85,11 @@ def test_a_login_without_an_answer_ends_at_the_deadline(start, pool, driver, wor
     assert (FALLBACK in error.next_step) == (driver is IpmiDriver.BUILTIN)
 
 
+def test_a_bmc_that_drops_ipmi_packets_gets_advice_on_the_switch_and_on_redfish(start, pool) -> None:
+    step = refused(start(silent={OPEN}), pool, IpmiDriver.BUILTIN, hurried(100)).next_step
+    assert "enable IPMI over LAN there, or set `hosts.n1.bmc.protocol: redfish` in the inventory" in step
+
+
 def test_pyghmi_is_not_suggested_for_a_closed_port(pool) -> None:
     responder = Responder(USER, PASSWORD)
     responder.close()

@@ -177,6 +177,7 @@ def test_neither_is_one_error_with_both_tried(make_pool):
     assert caught.value.fault is BmcFault.UNREACHABLE
     assert "Redfish service root" in str(caught.value)
     assert "RMCP presence ping" in str(caught.value)
+    assert "enable Redfish or IPMI over LAN" in caught.value.next_step
 
 
 def test_a_certificate_that_is_not_trusted_is_no_reason_to_speak_ipmi(redfish, ipmi, make_pool):
