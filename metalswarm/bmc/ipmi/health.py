@@ -13,6 +13,7 @@ from pyghmi.constants import Health as Severity
 from pyghmi.exceptions import PyghmiException
 from pyghmi.ipmi.events import EventHandler
 from pyghmi.ipmi.oem.generic import OEMHandler
+from pyghmi.ipmi.sdr import SDR, SDREntry
 
 from metalswarm.bmc.errors import failure
 from metalswarm.bmc.interface import Event, Health, Part, printable
@@ -28,11 +29,28 @@ _STORAGE, _SENSOR = 0x0A, 0x04
 _SDR_INFO, _SEL_INFO, _SEL_ENTRY, _READING = 0x20, 0x40, 0x43, 0x2D
 _FIRST, _LAST = 0x0000, 0xFFFF
 _BMC = 0x20
+_SIX_BIT_ASCII = 2
 # Sensor types that describe no part (table 42-3): intrusion, security, logging, buttons, boots, the operating system,
 # watchdog, LAN and sessions.
 _NO_PARTS = frozenset({0x05, 0x06, 0x10, 0x14, 0x1D, 0x1E, 0x1F, 0x20, 0x23, 0x27, 0x2A})
 # pyghmi does not check the data that it decodes.
 _UNREADABLE = (PyghmiException, NotImplementedError, LookupError, ValueError, ArithmeticError, struct.error)
+
+
+class _Record(SDREntry):  # type: ignore[misc]
+    """Sensor data record. pyghmi's own decoder never returns from a name in 6-bit ASCII (section 43.15)."""
+
+    def tlv_decode(self, tlv: int, data: bytearray) -> Any:
+        if tlv >> 6 != _SIX_BIT_ASCII:
+            return super().tlv_decode(tlv, data)
+        packed = data[: tlv & 0x1F]
+        bits = int.from_bytes(packed, "little")
+        return "".join(chr(0x20 + (bits >> 6 * place & 0x3F)) for place in range(len(packed) * 8 // 6)).rstrip()
+
+
+class _Repository(SDR):  # type: ignore[misc]
+    def make_sdr_entry(self, sdrbytes: bytearray) -> _Record:
+        return _Record(sdrbytes, self.ipmicmd.get_event_constants(), False, self.mfg_id, self.prod_id)
 
 
 class _Command(SessionCommand):
@@ -84,7 +102,7 @@ class Sensors:
     def _records(self) -> Any:
         """Sensor data records. pyghmi cannot read an empty repository."""
         has_records = self._count(_SDR_INFO, "Get SDR Repository Info")
-        return self._command.init_sdr() if has_records else SimpleNamespace(sensors={}, fru={})
+        return _Repository(self._command) if has_records else SimpleNamespace(sensors={}, fru={})
 
     def _count(self, command: int, what: str) -> int:
         """Return the number of sensor data records or log entries; 0 if the BMC does not support them."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import signal
 from dataclasses import replace
 
 import pytest
@@ -82,6 +83,24 @@ def test_absent_and_disabled_sensors_and_an_opened_case_are_no_faults(opened):
     others = record("PSU 3", 3, SUPPLY) + sensor("Intrusion", 4, INTRUSION, 1) + record("PSU 4", 4, SUPPLY, owner=0x2C)
     with opened(sensor("PSU 1", 1, SUPPLY, 0) + disabled + others) as bmc:
         assert (bmc.health(), list(bmc.failing_parts())) == (Health.OK, [])
+
+
+@pytest.fixture
+def cpu_limit():
+    """End a decoder that loops, before it fills the memory."""
+    before = signal.signal(signal.SIGVTALRM, lambda *_: pytest.fail("the reader does not end"))
+    signal.setitimer(signal.ITIMER_VIRTUAL, 3)
+    yield
+    signal.setitimer(signal.ITIMER_VIRTUAL, 0)
+    signal.signal(signal.SIGVTALRM, before)
+
+
+@pytest.mark.parametrize(("packed", "name"), [("83 f05c4b", "PSU2"), ("84 f05c0312", "PSU 2"), ("83 f05c03 ff", "PSU")])
+def test_a_sensor_name_in_6_bit_ascii_is_read(opened, cpu_limit, packed, name):
+    body = bytes((0x20, 0, 1, 0, 0, 0, 0, SUPPLY, 0x6F)).ljust(26, b"\0") + bytes.fromhex(packed)
+    with opened(sensor("", 1, SUPPLY, 1).replace(record("", 1, SUPPLY), added(0x02, body))) as bmc:
+        assert list(bmc.failing_parts()) == [Part(name, Health.CRITICAL, "Failure")]
+        assert [event.text for event in bmc.events(5)] == [f"{name}: Failure"]
 
 
 def test_a_bmc_without_sensors_has_no_health_and_no_events(opened):
