@@ -41,6 +41,7 @@ class Treatment:
     :ivar full: Redfish: message keys that mean "no free session".
     :ivar serial: Redfish: the property with the serial number shown by the system's firmware.
     :ivar bios_pending: Redfish: message keys that mean "other BIOS changes are pending".
+    :ivar bios_settings: Redfish: the resource below `Bios` that takes changes, if `Bios` links to none.
     """
 
     efi_disk: int = 0
@@ -51,6 +52,7 @@ class Treatment:
     full: tuple[str, ...] = ()
     serial: str = "SerialNumber"
     bios_pending: tuple[str, ...] = ()
+    bios_settings: str = ""
 
 
 BOOK = Treatment()
@@ -212,5 +214,13 @@ QUIRKS: tuple[Quirk, ...] = (
         source="dell/iDRAC-Redfish-Scripting#249, quadsproject/quads#726: a BIOS change is refused until the job of "
         "an earlier one has run or is deleted",
         recorded="redfish/dell-idrac9.json",
+    ),
+    Quirk(
+        family="Gigabyte and AMI, Redfish",
+        makers=("gigabyte", "ami"),
+        treat=(("bios_settings", "SD"),),
+        source="ansible-collections/community.general#6433, DMTF/Redfish-Tacklebox#55: the BIOS takes changes at "
+        "Bios/SD, but does not link to it",
+        recorded="redfish/gigabyte.json",
     ),
 )

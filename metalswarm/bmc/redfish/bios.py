@@ -20,7 +20,7 @@ __all__ = ["RedfishBios"]
 
 _SETTINGS, _ON_RESET = "@Redfish.Settings", "OnReset"
 _NAME = "pending BIOS settings"
-_NOT_FOUND = 404
+_NOT_FOUND = (404, 405)
 
 
 class RedfishBios:
@@ -40,7 +40,9 @@ class RedfishBios:
 
     @property
     def _settings(self) -> str:
-        return link_to(self._resource, _SETTINGS, "SettingsObject")
+        name = self._treatment.bios_settings
+        unlinked = f"{self._path.rstrip('/')}/{name}" if name else ""
+        return link_to(self._resource, _SETTINGS, "SettingsObject") or unlinked
 
     @property
     def writable(self) -> bool:
@@ -67,7 +69,7 @@ class RedfishBios:
         """Return the wanted values that the next boot would not set, and the ETag of the pending ones."""
         answer = self._connection.request("GET", self._settings, f"read {self._settings}")
         # Some BMCs create the resource with the first pending value.
-        if not answer.ok and answer.status != _NOT_FOUND:
+        if not answer.ok and answer.status not in _NOT_FOUND:
             raise self._connection.refusal(answer, f"does not return {self._settings}")
         # It lists all attributes, or only the changed ones.
         coming = self.current() | _attributes(answer.json())
@@ -77,7 +79,8 @@ class RedfishBios:
     def _change(self, wanted: Mapping[str, BiosValue]) -> tuple[Mapping[str, Any], str, str]:
         missing, tag = self._missing(wanted)
         body: dict[str, Any] = {"Attributes": missing}
-        offered = self._resource[_SETTINGS].get("SupportedApplyTimes")
+        settings = self._resource.get(_SETTINGS)
+        offered = settings.get("SupportedApplyTimes") if isinstance(settings, dict) else None
         if isinstance(offered, list) and _ON_RESET in offered:
             body["@Redfish.SettingsApplyTime"] = {"ApplyTime": _ON_RESET}
         return body, self._settings, tag
@@ -102,6 +105,9 @@ class RedfishBios:
                 f"cannot change the BIOS settings {listed} now",
                 f"wait until {{host}} has booted, then {AGAIN}",
             )
+        elif answer.status in _NOT_FOUND:
+            what = f"takes no changes of BIOS settings at {self._settings}: {listed}"
+            step = "change them in the server's BIOS setup, or update the BMC's firmware"
         code = None if answer.ok else answer.status
         return failure(
             address, fault, what, tried=tried, seen=describe(answer), code=code, next_step=advice(step, address)

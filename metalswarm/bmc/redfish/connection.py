@@ -87,6 +87,7 @@ class RedfishConnection:
         headers: Mapping[str, str] | None = None,
         repeatable: bool = True,
         public: bool = False,
+        final: tuple[int, ...] = (),
     ) -> Answer:
         """Send a request and return the answer, whatever its status except 401 and 403.
 
@@ -94,6 +95,7 @@ class RedfishConnection:
         request is sent once: after TIMEOUT it may have taken effect.
 
         :param what: the request's name, for errors.
+        :param final: statuses after which the request is not repeated.
         :raises BmcError: TIMEOUT, UNREACHABLE, CERTIFICATE, AUTH, PRIVILEGE, NO_SLOT, PROTOCOL.
         """
         if not is_path(path):
@@ -151,7 +153,7 @@ class RedfishConnection:
             if answer.status == 403:
                 raise self.refusal(answer, f"refuses to {what}", BmcFault.PRIVILEGE)
             pause = self.retry_after(answer)
-            again = repeatable and (method == "GET" or answer.status not in _MAYBE_DONE)
+            again = repeatable and answer.status not in final and (method == "GET" or answer.status not in _MAYBE_DONE)
             if again and pause is not None and pause < self.deadline.remaining:
                 tried.append(f"{what}: {describe(answer, self._secrets)}")
                 busy = answer.status if answer.status in BUSY_CODES else None
@@ -265,7 +267,8 @@ def patch(
 ) -> Answer:
     """Write a change. If its ETag was outdated, read again and repeat; at last without the ETag.
 
-    Some BMCs refuse every ETag, even the one that they have just returned.
+    Some BMCs refuse every ETag, even the one that they have just returned. Others demand `If-Match` for a resource
+    that has no ETag, and get `*`.
 
     :param what: the change's name, for errors.
     :param read: returns the body to write, its path, and the current ETag.
@@ -276,11 +279,10 @@ def patch(
     while True:
         body, path, tag = read()
         # By the standard a weak ETag never matches. Some BMCs accept it without the prefix.
-        matched = tag.removeprefix("W/") if tag in refused else tag
+        matched = (tag.removeprefix("W/") or "*") if tag in refused else tag
         last = len(refused) == _TAGS
-        answer = connection.request(
-            "PATCH", path, f"write the {what}", body=body, headers={"If-Match": matched} if tag and not last else {}
-        )
+        headers = {"If-Match": matched} if matched and not last else {}
+        answer = connection.request("PATCH", path, f"write the {what}", body=body, headers=headers)
         if answer.status not in _PRECONDITION or last:
             return answer
         tried.append(f"{what} with ETag {matched or 'none'}: {describe(answer)}")

@@ -12,6 +12,7 @@ import pytest
 from lab.bmc.responder import Responder as IpmiResponder
 from lab.machine.bios import Bios
 from lab.redfish.behaviour import Etag
+from lab.redfish.http import Reply, refusal
 from lab.redfish.resources import SystemSpec, documents
 from metalswarm.context import Context
 from metalswarm.errors import BmcError, BmcFault, HostError, HostFault, PlanRefused
@@ -202,3 +203,30 @@ def test_an_idrac_with_a_pending_job_takes_the_change_after_the_job_is_gone(ctx,
     assert bios.pending() == {"QuietBoot": False}
     bios.boot(ignored=True)
     assert (stage_bios(ctx, bmc, OFF), bios.pending()) == (("LogicalProc",), OFF)
+
+
+@pytest.fixture
+def gigabyte(redfish):
+    return redfish(tree=json.loads((RECORDED / "gigabyte.json").read_text())["resources"])
+
+
+def test_a_gigabyte_bios_takes_changes_at_a_resource_that_it_does_not_link_to(ctx, gigabyte, at, monkeypatch):
+    pending, serve = "/redfish/v1/Systems/Self/Bios/SD", gigabyte._serve
+
+    def create_with_the_first_change(request, admitted):
+        if (request.method, request.path) != ("PATCH", pending):
+            return serve(request, admitted)
+        if request.headers.get("if-match") != "*":
+            return refusal(428, "Base.1.8.PreconditionRequired")
+        gigabyte.tree[pending] = dict(request.body)
+        return Reply(204)
+
+    monkeypatch.setattr(gigabyte, "_serve", create_with_the_first_change)
+    assert stage_bios(ctx, at(gigabyte), OFF) == ("LogicalProc",)
+    assert gigabyte.tree[pending] == {"Attributes": OFF}
+
+
+def test_a_gigabyte_bios_without_that_resource_fails_only_if_a_value_differs(ctx, gigabyte, at):
+    assert stage_bios(ctx, at(gigabyte), {"LogicalProc": "Enabled"}) == ()
+    with pytest.raises(BmcError, match=r"(?s)takes no changes of BIOS settings.*next: change them in the server's"):
+        stage_bios(ctx, at(gigabyte), OFF)
