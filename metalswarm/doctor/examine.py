@@ -11,7 +11,7 @@ from typing import TypeVar
 from metalswarm.advice import not_root
 from metalswarm.bmc.errors import failure
 from metalswarm.bmc.inspect import SUITE_0, SUITES, BmcInspection, LoggedIn, inspect_bmc
-from metalswarm.bmc.interface import Bmc, HasMailbox, Health, Power
+from metalswarm.bmc.interface import Bmc, HasMailbox, Health, Power, worst
 from metalswarm.bmc.limits import SessionLimits
 from metalswarm.bmc.pool import BmcPool
 from metalswarm.bmc.rmcp.udp import Unreachable
@@ -116,13 +116,19 @@ def _observe_hardware(address: BmcAddress, pool: BmcPool, deadline: Deadline) ->
         with pool.open(address, deadline=deadline) as bmc:
             seen = replace(seen, versions=bmc.versions())
             seen = replace(seen, health=bmc.health())
+            try:
+                # The system's health may not cover its parts: OpenBMC always reports OK.
+                for part in bmc.failing_parts():
+                    seen = replace(seen, health=worst((seen.health, part.health)), parts=(*seen.parts, part))
+            except BmcError as error:
+                if error.fault is not BmcFault.COMMAND:
+                    raise
+                seen = replace(seen, trouble=Trouble.of(error))
             if seen.health in (None, Health.OK):
                 return seen
-            for part in bmc.failing_parts():
-                seen = replace(seen, parts=(*seen.parts, part))
             return replace(seen, events=bmc.events(_EVENTS))
     except BmcError as error:
-        return replace(seen, trouble=Trouble.of(error))
+        return replace(seen, trouble=seen.trouble or Trouble.of(error))
 
 
 def _inspect(held: BmcInspection, deadline: Deadline, timeout: float, *, mailbox: bool) -> BmcStatus:

@@ -22,6 +22,8 @@ def hardware_check(seen: HardwareStatus | None) -> Check:
         return Check("-")
     if seen.health is None:
         return Check("unknown", None, seen.trouble.what) if seen.trouble else Check("no sensors")
+    if seen.health is Health.OK and seen.trouble:
+        return Check(seen.health.value, None, f"some parts could not be read: {seen.trouble.what}")
     return Check(seen.health.value, seen.health is Health.OK)
 
 

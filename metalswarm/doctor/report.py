@@ -69,9 +69,9 @@ class Login:
 class HardwareStatus:
     """State of a server's hardware.
 
-    :ivar health: None if the BMC reports none.
-    :ivar parts, events: the failing parts and the latest log entries; read only if the server is not healthy.
-    :ivar trouble: problem that ended the examination.
+    :ivar health: the worst of the system and its parts; None if the BMC reports none.
+    :ivar parts, events: the failing parts, and the latest log entries if the server is not healthy.
+    :ivar trouble: first problem that left the examination incomplete.
     """
 
     versions: Versions | None = None

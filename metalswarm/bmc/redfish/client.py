@@ -273,7 +273,7 @@ class RedfishBmc:
         return decode_health(self._system)
 
     def failing_parts(self) -> Iterator[Part]:
-        return failing_parts(self._connection, self._system)
+        return failing_parts(self._connection, self._service.root, self._system)
 
     def events(self, most: int) -> tuple[Event, ...]:
         return read_events(self._connection, self._system, most)

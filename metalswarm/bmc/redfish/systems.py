@@ -15,7 +15,7 @@ from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.identifiers import same_serial, same_uuid
 
-__all__ = ["device_of", "find_system", "link_to", "member_paths", "members_of", "same_uuid", "systems_of"]
+__all__ = ["device_of", "find_system", "link_to", "member_paths", "members_of", "next_page", "same_uuid", "systems_of"]
 
 
 _MOST_PAGES = 20
@@ -114,10 +114,14 @@ def members_of(connection: Reads, collection: str) -> Iterator[dict[str, Any]]:
         members = page.get("Members")
         if isinstance(members, list):
             yield from (member for member in members if isinstance(member, dict))
-        following = page.get("Members@odata.nextLink")
-        if not isinstance(following, str) or not _PLAIN.fullmatch(following):  # a query is usual here
+        if not (collection := next_page(page)):
             return
-        collection = following
+
+
+def next_page(page: Mapping[str, Any]) -> str:
+    """Return the path and query of a collection's next page. Empty if missing, invalid, or on another server."""
+    following = page.get("Members@odata.nextLink")
+    return following if isinstance(following, str) and _PLAIN.fullmatch(following) else ""
 
 
 def _with_ids(connection: RedfishConnection, root: Mapping[str, Any], member: _Member) -> _Member:

@@ -8,6 +8,8 @@ import pytest
 
 from lab.redfish.resources import SystemSpec, documents
 from metalswarm.bmc.interface import Event, Health, Part
+from metalswarm.doctor.examine import _observe_hardware
+from metalswarm.doctor.hardware import hardware_check
 from metalswarm.wait import Run
 
 SYSTEM, MANAGER, CHASSIS = "/redfish/v1/Systems/1", "/redfish/v1/Managers/bmc", "/redfish/v1/Chassis/1"
@@ -31,16 +33,26 @@ def log(path: str, kind: str | None, *entries: tuple[str | None, str | None]) ->
 
 
 @pytest.fixture
-def opened(redfish, at, make_pool):
-    """Open a BMC whose documents have these further properties. Collections have pages of two members."""
+def serve(redfish):
+    """Start a BMC whose documents have these further properties. Collections have pages of two members."""
 
-    def _opened(more: dict[str, dict[str, Any]]):
+    def _serve(more: dict[str, dict[str, Any]]):
         tree = documents([SystemSpec()])
         tree[SYSTEM]["Links"]["Chassis"] = [link(CHASSIS)]
         tree |= {path: tree.get(path, {}) | document for path, document in more.items()}
-        return make_pool().open(at(redfish(tree=tree, page=2)), deadline=Run().deadline(60))
+        return redfish(tree=tree, page=2)
 
-    return _opened
+    return _serve
+
+
+@pytest.fixture
+def opened(serve, at, make_pool):
+    return lambda more: make_pool().open(at(serve(more)), deadline=Run().deadline(60))
+
+
+@pytest.fixture
+def doctor(at, make_pool):
+    return lambda responder: _observe_hardware(at(responder), make_pool(), Run().deadline(60))
 
 
 @pytest.mark.parametrize(
@@ -113,3 +125,107 @@ def test_without_a_system_event_log_the_first_log_is_read_to_its_last_page(opene
 def test_a_bmc_without_parts_and_logs_names_none(opened):
     with opened({}) as bmc:
         assert (list(bmc.failing_parts()), bmc.events(5)) == ([], ())
+
+
+def with_events(health: str, numbers: range, **system: Any) -> dict[str, Any]:
+    logs = f"{SYSTEM}/LogServices"
+    entries = [(f"2026-03-01T10:{number:02}:00Z", str(number)) for number in numbers]
+    tree = {SYSTEM: part("System", health, LogServices=link(logs), **system), logs: members(f"{logs}/Sel")}
+    return tree | log(f"{logs}/Sel", "SEL", *entries)
+
+
+@pytest.mark.parametrize("health", ["OK", "Warning", None])
+def test_doctor_finds_a_failed_part_that_the_health_of_the_system_does_not_cover(serve, doctor, health):
+    chassis = {CHASSIS: {"Power": {"PowerSupplies": [part("PSU 2", "Critical")]}}}
+    seen = doctor(serve(with_events(health, range(1)) | chassis))
+    assert (seen.health, seen.parts, len(seen.events)) == (Health.CRITICAL, (Part("PSU 2", Health.CRITICAL),), 1)
+
+
+@pytest.mark.parametrize("older", [{}, {"Thermal": {"Fans": []}}])
+def test_a_leak_is_found_in_a_chassis_that_links_to_the_system_and_in_no_other(serve, doctor, older):
+    every = "/redfish/v1/Chassis"
+    tree = {"/redfish/v1": {"Chassis": link(every)}, every: members(CHASSIS, f"{every}/Other", f"{every}/Own")}
+    for name, system in (("Own", SYSTEM), ("Other", "/redfish/v1/Systems/2")):
+        cooling = f"{every}/{name}/ThermalSubsystem"
+        tree[f"{every}/{name}"] = {"Links": {"ComputerSystems": [link(system)]}, "ThermalSubsystem": link(cooling)}
+        tree[f"{every}/{name}"] |= older
+        tree[cooling] = {"LeakDetection": {"LeakDetectors": {"Members": [part(f"{name} leak", "Critical")]}}}
+    assert doctor(serve(tree)).parts == (Part("Own leak", Health.CRITICAL),)
+
+
+@pytest.mark.parametrize(
+    ("health", "sensor", "names"),
+    [
+        ("Critical", "HardwareIntrusion", ["Intrusion sensor"]),
+        ("Critical", "Normal", []),
+        ("OK", "HardwareIntrusion", []),
+    ],
+)
+def test_an_opened_case_is_named_only_if_the_system_is_unhealthy(serve, doctor, health, sensor, names):
+    seen = doctor(serve({SYSTEM: part("System", health), CHASSIS: {"PhysicalSecurity": {"IntrusionSensor": sensor}}}))
+    assert (seen.health, [each.name for each in seen.parts]) == (health.lower(), names)
+
+
+def test_a_temperature_sensor_without_a_reading_is_no_fault(serve, doctor):
+    sensors = [part("Empty port", "Critical", ReadingCelsius=None), part("Inlet", "Warning", ReadingCelsius=0)]
+    assert doctor(serve({CHASSIS: {"Thermal": {"Temperatures": sensors}}})).parts == (Part("Inlet", Health.WARNING),)
+
+
+def test_each_condition_is_named_once(serve, doctor):
+    hot, cable = {"Message": "Too hot", "Severity": "Critical"}, {"MessageId": "Acme.1.Cable", "Severity": "Warning"}
+    processors = [
+        {"Name": "CPU 1", "Status": {"Conditions": [hot, hot]}},
+        {"Name": "CPU 2", "Status": {"Conditions": [cable], "State": "Absent"}},
+    ]
+    status = {"Conditions": [hot, cable, {"Message": "Updated", "Severity": "OK"}, None]}
+    seen = doctor(serve({SYSTEM: {"Name": "System", "Status": status, "Processors": {"Members": processors}}}))
+    assert seen.parts == (Part("CPU 1", Health.CRITICAL, "Too hot"), Part("System", Health.WARNING, "Acme.1.Cable"))
+
+
+def test_parts_in_the_vendor_resources_of_hpe_are_named(serve, doctor):
+    storage, battery = f"{SYSTEM}/SmartStorage", {"ProductName": "Battery", "Status": {"Health": "Warning"}}
+    tree = {
+        CHASSIS: {"Oem": {"Hpe": {"Links": {"Devices": link(f"{CHASSIS}/Devices")}, "SmartStorageBattery": [battery]}}},
+        f"{CHASSIS}/Devices": {"Members": [part("Card", "Warning", Location="Slot 2")]},
+        SYSTEM: {"Oem": {"Hpe": {"Links": {"SmartStorage": link(storage)}}}},
+        storage: part("Storage", "Critical", Links={"ArrayControllers": link(f"{storage}/Arrays")}),
+        f"{storage}/Arrays": members(f"{storage}/Arrays/0"),
+        f"{storage}/Arrays/0": part("Array", "Critical", Links={"PhysicalDrives": link(f"{storage}/Disks")}),
+        f"{storage}/Disks": {"Members": [part("Disk", "Critical", Location="2I:1:6")]},
+    }
+    assert doctor(serve(tree)).parts == (
+        Part("Battery", Health.WARNING),
+        Part("Card", Health.WARNING, "Slot 2"),
+        Part("Disk", Health.CRITICAL, "2I:1:6"),
+    )
+
+
+@pytest.mark.parametrize("status", [400, 500])
+def test_a_broken_resource_is_named_and_hides_neither_other_parts_nor_the_log(serve, doctor, status):
+    memory = {"Members": [part("DIMM", "Warning")]}
+    responder = serve(with_events("OK", range(1), Storage=link(f"{SYSTEM}/Storage"), Memory=memory))
+    responder.fault({"match": {"path": "Storage"}, "action": "answer", "status": status})
+    seen = doctor(responder)
+    assert (seen.parts, len(seen.events), responder.asked("GET", "Storage")) == ((Part("DIMM", Health.WARNING),), 1, 1)
+    assert f"does not return {SYSTEM}/Storage" in seen.trouble.what
+    memory["Members"].clear()
+    check = hardware_check(doctor(responder))
+    assert (check.state, check.good) == ("ok", None)
+    assert check.detail == f"some parts could not be read: {seen.trouble.what}"
+
+
+@pytest.mark.parametrize("order", [1, -1], ids=["oldest first", "newest first"])
+@pytest.mark.parametrize("skip", ["works", "refused", "ignored", "no count"])
+def test_the_latest_events_of_a_log_with_many_pages_are_shown(serve, doctor, monkeypatch, order, skip):
+    tree = with_events("Critical", range(50)[::order])
+    if skip != "no count":
+        tree[f"{SYSTEM}/LogServices/Sel/Entries"]["Members@odata.count"] = 50
+    responder = serve(tree)
+    if skip == "refused":
+        responder.fault({"match": {"path": "skip=45"}, "action": "answer", "status": 400})
+    if skip == "ignored":
+        page = responder._page
+        monkeypatch.setattr(responder, "_page", lambda reply, path, start: page(reply, path, start.replace("45", "")))
+    seen = doctor(responder)
+    assert ([event.text for event in seen.events], seen.trouble) == (["45", "46", "47", "48", "49"], None)
+    assert responder.asked("GET", "Entries") == {"works": 6, "no count": 25}.get(skip, 26)
