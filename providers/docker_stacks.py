@@ -53,7 +53,7 @@ class DockerStacksProvider(HostResource):
             props["stacks"],
             root=Path.cwd(),
             last=LastDeployment.of(before, props),
-            binding=volumes.deploying,
+            binding=lambda: volumes.deploying(before.get("deployed") or ()),
             before={PORTAINER: prepare_update},
             after={PORTAINER: register},
         )

@@ -53,6 +53,7 @@ def leave_swarm(
     from metalswarm.swarm.plan import Role
     from metalswarm.swarm.record import ReachedRecord
     from metalswarm.swarm.spec import NodeSpec
+    from metalswarm.volumes.known import forget_homes
     from metalswarm.volumes.update import ClusterVolumes
 
     host, cluster, access = str(props["host"]), str(props["cluster"]), pinned_access(props)
@@ -80,3 +81,5 @@ def leave_swarm(
         abandon_data=last_is_given_up(ctx, props, lambda wanted: wanted.managers),
         vacate=lambda swarm: ClusterVolumes(ctx, cluster, Path.cwd(), process.warn).vacate(host, swarm),
     )
+    if gone:
+        forget_homes(ctx.fleet, cluster, Path.cwd())

@@ -39,7 +39,7 @@ from metalswarm.status.report import (
 )
 from metalswarm.status.stacks import Problem, StackStatus, compare_stacks
 from metalswarm.status.strangers import fixed_settings, unknown_members, unknown_nodes
-from metalswarm.status.volumes import VolumeStatus, observe_volumes
+from metalswarm.status.volumes import VolumeState, VolumeStatus, observe_volumes
 from metalswarm.swarm.advice import SwarmServices, read_swarm
 from metalswarm.swarm.managers import open_manager
 from metalswarm.swarm.plan import LocalState
@@ -283,6 +283,7 @@ def _strangers(fleet: Fleet, id_: str, seen: _ClusterAnswers) -> Iterator[Proble
     """Yield what a cluster has and the settings do not want."""
     cluster = fleet.clusters[id_]
     yield from fixed_settings(cluster, seen.settings)
-    yield from unknown_nodes(fleet, cluster, seen.swarm.value or ())
+    at_stake = (one for one in seen.volumes if one.state is not VolumeState.NOT_BOUND or not one.services)
+    yield from unknown_nodes(fleet, cluster, seen.swarm.value or (), {host for one in at_stake for host in one.hosts})
     yield from unknown_members(fleet, cluster, "Consul", seen.consul.value or {})
     yield from unknown_members(fleet, cluster, "controller", seen.manager.value or {})

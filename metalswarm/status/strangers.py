@@ -23,14 +23,25 @@ def fixed_settings(cluster: ClusterSpec, swarm: SwarmState | None) -> Iterator[P
         )
 
 
-def unknown_nodes(fleet: Fleet, cluster: ClusterSpec, nodes: Sequence[Node]) -> Iterator[Problem]:
-    """Yield nodes of hosts that are not in the cluster, then old entries of hosts that are."""
+def unknown_nodes(
+    fleet: Fleet, cluster: ClusterSpec, nodes: Sequence[Node], with_data: Collection[str] = ()
+) -> Iterator[Problem]:
+    """Yield nodes of hosts that are not in the cluster, then old entries of hosts that are.
+
+    :param with_data: hosts that have a volume. Removing their node by hand would leave it behind.
+    """
     wanted = cluster.hosts
     leader = next((name for name in wanted for node in nodes if node.leader and node.is_of(name)), "")
     unknown = [node for node in nodes if not any(node.is_of(name) for name in wanted)]
     for node in unknown:
         host = next((name for name in (*fleet.hosts, *fleet.unmanaged) if node.is_of(name)), node.name)
-        yield Problem(f"swarm {cluster.name}: {_shown(node)} {_wanted_of(fleet, host)}", _removal(node, leader))
+        step = _removal(node, leader)
+        if host in with_data:
+            step = (
+                f"run `pulumi up`, which takes care of the volumes on {host} before it leaves. If that has no changes, "
+                f"add {host} to a pool of {cluster.name} for one update"
+            )
+        yield Problem(f"swarm {cluster.name}: {_shown(node)} {_wanted_of(fleet, host)}", step)
     for node in nodes:
         if node not in unknown and not node.ready and sum(node.name == other.name for other in nodes) > 1:
             old = f"swarm {cluster.name}: {node.name} also has an old node entry ({node.id}, {node.state})"

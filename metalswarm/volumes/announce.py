@@ -59,6 +59,7 @@ def describe_new_volumes(
                     hints.append(f"The data of {name} in {spec.name} does not move to another cluster")
             text = f"{what} {'STARTS EMPTY' if hints else 'starts empty'}, unless a host has its volume {name} already"
             yield Line(". ".join((text, *hints)))
+        yield from _describe_replacements(cluster.name, update, sorted(before.keys() - wanted))
         pinned = [one.name for one in consumers_of(update.now) if pin_of(one.name) in {*one.written} - used]
         for service in pinned if any(is_pin(name) for name in used - wanted) else ():
             yield Line(
@@ -67,6 +68,21 @@ def describe_new_volumes(
             )
         if (update.last or own.hosts) and any(update.now[stack].get("mounts") for stack in update.changed):
             yield Line(f"{cluster.name}: a service STARTS EMPTY if its volume or its stack has a new name")
+
+
+def _describe_replacements(cluster: str, update: StacksUpdate, dropped: Collection[str]) -> Iterator[Line]:
+    """Name the new volumes that cannot be bound, such as NFS, if they may take the place of bound ones."""
+    last, now = (
+        {name: options for plan in plans.values() for name, options in plan.get("volumes", {}).items()}
+        for plans in (update.last, update.now)
+    )
+    disposable = {name for one in consumers_of(update.now) for name in one.disposable}
+    for name in sorted(now.keys() - _writers(update.now).keys() - disposable) if dropped else ():
+        if now[name] != last.get(name):
+            yield Line(
+                f"{cluster}: volume {name} STARTS EMPTY, unless you have filled it. The data of {', '.join(dropped)} "
+                "is not copied"
+            )
 
 
 def describe_binding(outputs: Mapping[str, Any], plans: Plans) -> Iterator[Line]:

@@ -8,7 +8,7 @@ from typing import TypeVar
 
 from metalswarm.context import Context
 from metalswarm.errors import HostError
-from metalswarm.volumes.census_spec import Census, Copy, Stock, Usage
+from metalswarm.volumes.census_spec import UNREACHABLE, Census, Copy, Stock, Usage
 from metalswarm.volumes.copies import Volume, off_limits, read_stock
 
 __all__ = ["in_parallel", "measure_copies", "take_census"]
@@ -32,7 +32,7 @@ def take_census(ctx: Context, hosts: Collection[str]) -> Census:
             return off_limits(ctx, host) or read_stock(ctx, ctx.access(host))
         except HostError as error:
             ctx.run.progress(f"{host}: cannot list its volumes ({error.brief})")
-            return "unreachable"
+            return UNREACHABLE
 
     answers = in_parallel(ask, sorted({*hosts}))
     return Census(

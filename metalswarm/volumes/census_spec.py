@@ -11,7 +11,7 @@ from functools import cached_property
 
 from metalswarm.settings.requirements import spell_size
 
-__all__ = ["DATA", "Census", "Copy", "Kind", "Marker", "Stock", "Usage"]
+__all__ = ["DATA", "UNREACHABLE", "Census", "Copy", "Kind", "Marker", "Stock", "Usage"]
 
 
 class Kind(StrEnum):
@@ -25,6 +25,7 @@ class Kind(StrEnum):
 
 
 DATA = Kind.DATA
+UNREACHABLE = "unreachable"
 
 
 @dataclass(frozen=True)

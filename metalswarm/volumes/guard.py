@@ -18,6 +18,7 @@ from metalswarm.volumes.census_spec import Census, Kind
 from metalswarm.volumes.copies import off_limits, read_stock
 from metalswarm.volumes.doubts import Doubt
 from metalswarm.volumes.hosts import RunNotes, wanted_services
+from metalswarm.volumes.known import read_known
 from metalswarm.volumes.observe import Seen, observe
 from metalswarm.volumes.record import Record
 from metalswarm.volumes.review import Review, groups_of, refuse
@@ -94,7 +95,9 @@ def erased_data(
         others = [name for name, one in ctx.fleet.hosts.items() if one.cluster and one.power is PowerState.ON]
         census = Census({**take_census(ctx, {*others} - {host}).stocks, host: stock})
     wanted = _wanted(ctx, root) if stock and stock.copies else []
-    return at_risk(Erasure(host, census, swarms, wanted, leaving), ctx.fleet)
+    homes = (each for cluster in ctx.fleet.clusters for each in read_known(ctx.fleet, cluster, root).homes.items())
+    recalled = () if stock or leaving else {name for name, hosts in homes if host in hosts}
+    return at_risk(Erasure(host, census, swarms, wanted, leaving, recalled), ctx.fleet)
 
 
 def _wanted(ctx: Context, root: Path) -> list[Consumer] | None:

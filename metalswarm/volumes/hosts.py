@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -28,6 +28,7 @@ class RunNotes:
     :ivar remote: volumes with another driver or mount options, by cluster.
     :ivar wanted: services of the Compose files, by cluster.
     :ivar custom: volumes to which those files give another driver or mount options, by cluster.
+    :ivar deployed: services that the state has, by cluster.
     :ivar cleared: hosts that have left their swarm without data that an installation would destroy.
     :ivar silent: clusters whose managers did not answer before an installation.
     :ivar warn: shows a warning at the end of the update.
@@ -39,6 +40,7 @@ class RunNotes:
     remote: dict[str, set[str]] = field(default_factory=dict)
     wanted: dict[str, list[Consumer]] = field(default_factory=dict)
     custom: dict[str, set[str]] = field(default_factory=dict)
+    deployed: dict[str, Collection[str]] = field(default_factory=dict)
     cleared: set[str] = field(default_factory=set)
     silent: set[str] = field(default_factory=set)
     warn: Callable[[str], None] = lambda text: None

@@ -6,7 +6,7 @@ import hashlib
 import json
 from collections import Counter
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from metalswarm.compose.volumes import Consumer
@@ -14,7 +14,7 @@ from metalswarm.local_files import write_file
 from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.spec import Fleet
 
-__all__ = ["Known", "count_data", "digest_members", "read_known", "write_known"]
+__all__ = ["Known", "count_data", "digest_members", "forget_homes", "read_known", "write_known"]
 
 
 @dataclass(frozen=True)
@@ -73,6 +73,12 @@ def count_data(fleet: Fleet, root: Path) -> Counter[str]:
     """Return the number of volumes and writable bind mounts on each host."""
     known = [read_known(fleet, cluster, root) for cluster in fleet.clusters]
     return Counter(host for one in known for hosts in (one.hosts.values(), *one.unbound.values()) for host in hosts)
+
+
+def forget_homes(fleet: Fleet, cluster: str, root: Path) -> None:
+    """Note that a cluster is deleted on purpose, so that its volumes do not hold up a new one."""
+    if (known := read_known(fleet, cluster, root)).homes:
+        write_known(fleet, cluster, root, replace(known, homes={}))
 
 
 def write_known(fleet: Fleet, cluster: str, root: Path, known: Known) -> None:

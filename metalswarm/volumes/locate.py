@@ -6,7 +6,7 @@ from collections.abc import Collection
 from dataclasses import dataclass
 
 from metalswarm.settings.limits import Limits
-from metalswarm.volumes.census_spec import DATA, Census, Copy, Kind
+from metalswarm.volumes.census_spec import DATA, UNREACHABLE, Census, Copy, Kind
 from metalswarm.volumes.doubts import Choice, Doubt, entries, give_up, is_abandoned
 from metalswarm.volumes.spec import Binding
 
@@ -175,7 +175,10 @@ def _fall_back(known: Evidence, census: Census, limits: Limits) -> Found | Doubt
 def _silent(name: str, census: Census, hosts: Collection[str]) -> Doubt:
     why = f"may be on {', '.join(hosts)}, which does not answer"
     others = (one.host for one in census.copies(name, DATA) if one.filled)
-    return Doubt(why, "run `pulumi up --refresh`, which starts it", (*hosts, *others), (give_up(hosts, [name]),))
+    cure = "run `pulumi up --refresh`, which starts it"
+    if out := [f"{host} is {how}" for host, how in census.silent.items() if host in hosts and how != UNREACHABLE]:
+        cure = f"{', '.join(out)}: undo that for one update, so that it can be asked"
+    return Doubt(why, cure, (*hosts, *others), (give_up(hosts, [name]),))
 
 
 def _keep_choices(name: str, hosts: Collection[str], gone: Collection[str] = ()) -> list[Choice]:

@@ -94,9 +94,12 @@ def review(ctx: Context, cluster: str, seen: Seen, consumers: Collection[Consume
     groups, found, doubts = groups_of(ctx, cluster, seen, consumers), {}, {}
     unbound = [one for one in (*consumers, *seen.foreign(beside=consumers)) if one.obstacle]
     homes = read_known(ctx.fleet, cluster, ctx.folder).homes if census.silent else {}
+    forgotten = {*ctx.shared(RunNotes).deployed.get(cluster, ())} - {*seen.entries}
     for group in groups:
         for name in group.volumes:
             evidence = replace(_evidence(ctx, seen, hosts, unbound, group, name), homes=homes.get(name, ()))
+            if any(one.name in forgotten for one in group.consumers):  # it may have run on a host that is off limits
+                evidence = replace(evidence, possible={*evidence.possible, *evidence.nodes})
             answer = locate(evidence, census, ctx.fleet.limits)
             if isinstance(answer, Doubt):
                 doubts[name] = answer.about(group.describe([name]))

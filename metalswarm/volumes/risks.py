@@ -24,6 +24,7 @@ class Erasure:
     :ivar swarms: those that answer.
     :ivar wanted: services of the Compose files; None if unknown.
     :ivar leaving: the host leaves its swarm in an orderly way.
+    :ivar recalled: volumes that this workstation last saw on the host.
     """
 
     host: str
@@ -31,6 +32,7 @@ class Erasure:
     swarms: Collection[Seen] = ()
     wanted: Collection[Consumer] | None = ()
     leaving: bool = False
+    recalled: Collection[str] = ()
 
     @cached_property
     def bound(self) -> set[str]:
@@ -40,9 +42,9 @@ class Erasure:
 
     @cached_property
     def suspected(self) -> set[str]:
-        """Volumes without a binding whose services have run on the host."""
+        """Volumes without a binding that were on the host, or whose services have run there."""
         services = ((seen, one) for seen in self.swarms for one in seen.managed(None, [self.host]) if one.is_bindable)
-        return {
+        return {*self.recalled}.difference(*(seen.bindings for seen in self.swarms)) | {
             name
             for seen, one in services
             if self.host in seen.ever_on([one.name])
@@ -148,14 +150,16 @@ def left_behind(
 
 
 def redefined(custom: Collection[str], seen: Seen, census: Census) -> list[Doubt]:
-    """Return a doubt for each bound volume that would have its old data on its host, and other data on the rest.
+    """Return a doubt for each volume that would have its old data on its host, and other data on the rest.
 
     :param custom: volumes with another driver or with mount options in the Compose files.
     """
     doubts = []
-    for name in sorted(seen.bindings.keys() & {*custom}):
-        host = seen.bindings[name].host
-        if host not in census.stocks or census.usable(name, host):
+    for name in sorted(custom):
+        hosts = [one.host for one in census.copies(name, DATA) if one.marker]
+        if (bound := seen.bindings.get(name)) and (bound.host not in census.stocks or census.usable(name, bound.host)):
+            hosts = [bound.host]
+        for host in hosts:
             why = f"cannot get a `driver` or `driver_opts`: Docker would ignore them on {host}, which has its data"
             cure = "undo that edit in the Compose file; or give the volume a new name, and copy the data yourself"
             doubts.append(Doubt(why, cure, (host,), (), what=f"volume {name}"))

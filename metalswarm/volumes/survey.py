@@ -65,7 +65,7 @@ def _homes(ctx: Context, cluster: str, seen: Seen, last: Known, *, ask_hosts: bo
     bound = {(name, one.host) for name, one in seen.bindings.items()}
     former = {(name, host) for name, hosts in last.homes.items() for host in hosts if host in members} - bound
     former -= {(name, host) for name, one in seen.bindings.items() for host in one.abandoned}
-    census = take_census(ctx, {host for _, host in former} if ask_hosts else ())
+    census = take_census(ctx, {host for name, host in former if ask_hosts or last.hosts.get(name) == host})
     kept = {(name, host) for name, host in former if host not in census.stocks or name in census.marked_on(host)}
     homes: dict[str, tuple[str, ...]] = {}
     for name, host in sorted(bound | kept):

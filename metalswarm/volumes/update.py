@@ -17,6 +17,7 @@ from metalswarm.swarm.placement import cause_of
 from metalswarm.swarm.record import open_record
 from metalswarm.volumes.binding import bind, volumes_lock
 from metalswarm.volumes.census import take_census
+from metalswarm.volumes.census_spec import DATA
 from metalswarm.volumes.copies import Volume
 from metalswarm.volumes.doubts import Doubt
 from metalswarm.volumes.guard import erased_data, roaming
@@ -68,14 +69,21 @@ class ClusterVolumes:
             now = self._bind(hosts=hosts)
             groups = self._groups(now.seen) if now.seen.bindings else ()
             self._refuse_redefined(now)
-            refuse(self._ctx, [doubt for group in groups for doubt in stranded(self._record, now, group)])
+            stuck = [doubt for group in groups for doubt in stranded(self._record, now, group)]
+            # Hosts that are not suspected are asked when they leave.
+            suspected = {host for each in self._homes().values() for host in each if self._loses(host)}
+            refuse(self._ctx, [*stuck, *self._left_behind(now, suspected & {*members}, deploys=True)])
         if now.doubts:  # this update may be the one that brings a host back
             self._warn(str(explain(self._ctx, [*now.doubts.values()])))
         self.warn_of_unbound()
 
     @contextmanager
-    def deploying(self) -> Iterator[Mapping[str, Collection[str]]]:
-        """Bring all volumes to hosts that fit the Compose files. Yield the volumes to bind each service to."""
+    def deploying(self, deployed: Collection[str] = ()) -> Iterator[Mapping[str, Collection[str]]]:
+        """Bring all volumes to hosts that fit the Compose files. Yield the volumes to bind each service to.
+
+        :param deployed: services of the last deployment.
+        """
+        self._notes.deployed[self._cluster] = deployed
         with open_record(self._ctx, self._cluster) as consul:
             birth = consul.read()
         self._use(birth.swarm if birth else None)
@@ -110,6 +118,7 @@ class ClusterVolumes:
             if free := {name for name in free if name in seen.bindings and not seen.bound_to([name])}:
                 record.write(dict.fromkeys(free))
                 record.label()
+                self._unmark(seen, free & {name for one in wanted for name in one.disposable})
             self._remember()
 
     def vacate(self, host: str, swarm: str | None) -> None:
@@ -222,15 +231,28 @@ class ClusterVolumes:
         return now
 
     def _refuse_redefined(self, now: Review) -> None:
-        refuse(self._ctx, redefined(self._notes.custom.get(self._cluster, ()), now.seen, now.census))
+        if custom := self._notes.custom.get(self._cluster):
+            census = now.census if now.groups else take_census(self._ctx, [node.host for node in now.seen.nodes])
+            refuse(self._ctx, redefined(custom, now.seen, census))
 
-    def _left_behind(self, now: Review, host: str) -> list[Doubt]:
-        ctx, homes = self._ctx, read_known(self._ctx.fleet, self._cluster, self._root).homes
-        census = now.census if now.groups else take_census(ctx, [host])
-        settled = {*now.seen.bindings, *released(now.seen.consumers)}
-        if not left_behind(host, census, homes, settled, ctx.fleet):  # spares the reading of the Compose files
+    def _homes(self) -> Mapping[str, Collection[str]]:
+        return read_known(self._ctx.fleet, self._cluster, self._root).homes
+
+    def _left_behind(self, now: Review, hosts: Collection[str], *, deploys: bool = False) -> list[Doubt]:
+        """Return the volumes of leaving hosts that have lost their binding.
+
+        :param deploys: a deployment may still bind those of the Compose files.
+        """
+        census, homes = now.census if now.groups else take_census(self._ctx, hosts), self._homes()
+
+        def doubts(settled: Collection[str]) -> list[Doubt]:
+            return [one for host in sorted(hosts) for one in left_behind(host, census, homes, settled, self._ctx.fleet)]
+
+        settled = {*now.seen.bindings, *(() if deploys else released(now.seen.consumers))}
+        if not doubts(settled):  # spares the reading of the Compose files
             return []
-        return left_behind(host, census, homes, settled | released(self._wanted()), ctx.fleet)
+        coming = (*self._wanted(), *now.seen.foreign(beside=())) if deploys else ()
+        return doubts(settled | released(self._wanted()) | {name for one in coming for name in one.written})
 
     def _loses(self, host: str) -> bool:
         """Return True if this update takes a member out of the swarm."""
@@ -249,7 +271,7 @@ class ClusterVolumes:
             groups = [group for group in (self._groups(now.seen) if here else ()) if here & {*group.volumes}]
             if leaving:
                 stuck = [doubt for one in groups for doubt in stranded(record, now, one, leaving=leaving)]
-                refuse(ctx, [*stuck, *self._left_behind(now, host)])
+                refuse(ctx, [*stuck, *self._left_behind(now, [host])])
             if pending := next(filter(None, (place_group(record, now, one, leaving=leaving) for one in groups)), None):
                 return pending
             if leaving in self._notes.erased:
@@ -283,6 +305,14 @@ class ClusterVolumes:
             interval=2,
             host=host or self._cluster,
         )
+
+    def _unmark(self, seen: Seen, volumes: Collection[str]) -> None:
+        """Remove the markers of volumes that have become disposable, so that no guard protects them later."""
+        hosts = {name: seen.bindings[name].host for name in volumes}
+        census = take_census(self._ctx, hosts.values())
+        for name, host in sorted(hosts.items()):
+            if census.is_running(host) and census.usable(name, host):
+                Volume(self._ctx, host, name).mark(DATA, None)
 
     def _reopen(self, seen: Seen, wanted: Collection[Consumer]) -> None:
         """Let services that are not bound start on hosts with a stale copy, without its data."""

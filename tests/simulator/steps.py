@@ -124,6 +124,12 @@ class Operator:
     def start_first(self, stack: str) -> None:
         self._db(stack)["deploy"]["update_config"] = {"order": "start-first"}
 
+    def nfs(self, stack: str) -> None:
+        self._documents[self._names[stack]]["volumes"]["data"] = {"driver_opts": {"type": "nfs", "device": ":/shop"}}
+
+    def disposable(self, stack: str) -> None:
+        self._documents[self._names[stack]]["volumes"]["data"] = {"labels": {"metalswarm.disposable": "true"}}
+
     def remove_stack(self, stack: str) -> None:
         self.simulation.stacks.pop(self._names[stack], None)
 

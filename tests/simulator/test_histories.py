@@ -112,6 +112,23 @@ HISTORIES = {
         "release 0.2; avoid a; up; lose @a; restore; patch web; up; up",
         "n3: size and last write unknown\n",
     ),
+    "a host that is off has a volume that neither swarm nor state knows": (
+        "replicas a 2; up; remove-stack a; up; off n2; lose-state; reinstall n2; up",
+        "volume shop_data has its data on n2, which an installation would erase",
+    ),
+    "only the state knows a service whose host is lost": (
+        "rename-stack a; up; restore; workstation; lose @a; up refresh",
+        "n3 is declared lost: undo that",
+    ),
+    "mount options for a volume that was bound": (
+        "replicas a 2; up; nfs a; replicas a 1; up",
+        "would ignore them on n2",
+    ),
+    "an NFS volume replaces a bound one": ("nfs a; rename-volume a; up", "The data of shop_data is not copied"),
+    "the advice of status after a departure whose move has failed": (
+        "remove @a; up fill=3:others; repair; status; follow",
+        "status: run `pulumi up`, which takes care of the volumes on n2",
+    ),
     "a label is repaired in a swarm from before its change": (
         "label @a; up; avoid a; up; restore; up refresh",
         "status: good",

@@ -112,3 +112,10 @@ def test_a_bound_volume_gets_no_other_driver_or_options(start, edit, steps):
     user.simulation.stacks["shop"]["volumes"]["data"] = edit
     assert f"Docker would ignore them on {before[0].name}" in user.is_refused(steps)
     assert user.db() == before
+
+
+def test_a_volume_that_became_disposable_does_not_keep_its_host(start):
+    user = start("small")
+    user.succeeds("place a n2; disposable a; up; remove-stack a; up")
+    user.world.ledger.owed.clear()  # the label is the consent
+    user.succeeds("remove n2; up")
