@@ -38,7 +38,7 @@ __all__ = ["Component"]
 
 # Seconds until the wait for arguments that are outputs of other resources is reported, and until it fails.
 _QUIET, _TIMEOUT = 30.0, 1800.0
-_OWN_OUTPUT = "The output of a Metalswarm component cannot be an argument of another one"
+_OWN_OUTPUT = "The output of a Metalswarm component cannot be an argument of another one, except for a literal address"
 
 
 class Component(pulumi.ComponentResource):

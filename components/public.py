@@ -7,7 +7,9 @@ host keeps its URNs in every cluster and in every form of program.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
+from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import TYPE_CHECKING, Any, TypeVar, Unpack
 
 import pulumi
@@ -42,7 +44,7 @@ class DockerHost(Component):
         of the host's swarm, else `docker`, or `spare` with `power="off"`.
     :param opts: the server waits for `depends_on`; `protect` refuses its removal.
     :param settings: those of a host in an inventory file, such as `address` and `bmc`, and those of a pool.
-    :ivar address: of the server.
+    :ivar address: of the server. A literal one resolves at once, so other components can use it.
     :ivar endpoint: address of the Docker API; None with `power="off"` or `engine="keep"`.
     :ivar engine_version: of the Docker Engine; None with `power="off"`.
     :ivar host_key: public SSH key of the server; None with `power="off"`.
@@ -64,6 +66,9 @@ class DockerHost(Component):
     ) -> None:
         super().__init__(Kind.DOCKER_HOST, name, {**settings, "pool": pool}, opts)
         self.address = self._output("address", lambda built: built.fleet.hosts[name].access.address)
+        if isinstance(address := settings.get("address"), str | IPv4Address | IPv6Address):
+            with suppress(ValueError):  # An invalid address is reported with the other settings.
+                self.address = pulumi.Output.from_input(str(ip_address(address)))
         self.endpoint = self._output("endpoint", self._endpoint)
         self.engine_version = self._output(
             "engine_version", lambda built: built.docker[name].engine.engine_version if name in built.docker else None

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
@@ -19,7 +20,7 @@ _MODULES = {**dict.fromkeys(__all__, "public"), "Swarm": "swarm", "run": "progra
 accept_moved_modules()
 
 
-def __getattr__(name: str) -> Any:
+def _component(name: str) -> Any:
     """Import components at their first use, because the command line does without Pulumi."""
     if name not in _MODULES:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
@@ -27,3 +28,11 @@ def __getattr__(name: str) -> Any:
     # Stored, because a program may ask for `DockerHost` hundreds of times.
     globals()[name] = getattr(import_module(f"metalswarm.components.{_MODULES[name]}"), name)
     return globals()[name]
+
+
+if not TYPE_CHECKING:
+    # A type checker that sees this accepts every misspelt name.
+    __getattr__ = _component
+
+if any(word.endswith("pulumi-language-python-exec") for word in sys.orig_argv):
+    import_module("metalswarm.components.emptied").refuse_emptied_program()

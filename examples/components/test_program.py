@@ -1,5 +1,6 @@
 """A unit test of the program. It needs neither the Pulumi CLI nor a server: run `pytest` in this directory."""
 
+import base64
 import json
 import runpy
 from pathlib import Path
@@ -20,7 +21,11 @@ class Mocks(pulumi.runtime.Mocks):
 
 pulumi.runtime.set_mocks(Mocks(), project="components", stack="prod")
 fleet = yaml.safe_load((HERE / "Pulumi.prod.yaml").read_text())["config"]["metalswarm:fleet"]
-pulumi.runtime.set_all_config({"metalswarm:fleet": json.dumps(fleet), "components:key": "for tests"})
+# A swarm with `stacks` needs a seed.
+seed = base64.b64encode(bytes(32)).decode()
+pulumi.runtime.set_all_config(
+    {"metalswarm:fleet": json.dumps(fleet), "metalswarm:seed": seed, "components:key": "for tests"}
+)
 program = runpy.run_path(str(HERE / "__main__.py"))
 
 

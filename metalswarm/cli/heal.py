@@ -40,7 +40,8 @@ def heal_command(
 ) -> None:
     """Replace dead hosts by free servers, and enlarge pools that are too small for their services.
 
-    Only the configuration is edited. `pulumi up` then carries it out. Exit code 1 means that no edit heals a fault.
+    Only the configuration is edited. `pulumi up` then carries it out. Exit code 1 means that no edit heals a fault,
+    or that you must make the printed edits in your program.
     """
     repository = Repository.of_run(os.environ) if pull_request else None
     if repository and (waiting := repository.open_pull(_BRANCH)):
@@ -54,6 +55,9 @@ def heal_command(
         typer.echo(finding.what)
         for line in finding.edits:
             typer.echo(f"  {line}")
+    if settings.program and settings.draft.changes:
+        typer.echo(settings.program.advice())
+        raise typer.Exit(1)
     name = settings.stack.rpartition("/")[2]
     branch = f"{_BRANCH}{name}"
     title = f"Heal {name}: {'; '.join(finding.what for finding in findings if finding.edits)}"[:200]

@@ -47,7 +47,10 @@ def scale(
         return
     if number > 0:
         _read_hardware(draft, [host for host, why in draft.free_servers(pool, kind).items() if not why], stack)
-    lines = _grow(draft, pool, number, kind) if number > 0 else _shrink(draft, pool, -number)
+    lines = _grow(settings, pool, number, kind) if number > 0 else _shrink(draft, pool, -number)
+    if settings.program:
+        typer.echo("\n".join([*lines, settings.program.advice()]))
+        raise typer.Exit(1)
     print_difference(settings.write())
     for line in (*lines, "next: run `pulumi preview`, then `pulumi up`"):
         typer.echo(line)
@@ -90,8 +93,9 @@ def _read_hardware(draft: Draft, names: list[str], stack: str | None) -> None:
         typer.echo(line, err=True)
 
 
-def _grow(draft: Draft, pool: str, number: int, kind: Kind) -> list[str]:
+def _grow(settings: StackSettings, pool: str, number: int, kind: Kind) -> list[str]:
     """Add hosts, and say what happens to them."""
+    draft, program = settings.draft, settings.program
     unfit = {host: why for host, why in draft.free_servers(pool, kind).items() if why}
     chosen = draft.grow(pool, number, kind)
     if len(chosen) < number:
@@ -100,7 +104,9 @@ def _grow(draft: Draft, pool: str, number: int, kind: Kind) -> list[str]:
         idle = f", such as {unused} from the inventory" if unused else ""
         raise InputError(
             [f"SIZE: {pool} lacks {number} hosts, and {len(chosen)} free ones fit{others}"],
-            next_step=f"add servers to a pool with `purpose: free`{idle}, or ask for less",
+            next_step=program.new_host(pool)
+            if program
+            else f"add servers to a pool with `purpose: free`{idle}, or ask for less",
         )
     return draft.describe(chosen, pool)
 

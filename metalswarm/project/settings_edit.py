@@ -18,14 +18,17 @@ from metalswarm.local_files import write_file
 from metalswarm.machine.records import HostRecords
 from metalswarm.project.stack import Stack
 from metalswarm.proposals.draft import Draft
-from metalswarm.proposals.servers import known_servers
+from metalswarm.proposals.program import Program, program_draft
+from metalswarm.proposals.servers import Server, known_servers
 from metalswarm.settings.edit import change_values, has_value
 from metalswarm.settings.in_code import gives_hosts
 from metalswarm.settings.load import FLEET_KEY, fleet_of, load_stack, load_stack_file
 from metalswarm.settings.parse import read_intent, with_includes
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.render import inline
+from metalswarm.settings.spec import Fleet
 from metalswarm.settings.yaml_files import StackLoader, read_yaml
+from metalswarm.status.last_update import fleet_of_program
 from metalswarm.volumes.known import count_data
 
 __all__ = ["StackSettings", "print_difference", "restore_files"]
@@ -38,18 +41,20 @@ class StackSettings:
     :ivar stack: its name.
     :ivar path: of the stack file.
     :ivar includes: files that it includes. The later ones have priority.
+    :ivar program: None if the files have the hosts. Otherwise the draft cannot be written.
     """
 
     stack: str
     path: Path
     includes: tuple[Path, ...]
     draft: Draft
+    program: Program | None = None
 
     @classmethod
     def open(cls, stack: str | None) -> StackSettings:
         """Read the settings, and what the state and the records know of the servers.
 
-        :raises SettingsError: the settings are invalid, or in the program.
+        :raises SettingsError: the settings are invalid, or in a program that had no update yet.
         """
         found = Stack(stack)
         folder = found.folder
@@ -61,26 +66,26 @@ class StackSettings:
         data = read_yaml(path, path.name, problems, StackLoader) or {}
         document = fleet_of(data.get("config"))
         problems.raise_if_any()
-        if document and not gives_hosts(document, folder):
-            raise SettingsError(
-                [f"{path.name}: has no hosts, because the program has them; allowed: hosts in settings files"],
-                next_step="change `pools` in the program",
-            )
+        if not gives_hosts(document, folder):
+            state = found.state()
+            if fleet := fleet_of_program(state):
+                draft = program_draft(fleet, _servers(fleet, state, folder), count_data(fleet, folder))
+                urns = (one["urn"] for one in state["deployment"]["resources"] if one["type"].endswith(":Swarm"))
+                return cls(found.name, path, (), draft, Program(draft, {urn.rpartition("::")[2] for urn in urns}))
+            if document:
+                raise SettingsError(
+                    [f"{path.name}: has no hosts, and those of the program are known only after its first update"],
+                    next_step="`pulumi up`",
+                )
         fleet = load_stack(data, path.name, root=folder, owner=found.owner)
         intent = read_intent(with_includes(document, folder, Problems()), Problems())
-        state = found.state()
-        records, known = HostRecords(fleet.data(folder).records), {}
-        for host in fleet.hosts:
-            with suppress(HostError):  # The update of this host names a damaged record.
-                if entry := records.read(host):
-                    known[host] = entry
         names = document.get("include") or []
         includes = tuple(folder / file for file in ([names] if isinstance(names, str) else names))
         return cls(
             found.name,
             path,
             includes,
-            Draft(fleet, intent, known_servers(fleet, state, known), data=count_data(fleet, folder)),
+            Draft(fleet, intent, _servers(fleet, found.state(), folder), data=count_data(fleet, folder)),
         )
 
     def write(self) -> dict[Path, tuple[str, str]]:
@@ -114,6 +119,15 @@ class StackSettings:
                 error.next_step = f"write {lines} into the file by hand. Nothing was changed"
                 raise
         return {path: (text, after[path]) for path, text in before.items() if after[path] != text}
+
+
+def _servers(fleet: Fleet, state: Mapping[str, Any], folder: Path) -> dict[str, Server]:
+    records, known = HostRecords(fleet.data(folder).records), {}
+    for host in fleet.hosts:
+        with suppress(HostError):  # The update of this host names a damaged record.
+            if entry := records.read(host):
+                known[host] = entry
+    return known_servers(fleet, state, known)
 
 
 def restore_files(changed: Mapping[Path, tuple[str, str]]) -> None:

@@ -12,7 +12,7 @@ from metalswarm.errors import InputError
 from metalswarm.proposals.servers import ANY, Kind, Server, choose_joining, choose_leaving, describe_joining, lacks
 from metalswarm.settings.checks import purpose_of
 from metalswarm.settings.parse import Intent
-from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec, Purpose
+from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec, Purpose, ReadyFloors
 from metalswarm.settings.stack_model import PoolModel, ReadyModel, resolve_ready
 
 __all__ = ["Draft"]
@@ -31,6 +31,7 @@ class Draft:
     :ivar faulty: hosts that no pool gets, because they do not answer or have another fault.
     :ivar hardware: state of each host's hardware health, as far as it was read.
     :ivar data: number of volumes and writable bind mounts on each host.
+    :ivar floors: requirements of the pools for which `intent` does not have them.
     :ivar pools: hosts of each pool, as edited.
     :ivar more: other changed values, by path.
     """
@@ -41,6 +42,7 @@ class Draft:
     faulty: Collection[str] = ()
     data: Mapping[str, int] = field(default_factory=dict)
     hardware: Mapping[str, str] = field(default_factory=dict)
+    floors: Mapping[str, ReadyFloors] = field(default_factory=dict)
     pools: dict[str, list[str]] = field(init=False)
     more: dict[tuple[str, ...], Any] = field(default_factory=dict)
 
@@ -83,7 +85,7 @@ class Draft:
     def free_servers(self, name: str, kind: Kind = ANY) -> dict[str, str]:
         """Return the free hosts, and why a pool cannot get them; empty for those that it can."""
         pool = self.pool(name)
-        ready = resolve_ready(self.intent.ready or ReadyModel(), pool.ready)
+        ready = self.floors.get(name) or resolve_ready(self.intent.ready or ReadyModel(), pool.ready)
         found = [self.servers[host] for name in self._free for host in self.pools[name]]
         return {one.host.name: self._kept(one.host) or lacks(one, ready, kind) for one in found}
 

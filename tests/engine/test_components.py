@@ -97,3 +97,22 @@ def test_one_process_can_run_an_inline_program_twice(team) -> None:
         [sys.executable, "-c", INLINE], cwd=team.folder, env=team.variables, capture_output=True, text=True, timeout=240
     )
     assert done.stdout.split() == ["True", "True"], done.stdout + done.stderr
+
+
+def test_scale_prints_the_edit_and_an_emptied_program_gets_one_error(shop) -> None:
+    def scale(size: str) -> subprocess.CompletedProcess[str]:
+        command = [sys.executable, "-m", "metalswarm.cli.main", "scale", "blue", size, "--stack", "dev"]
+        return subprocess.run(command, cwd=shop.folder, env=shop.variables, capture_output=True, text=True)
+
+    describe(shop, COMPONENTS)
+    shop.up_with(COMMON)[0].expect()
+    shop.config({"metalswarm:fleet": COMMON})  # a map, as in the file of a user
+    assert "remove n2 from `workers` of SwarmCluster blue and `clients` of its ConsulCluster" in scale("1").stdout
+    assert "next: in the program, create a DockerHost like n1" in scale("3").stderr
+    before = shop.resources().keys()
+    shop.write("import metalswarm\n")
+    for refused in (shop.preview(), shop.up("--continue-on-error")):
+        (error,) = refused.expect(ok=False).diagnostics("error")
+        assert "the program has no hosts any more" in error["message"]
+        assert "Traceback" not in refused.output
+    assert shop.resources().keys() == before

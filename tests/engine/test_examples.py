@@ -66,6 +66,23 @@ def test_the_unit_test_of_a_copy_passes(tmp_path: Path, pulumi_bin: Path) -> Non
     assert "1 passed" in python(Project(copy_of("components", tmp_path), pulumi_bin), "-m", "pytest")
 
 
+def test_the_unit_test_still_passes_with_stacks(tmp_path: Path, pulumi_bin: Path) -> None:
+    folder = copy_of("components", tmp_path)
+    (folder / "shop.yml").write_text("services: {web: {image: nginx}}")
+    before, after = (folder / "__main__.py").read_text().split("consul=consul")
+    (folder / "__main__.py").write_text(before + 'consul=consul, stacks={"shop": "shop.yml"}' + after)
+    assert "1 passed" in python(Project(folder, pulumi_bin), "-m", "pytest")
+
+
+def test_mypy_rejects_a_misspelt_component(tmp_path: Path) -> None:
+    (tmp_path / "program.py").write_text("import metalswarm\nmetalswarm.DockerHost\nmetalswarm.DockerHots\n")
+    files = ["program.py", CHECKOUT / "metalswarm" / "__init__.py"]
+    command = [sys.executable, "-m", "mypy", "--follow-imports=skip", *files]
+    said = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True).stdout
+    assert 'program.py:3: error: Module has no attribute "DockerHots"' in said
+    assert "program.py:2" not in said
+
+
 def test_a_copy_adds_a_service_to_the_swarm_of_another_stack(stack: Project, manager: Manager, tmp_path: Path) -> None:
     stack.up().expect()
     backend = {"PULUMI_BACKEND_URL": stack.variables["PULUMI_BACKEND_URL"]}

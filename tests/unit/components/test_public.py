@@ -268,8 +268,13 @@ def test_a_mistake_fails_the_test_with_its_place(run, program, error) -> None:
 def test_the_output_of_one_component_as_an_argument_of_another_does_not_wait_forever(run, monkeypatch) -> None:
     monkeypatch.setattr(collection, "_QUIET", 0.01)
     monkeypatch.setattr(collection, "_TIMEOUT", 0.01)
-    said = run.refuses(lambda: host(2, rack=host(1).address).address)
+    said = run.refuses(lambda: host(2, rack=host(1).endpoint).address)
     assert "cannot be an argument of another one" in said
+
+
+def test_a_literal_address_can_be_an_argument_of_another_component(run) -> None:
+    run(lambda: host(2, rack=host(1).address).endpoint)
+    assert run.fleet.hosts["n2"].rack == "10.0.0.1"
 
 
 def test_each_test_of_a_module_can_create_components_of_its_own(run) -> None:

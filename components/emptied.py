@@ -1,0 +1,53 @@
+"""Refusal of a program that has lost all its hosts, before Pulumi begins to delete them.
+
+The provider refuses those deletions too, but once for each resource, and not in a preview.
+"""
+
+from __future__ import annotations
+
+import pulumi
+from pulumi.runtime import stack as sdk
+from pulumi.runtime.settings import get_root_resource
+
+from metalswarm.errors import SettingsError
+from metalswarm.runtime.command.cli_process import find_cli
+from metalswarm.runtime.program.exiting import exit_cleanly
+
+__all__ = ["refuse_emptied_program"]
+
+
+def refuse_emptied_program() -> None:
+    """Check the program after its last registration. The SDK has no public hook for that moment."""
+    finish = getattr(sdk, "_wait_for_shutdown", None)
+    if finish is None:
+        return
+
+    async def check_and_finish() -> None:
+        if (root := get_root_resource()) and not _has_plan(root):
+            _check(f"{pulumi.get_project()}/{pulumi.get_stack()}")
+        await finish()
+
+    sdk._wait_for_shutdown = check_and_finish
+
+
+def _has_plan(resource: pulumi.Resource) -> bool:
+    return getattr(resource, "_type", "").endswith(":FleetPlan") or any(map(_has_plan, resource._childResources))
+
+
+def _check(owner: str) -> None:
+    cli = find_cli()
+    if cli is None or cli.command not in ("up", "update", "preview"):
+        return
+    from metalswarm.runtime.command.saved_state import read_state
+
+    try:
+        resources = (read_state(owner)["deployment"] or {}).get("resources") or ()
+    except SettingsError:
+        return  # The provider still refuses.
+    if any(one["type"].endswith("/metalswarm:FleetPlan") for one in resources):
+        exit_cleanly()
+        raise pulumi.RunError(
+            f"the program has no hosts any more, so this update would delete all of {owner}; nothing was touched\n"
+            "  next: restore its components or its call of `metalswarm.run()`. To give all servers back, then run "
+            "`pulumi destroy`"
+        )
