@@ -53,7 +53,7 @@ def host_entry(server: Server, profile: str, defaults: Mapping[str, Any]) -> dic
     :param profile: credential profile of its BMC.
     """
     entry: dict[str, Any] = {"address": server.address or placeholder(server.bmc, server.name)}
-    wanted = {"protocol": str(server.protocol or BmcProtocol.IPMI), "credentials": profile}
+    wanted = {"protocol": str(_protocol(server)), "credentials": profile}
     more: dict[str, Any] = {key: value for key, value in wanted.items() if defaults.get("bmc", {}).get(key) != value}
     usual = 0 if server.plain_http else 443
     more |= {key: value for key, value in (("system", server.system), ("plain_http", server.plain_http)) if value}
@@ -77,7 +77,7 @@ def first_document(servers: Sequence[Server], profiles: Mapping[str, str], user:
     defaults = {
         "ssh": {"user": _usual((server.user for server in servers), user), "key": _DEFAULT},
         "bmc": {
-            "protocol": str(_usual((server.protocol for server in servers if server.bmc), BmcProtocol.IPMI)),
+            "protocol": str(_usual((_protocol(server) for server in servers if server.bmc), BmcProtocol.AUTO)),
             "credentials": _usual(profiles.values(), _DEFAULT),
         },
     }
@@ -85,6 +85,11 @@ def first_document(servers: Sequence[Server], profiles: Mapping[str, str], user:
         "defaults": defaults,
         "hosts": {server.name: host_entry(server, profiles.get(server.name, ""), defaults) for server in servers},
     }
+
+
+def _protocol(server: Server) -> BmcProtocol:
+    # BMCs with their own IPMI ports may share an address, where Redfish would control another server.
+    return server.protocol or (BmcProtocol.AUTO if server.bmc_port in (0, 623) else BmcProtocol.IPMI)
 
 
 def _usual(values: Iterable[Any], otherwise: Any) -> Any:

@@ -14,9 +14,12 @@ from metalswarm.errors import SettingsError
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.yaml_files import read_yaml
 
-__all__ = ["OLDEST_PULUMI", "complete_project", "new_project"]
+__all__ = ["LOAD_ENVRC", "OLDEST_PULUMI", "PROGRAM_SECRETS", "complete_project", "new_project"]
 
 OLDEST_PULUMI = "3.259.0"
+LOAD_ENVRC = ". ./.envrc"
+PROGRAM_SECRETS = ("seed", "ssh-default")
+"""Secrets that a program needs, whatever its hosts are."""
 
 _LAUNCHER = "pulumi-resource-pulumi-python"
 # The server for Metalswarm's resources. The project has its own launcher, because `pulumi install` needs its folder
@@ -35,6 +38,12 @@ import metalswarm
 
 metalswarm.run()
 """
+_OWN_PROGRAM = """\
+import metalswarm
+
+# Declare your servers here, each with its host name:
+# n1 = metalswarm.DockerHost("n1", address="10.77.1.11", bmc="none")
+"""
 # Lines of lists, by a word that says that the user has such a line. In a CI run, .venv is a link.
 _IGNORED = {".metalswarm": "/.metalswarm/", ".venv": "/.venv", "__pycache__": "__pycache__/"}
 _VARIABLES = {
@@ -47,17 +56,18 @@ _VARIABLES = {
 }
 
 
-def new_project(folder: Path) -> tuple[dict[Path, str], list[str]]:
+def new_project(folder: Path, *, own_program: bool = False) -> tuple[dict[Path, str], list[str]]:
     """Return the texts of a project's files, and the shell commands that complete its environment.
 
     A requirements.txt, .gitignore or .envrc of the user stays. Commands add the missing lines.
 
     :param folder: the project gets its name.
+    :param own_program: the user declares the hosts in Python.
     """
     name = re.sub(r"[^A-Za-z0-9._-]+", "-", folder.resolve().name).strip("-") or "metalswarm"
     texts = {
         folder / "Pulumi.yaml": _PROJECT.format(name=name, pulumi=OLDEST_PULUMI, plugin="\n".join(_PLUGIN)),
-        folder / "__main__.py": _PROGRAM,
+        folder / "__main__.py": _OWN_PROGRAM if own_program else _PROGRAM,
     }
     more, commands = _environment(folder)
     return {**texts, **more}, commands
@@ -125,7 +135,7 @@ def _environment(folder: Path, toolchain: str = "pip") -> tuple[dict[Path, str],
             texts[path] = "".join(f"{line}\n" for line in lines.values())
     if "requirements.txt" in lists and not (folder / ".venv").exists():
         commands.append("python3 -m venv .venv && .venv/bin/pip install -r requirements.txt")
-    return texts, [*commands, ". ./.envrc"]
+    return texts, [*commands, LOAD_ENVRC]
 
 
 def _requirement() -> str:

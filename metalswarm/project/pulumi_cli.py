@@ -7,7 +7,7 @@ import os
 import shlex
 import shutil
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from metalswarm.errors import SettingsError
@@ -16,6 +16,7 @@ from metalswarm.settings.problems import Problems
 from metalswarm.settings.yaml_files import read_yaml
 
 __all__ = [
+    "PASSPHRASE_FILE",
     "TO_PROJECT",
     "ask_pulumi",
     "backend_folder",
@@ -26,6 +27,8 @@ __all__ = [
     "project_name",
     "pulumi_path",
     "selected_stack",
+    "set_passphrase",
+    "store_secret",
     "typed_in",
 ]
 
@@ -37,8 +40,8 @@ TO_PROJECT = (
 )
 """Advice for a command outside a project."""
 
-# The file of the README's setup.
-_PASSPHRASE_FILE = "~/.metalswarm-passphrase"  # noqa: S105
+# `metalswarm init --setup` writes it.
+PASSPHRASE_FILE = "~/.metalswarm-passphrase"  # noqa: S105
 
 _TYPE_PASSPHRASE = "read -rs PULUMI_CONFIG_PASSPHRASE && export PULUMI_CONFIG_PASSPHRASE"  # noqa: S105
 
@@ -110,7 +113,8 @@ def pulumi_path() -> str:
     found = shutil.which("pulumi")
     if found is None:
         raise SettingsError(
-            ["PATH: contains no pulumi; allowed: a folder with the Pulumi CLI"], next_step=_get_pulumi(project_folder())
+            ["PATH: contains no pulumi; allowed: a folder with the Pulumi CLI"],
+            next_step=_get_pulumi(find_project(Path.cwd()) or Path.cwd()),
         )
     return found
 
@@ -133,14 +137,26 @@ def selected_stack(folder: Path) -> str:
 
 
 def ask_pulumi(folder: Path, *arguments: str, **variables: str) -> str:
-    """Run a Pulumi command that changes nothing, and return its output.
+    """Run a Pulumi command that changes no host, and return its output.
 
     :param variables: environment variables for it.
     :raises SettingsError: it failed, or did not answer in time.
     """
+    return _checked(folder, arguments, variables)
+
+
+def store_secret(folder: Path, stack: str, key: str, value: str) -> None:
+    """Set a secret of a stack. Pulumi gets it on standard input, which no process list shows.
+
+    :raises SettingsError: as in :func:`ask_pulumi`.
+    """
+    _checked(folder, ("config", "set", "--secret", key, "--stack", stack), {}, value)
+
+
+def _checked(folder: Path, arguments: Sequence[str], variables: Mapping[str, str], stdin: str = "") -> str:
     project_name(folder)  # Pulumi's own error about a damaged file has no cure
     try:
-        done = _run(folder, *arguments, **variables)
+        done = _run(folder, *arguments, variables=variables, stdin=stdin)
     except subprocess.TimeoutExpired:
         raise SettingsError(
             [f"pulumi {' '.join(arguments[:2])}: no answer within {_PULUMI_SECONDS} s"],
@@ -155,12 +171,14 @@ def ask_pulumi(folder: Path, *arguments: str, **variables: str) -> str:
     return done.stdout
 
 
-def _run(folder: Path, *arguments: str, **variables: str) -> subprocess.CompletedProcess[str]:
+def _run(
+    folder: Path, *arguments: str, variables: Mapping[str, str] | None = None, stdin: str = ""
+) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
         [pulumi_path(), *arguments, "--non-interactive"],
         cwd=folder,
-        env={**os.environ, **variables},
-        stdin=subprocess.DEVNULL,
+        env={**os.environ, **(variables or {})},
+        input=stdin,
         capture_output=True,
         text=True,
         timeout=_PULUMI_SECONDS,
@@ -189,8 +207,8 @@ def _cure(said: str, folder: Path, stack: str) -> str:
     if "passphrase" in said.lower():
         if demo.exists() and stack in ("dev", "metal"):
             return load_demo
-        if "incorrect" not in said and Path(_PASSPHRASE_FILE).expanduser().exists():
-            return f"`export PULUMI_CONFIG_PASSPHRASE_FILE={_PASSPHRASE_FILE}`"
+        if "incorrect" not in said and Path(PASSPHRASE_FILE).expanduser().exists():
+            return f"`export PULUMI_CONFIG_PASSPHRASE_FILE={PASSPHRASE_FILE}`"
         return f"`{_TYPE_PASSPHRASE}`, then type the stack's passphrase"
     if "failed to load checkpoint" in said and (commands := _repair_state(folder)):
         return commands
@@ -246,10 +264,10 @@ def is_json(path: Path) -> bool:
     return True
 
 
-def _set_passphrase() -> str:
+def set_passphrase() -> str:
     """Return the command that gives Pulumi the passphrase of an existing stack."""
-    if Path(_PASSPHRASE_FILE).expanduser().exists():
-        return f"`export PULUMI_CONFIG_PASSPHRASE_FILE={_PASSPHRASE_FILE}`"
+    if Path(PASSPHRASE_FILE).expanduser().exists():
+        return f"`export PULUMI_CONFIG_PASSPHRASE_FILE={PASSPHRASE_FILE}`"
     return f"type the stack's passphrase after `{_TYPE_PASSPHRASE}`"
 
 
@@ -270,6 +288,6 @@ def _select(folder: Path, stack: str) -> str:
     if not stack and not files:
         return "`metalswarm init --help` explains how to write the first settings"
     variables = ("PULUMI_CONFIG_PASSPHRASE", "PULUMI_CONFIG_PASSPHRASE_FILE", "PULUMI_ACCESS_TOKEN")
-    before = "" if any(name in os.environ for name in variables) else f"{_set_passphrase()}, then "
+    before = "" if any(name in os.environ for name in variables) else f"{set_passphrase()}, then "
     choices = [stack] if stack else files
     return before + "; or ".join(f"`{typed_in(folder, f'pulumi stack init {name}')}`" for name in choices)

@@ -34,8 +34,10 @@ __all__ = [
     "Reading",
     "add_servers",
     "first_inventory",
+    "has_servers",
     "inventories_of",
     "login_of",
+    "logins_of",
     "refuse_lists",
     "setup_with_logins",
 ]
@@ -146,6 +148,26 @@ def login_of(source: Path, profile: str, files: Sequence[str], root: Path, how: 
     return _Known(_take(source, how).servers, files, root).login(profile)
 
 
+def logins_of(source: Path, files: Sequence[str], root: Path, how: Reading = _USUAL) -> dict[str, str]:
+    """Return the result of :func:`login_of` for each profile whose login a list has."""
+    servers = _take(source, how).servers
+    known = _Known(servers, files, root)
+    return {profile: known.login(profile) for profile in {known.profiles[one.name] for one in servers if one.login}}
+
+
+def has_servers(source: Path | Sequence[str], files: Sequence[str], root: Path, how: Reading = _USUAL) -> bool:
+    """Return True if the inventory has all servers of a list or of the arguments, with their addresses and users."""
+    taken = _take(source, how) if isinstance(source, Path) else take_servers(read_arguments(source), "HOST")
+    there = _Known(taken.servers, files, root).there
+    return all(
+        (host := there.get(one.name))
+        and one.address in ("", host.access.address)
+        and one.user in ("", host.access.user)
+        and one.bmc in ("", host.bmc and host.bmc.address)
+        for one in taken.servers
+    )
+
+
 def add_servers(source: Path, files: Sequence[str], root: Path, stack: str, how: Reading = _USUAL) -> str:
     """Add the new servers of a list to the inventory of a stack. Return what was done, and what is left to do.
 
@@ -172,6 +194,7 @@ def add_servers(source: Path, files: Sequence[str], root: Path, stack: str, how:
 class _Known:
     """Servers of a list, beside the inventory of a stack.
 
+    :ivar there: inventory entry of each server that has one, by its name in the list.
     :ivar profiles: credential profile of each server with a BMC, by its name in the list.
     :param files: inventory files, relative to `root`.
     :param root: the project's folder.
@@ -184,8 +207,8 @@ class _Known:
         problems.raise_if_any()
         by_trait = {trait: host for host in facts for trait in _traits_there(host)}
         found = {server.name: _find(server, by_trait) for server in servers}
-        self._there = {name: host for name, host in found.items() if host}
-        given = {name: host.bmc.credentials for name, host in self._there.items() if host.bmc}
+        self.there = {name: host for name, host in found.items() if host}
+        given = {name: host.bmc.credentials for name, host in self.there.items() if host.bmc}
         self.profiles = profiles_of(servers, given, (host.bmc.credentials for host in facts if host.bmc))
 
     def login(self, profile: str) -> str:
@@ -216,7 +239,7 @@ class _Known:
         new = {
             server.name: host_entry(server, self.profiles.get(server.name, ""), {})
             for server in self._servers
-            if server.name not in self._there
+            if server.name not in self.there
         }
         if new:
             lines = [f"{scalar(name)}: {inline(entry)}" for name, entry in new.items()]
@@ -230,7 +253,7 @@ class _Known:
         file, lines = self._files[0], []
         usual: dict[str, BmcLogin] = {}
         for server in self._servers:
-            host = self._there.get(server.name)
+            host = self.there.get(server.name)
             if host and server.address and host.access.address != server.address:
                 what = f"{host.name}: {server.address} in the list, {host.access.address} in the inventory, which stays"
                 known = f"{host.name}: to use its address, set `hosts.{host.name}.address: {server.address}`"

@@ -29,6 +29,7 @@ COVERS = (
     "metalswarm/cli/init.py",
     "metalswarm/project/launcher",
     "metalswarm/project/new_project.py",
+    "metalswarm/project/setup",
     "pyproject.toml",
 )
 
@@ -73,7 +74,8 @@ def environment(home: Path, pulumi: Path) -> dict[str, str]:
     constraint = home / "constraint.txt"
     constraint.write_text("\n".join(pinned))
     caches = {"PIP_CACHE_DIR": str(Path.home() / ".cache" / "pip"), "PIP_CONSTRAINT": str(constraint)}
-    return {**kept, **caches, "HOME": str(home), "PATH": ":".join([str(pulumi.parent), *path])}
+    homes = {"HOME": str(home), "PULUMI_HOME": str(home / ".pulumi")}  # Pulumi ignores HOME
+    return {**kept, **caches, **homes, "PATH": ":".join([str(pulumi.parent), *path])}
 
 
 def take_consul_from(lab: Lab, settings: Path) -> None:
@@ -115,14 +117,11 @@ def test_an_empty_folder_becomes_a_swarm(source: Callable[[Path], list[str]], ho
             terminal.type(enter)
             terminal.type(make)
             terminal.type(install.replace("$clone", first))
-            for command in documented("README.md", "## First real server", "pulumi login"):
-                terminal.type(command)
             named = " ".join(f"{machine.name}={machine.address},bmc={machine.bmc}" for machine in machines)
-            told = terminal.type(f"metalswarm init {named} --cluster blue")
+            login = {"BMC user": lab.bmc_login.user, "BMC password:": lab.bmc_login.password}
+            terminal.type(f"metalswarm init {named} --cluster blue --setup", login)
             take_consul_from(lab, folder / "Pulumi.prod.yaml")
-            login = f"{lab.bmc_login.user}:{lab.bmc_login.password}"
-            for command in re.findall("^  (.+)$", told.partition("Next:")[2], re.MULTILINE):
-                terminal.type(command, {"value:": login} if "asks for user:password" in command else {})
+            terminal.type(". ./.envrc")
             terminal.type("pulumi up", YES)
             terminal.type("metalswarm status")
             terminal.type("metalswarm context blue")

@@ -72,6 +72,19 @@ def test_one_server(project: Path) -> None:
     assert "ERASES ITS DISKS" in said
 
 
+def test_a_host_can_have_its_own_user_and_its_bmc_any_protocol(project: Path) -> None:
+    fleet, _ = written(project, "a=ops@10.77.1.11,bmc=10.9.1.11", "b=root@fd00::1")
+    found = [(host.access.user, host.bmc and host.bmc.protocol) for host in fleet.hosts.values()]
+    assert found == [("ops", "auto"), ("root", None)]
+
+
+def test_an_empty_folder_without_hosts_is_for_a_program(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    assert "  pulumi stack init prod\n" in CliRunner().invoke(app, [], catch_exceptions=False).output
+    assert list(yaml.safe_load(Path("Pulumi.prod.yaml").read_text())["config"]["metalswarm:fleet"]) == ["consul"]
+    assert "metalswarm.run()" not in Path("__main__.py").read_text()
+
+
 def test_arguments_have_the_same_spellings_as_lists(project: Path) -> None:
     fleet, said = written(project, "R1-01.example.net=10.77.1.11/24,bmc=10.9.1.11:6230", "r1-02=10.77.1.12,bmc=None")
     bmc = fleet.hosts["r1-01"].bmc

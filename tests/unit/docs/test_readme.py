@@ -37,17 +37,17 @@ def test_the_configuration_is_whole_and_needs_no_bmc(tmp_path: Path) -> None:
     assert document["consul"] == CONSUL
 
 
-def test_the_first_settings_are_written_as_shown(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_without_setup_the_first_command_only_writes_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / ".venv").mkdir()
     monkeypatch.chdir(tmp_path)
-    (command, shown) = re.findall(r"^\$ metalswarm init (.*)\n((?:.*\n)*?)```", README.text, re.MULTILINE)[0]
-    written, ends = CliRunner().invoke(init, command.split()).output, shown.removeprefix("...\n")
-    assert written.endswith(ends)
-    *files, managers = written.removesuffix(ends).strip().splitlines()
-    assert all(line.startswith("wrote ") for line in files)
-    assert managers == "blue: managers n1, n2, n3"
+    for way_out in ("socket.socket", "subprocess.Popen"):
+        monkeypatch.setattr(way_out, None)
+    (command,) = re.findall(r"^metalswarm init (.*) --setup$", README.text, re.MULTILINE)
+    said = CliRunner().invoke(init, command.split(), catch_exceptions=False).output
+    assert "blue: managers host-10-77-0-11, host-10-77-0-12, host-10-77-0-13" in said
+    assert "Next:\n  . ./.envrc\n  pulumi stack init prod\n  openssl rand" in said
     inventory = yaml.safe_load((tmp_path / "inventory" / "prod.yaml").read_text(encoding="utf-8"))
-    assert inventory["hosts"] == yaml.safe_load(FILES["inventory/prod.yaml"])["hosts"]
+    assert list(inventory["hosts"].values()) == [{"address": f"10.77.0.1{n}", "bmc": "none"} for n in (1, 2, 3)]
 
 
 def test_no_document_depends_on_a_git_tag() -> None:

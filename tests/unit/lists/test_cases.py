@@ -230,10 +230,11 @@ def test_tinkerbell_gives_system_and_port_of_the_bmc_in_the_same_namespace():
     ]
     assert "Redfish Id differs from its name" in init(yaml.safe_dump_all(resources))
     assert column("bmc") == {
-        "a": {"address": "10.9.0.1", "protocol": "redfish", "system": "2"},
-        "b": {"address": "10.9.0.2", "port": 6230},
-        "c": "10.9.0.3",
+        "a": {"address": "10.9.0.1", "system": "2"},
+        "b": {"address": "10.9.0.2", "protocol": "ipmi", "port": 6230},
+        "c": {"address": "10.9.0.3", "protocol": "auto"},
     }
+    assert yaml.safe_load(Path("inventory/prod.yaml").read_text())["defaults"]["bmc"]["protocol"] == "redfish"
 
 
 def test_hosts_of_k0sctl_without_ssh_are_left_out_and_a_bastion_is_named():
@@ -289,6 +290,7 @@ def test_a_column_that_counts_the_rows_is_no_serial_number(table, serials):
         ("bmc_url,bmc_type", "https://10.9.0.1:8443,ipmi", {"protocol": "ipmi"}),
         ("bmc,bmc_type,redfish_port", "10.9.0.1,ilo,8443", {"protocol": "auto", "redfish_port": 8443}),
         ("bmc", "10.9.0.1:8443", {"protocol": "redfish", "port": 8443}),
+        ("bmc", "10.9.0.1", {"protocol": "auto"}),
         ("bmc", "10.9.0.1:6230", {"protocol": "ipmi", "port": 6230}),
         ("bmc,bmc_port", "10.9.0.1,443", {"protocol": "redfish"}),
         ("bmc,bmc_type", "10.9.0.1:8443,ipmi", {"protocol": "ipmi", "port": 8443}),

@@ -1,0 +1,134 @@
+"""A stack in a backend, with a passphrase for its secrets. Those of the user have priority."""
+
+from __future__ import annotations
+
+import json
+import os
+import pwd
+import re
+import secrets
+from pathlib import Path
+from tempfile import NamedTemporaryFile
+from typing import Any
+
+import typer
+
+from metalswarm.errors import SettingsError
+from metalswarm.local_files import write_file
+from metalswarm.project.pulumi_cli import PASSPHRASE_FILE, ask_pulumi, set_passphrase, typed_in
+from metalswarm.project.stack import Stack
+from metalswarm.settings.problems import Problems
+from metalswarm.settings.yaml_files import read_yaml
+
+__all__ = ["ensure_stack"]
+
+_VALUE, _FILE = "PULUMI_CONFIG_PASSPHRASE", "PULUMI_CONFIG_PASSPHRASE_FILE"
+# Colleagues and CI share .envrc, and may have the passphrase elsewhere.
+_EXPORT = (
+    f'if [ -z "${{{_VALUE}+set}}${{{_FILE}:-}}" ] && [ -f {PASSPHRASE_FILE} ]; then\n'
+    f'    export {_FILE}="$HOME{PASSPHRASE_FILE[1:]}"\n'
+    "fi\n"
+)
+
+
+def ensure_stack(stack: Stack) -> list[str]:
+    """Create or select the stack, and give this process its passphrase. Return a line for each thing to keep safe.
+
+    :raises SettingsError: the stack was set up before, and its state or its passphrase is not here.
+    """
+    folder, file = stack.folder, stack.folder / f"Pulumi.{stack.short_name}.yaml"
+    _check_envrc(folder)
+    os.environ.setdefault("PULUMI_SKIP_UPDATE_CHECK", "true")  # as in .envrc
+    content, url = _read(file), _backend(folder)
+    stacks = json.loads(ask_pulumi(folder, "stack", "ls", "--json")) if url else []
+    exists = any(one["name"] == stack.name for one in stacks)
+    if not exists and {"metalswarm:seed", "seed"} & set(content.get("config") or ()):
+        raise SettingsError(
+            [f"{file.name}: has a seed, but the stack's state is not in this backend ({url or 'not logged in'})"],
+            next_step="log in to the backend with its state: see `pulumi login --help`. If the stack has no state "
+            f"anywhere, run `pulumi stack init {stack.name}`",
+        )
+    kept = []
+    # Pulumi Cloud and key services encrypt secrets without a passphrase.
+    provider = content.get("secretsprovider", "service" if url.startswith("http") else "passphrase")
+    if "encryptionsalt" in content or provider == "passphrase":
+        kept.append(f"the passphrase: {_ensure_passphrase(file, is_used='encryptionsalt' in content)}")
+    if not url:
+        state = Path.home() / "metalswarm-state"
+        state.mkdir(mode=0o700, exist_ok=True)
+        url = f"file://{state}"
+        ask_pulumi(folder, "login", f"{url}?metadata=skip")
+        typer.echo(f"logged in to {url}")
+    ask_pulumi(folder, "stack", "select" if exists else "init", stack.name)
+    typer.echo(f"{'selected' if exists else 'created'} the stack {stack.name}")
+    return [*kept, f"the state: {url.removeprefix('file://')}"]
+
+
+def _read(file: Path) -> dict[str, Any]:
+    problems = Problems()
+    content = read_yaml(file, str(file), problems) if file.exists() else None
+    problems.raise_if_any()
+    return dict(content or {})
+
+
+def _envrc(folder: Path) -> str:
+    return (folder / ".envrc").read_text(encoding="utf-8") if (folder / ".envrc").exists() else ""
+
+
+def _check_envrc(folder: Path) -> None:
+    """Refuse a shell without the backend or passphrase of the user's .envrc, which `pulumi up` would then use."""
+    lines = [line.partition("#")[0] for line in _envrc(folder).replace(_EXPORT, "").splitlines()]
+    for name in ("PULUMI_BACKEND_URL", "PULUMI_ACCESS_TOKEN", _VALUE, _FILE):
+        if name not in os.environ and any(f"{name}=" in line for line in lines):
+            raise SettingsError(
+                [f".envrc: sets {name}, but this shell does not have it"],
+                next_step=f"`{typed_in(folder, '. ./.envrc')}`",
+            )
+
+
+def _backend(folder: Path) -> str:
+    """Return the address of the user's backend, without credentials and options; empty without one.
+
+    `pulumi whoami` fails both without a backend and with an unreachable one.
+    """
+    # Pulumi prefers the home directory of the account to HOME.
+    try:
+        usual = Path(pwd.getpwuid(os.getuid()).pw_dir, ".pulumi")
+    except KeyError:
+        usual = Path.home() / ".pulumi"
+    home = os.environ.get("PULUMI_CREDENTIALS_PATH") or os.environ.get("PULUMI_HOME") or usual
+    url = str(
+        os.environ.get("PULUMI_BACKEND_URL")
+        or (_read(folder / "Pulumi.yaml").get("backend") or {}).get("url")
+        or _read(Path(home, "credentials.json")).get("current")
+        or ("https://api.pulumi.com" if os.environ.get("PULUMI_ACCESS_TOKEN") else "")
+    )
+    return re.sub(r"(?<=://)[^/]*@|\?.*", "", url)
+
+
+def _ensure_passphrase(stack_file: Path, *, is_used: bool) -> str:
+    """Return where the passphrase is.
+
+    :param is_used: the stack has a passphrase already.
+    """
+    if _VALUE in os.environ:
+        return f"the value of {_VALUE}"
+    file = Path(PASSPHRASE_FILE).expanduser()
+    if (own := os.environ.get(_FILE)) and Path(own) != file:
+        return own
+    if not os.path.lexists(file):
+        if is_used:
+            raise SettingsError(
+                [f"{stack_file.name}: is encrypted with a passphrase, but {file} is missing"],
+                next_step=f"restore that file; or {set_passphrase()}",
+            )
+        # The draft has mode 0600. A link appears whole, and never replaces a file.
+        with NamedTemporaryFile("w", dir=file.parent, prefix=file.name) as draft:
+            print(secrets.token_urlsafe(32), file=draft, flush=True)
+            os.fsync(draft.fileno())
+            os.link(draft.name, file)
+        typer.echo(f"wrote {file}")
+    os.environ[_FILE] = str(file)
+    if _FILE not in (before := _envrc(stack_file.parent)):
+        write_file(stack_file.with_name(".envrc").resolve(), f"{before.rstrip()}\n{_EXPORT}")
+    return str(file)

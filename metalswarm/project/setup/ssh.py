@@ -1,0 +1,99 @@
+"""The user's SSH key, and the names of hosts that were given only by address."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import subprocess
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from metalswarm.errors import HostError, HostFault, InputError
+from metalswarm.lists.arguments import read_arguments
+from metalswarm.lists.servers import take_servers
+from metalswarm.settings.access import Access
+from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.fields import is_name
+from metalswarm.settings.ssh_login import has_passphrase
+from metalswarm.ssh.pool import SshPool
+from metalswarm.wait import Run
+
+__all__ = ["Key", "name_hosts", "user_keys"]
+
+_FILES = ("metalswarm", "id_ed25519", "id_ecdsa", "id_rsa")
+_SECONDS = 15
+
+
+@dataclass(frozen=True)
+class Key:
+    """The text for an SSH profile, and where it is from."""
+
+    source: str
+    text: str = field(repr=False)
+
+
+def user_keys() -> list[Key]:
+    """Return the user's keys. Of those that need ssh-agent, only the public part.
+
+    :raises InputError: there is none.
+    """
+    if {"METALSWARM_SSH_DEFAULT", "METALSWARM_SSH_DEFAULT_FILE"} & os.environ.keys():
+        return [Key("the environment", Credentials.from_config({}).ssh_key("default"))]
+    files = [Path.home() / ".ssh" / name for name in _FILES]
+    found = [Key(str(file), file.read_text(errors="replace")) for file in files if file.is_file()]
+    keys = [key for key in found if not has_passphrase(key.text.strip())]
+    if os.environ.get("SSH_AUTH_SOCK") and shutil.which("ssh-add"):
+        listed = subprocess.run(["ssh-add", "-L"], capture_output=True, text=True, check=False)
+        keys += [] if listed.returncode else [Key("ssh-agent", listed.stdout)]
+    if not keys:
+        raise InputError(
+            [f"found no SSH key in ssh-agent, and none without a passphrase in ~/.ssh ({', '.join(_FILES)})"],
+            next_step="load your key with `ssh-add`; or create one with `ssh-keygen -t ed25519 -N '' -f "
+            "~/.ssh/metalswarm`, and copy it to the hosts with ssh-copy-id",
+        )
+    return keys
+
+
+def name_hosts(entries: Sequence[str]) -> tuple[list[str], Key | None]:
+    """Give entries without a name the host's own, which a swarm node must have in the inventory.
+
+    :returns: all entries, and the key that these hosts accept; None if no host was asked.
+    :raises HostError: a host does not answer, or accepts no key.
+    """
+    servers = take_servers(read_arguments(entries), "HOST").servers
+    hosts = {one.place: Access(one.address, one.address, user=one.user) for one in servers if not one.full_name}
+    if not hosts:
+        return list(entries), None
+    keys = user_keys()
+    while True:
+        key = keys.pop(0)
+        try:
+            names = _read_names(hosts, key)
+        except HostError as error:
+            if keys and error.fault in (HostFault.AUTH, HostFault.SETUP):
+                continue
+            error.next_step = (
+                "check the address and the user, and load a key that all hosts accept with `ssh-add`. "
+                "Give a server that is off as NAME=ADDRESS,bmc=ADDRESS"
+            )
+            raise
+        return [f"{names[entry]}={entry}" if entry in names else entry for entry in entries], key
+
+
+def _read_names(hosts: dict[str, Access], key: Key) -> dict[str, str]:
+    names: dict[str, str] = {}
+    with SshPool(Credentials.from_config({"metalswarm:ssh-default": key.text})) as pool:
+        for entry, access in hosts.items():
+            ssh = pool.connect(access, deadline=Run().deadline(_SECONDS), auth_grace=0)
+            name = ssh.run(["uname", "-n"]).stdout.strip().partition(".")[0]
+            if not is_name(name) or name in ("localhost", *names.values()):
+                rename = f"{'' if access.user == 'root' else 'sudo '}hostnamectl set-hostname"
+                new = re.sub("[.:]+", "-", f"host-{access.address}")
+                raise InputError(
+                    [f"HOST = {entry}: has the host name {name!r}; allowed: a unique name of a-z, 0-9 and hyphens"],
+                    next_step=f"`ssh {access.user}@{access.address} {rename} {new}`",
+                )
+            names[entry] = name
+    return names

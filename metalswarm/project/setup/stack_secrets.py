@@ -1,0 +1,69 @@
+"""The seed, SSH keys and BMC credentials that a stack lacks."""
+
+from __future__ import annotations
+
+import base64
+import json
+import os
+from collections.abc import Iterable, Mapping
+
+import typer
+
+from metalswarm.errors import InputError, SettingsError
+from metalswarm.project.pulumi_cli import store_secret
+from metalswarm.project.setup.ssh import Key, user_keys
+from metalswarm.project.stack import Stack
+from metalswarm.settings.credentials import SEED_BYTES, Credentials, correction
+from metalswarm.status.last_update import was_updated
+
+__all__ = ["ensure_secrets"]
+
+
+def ensure_secrets(stack: Stack, names: Iterable[str], key: Key | None, logins: Mapping[str, str]) -> Credentials:
+    """Store the secrets that neither the stack nor the environment has, and return all.
+
+    :param key: default: the user's first one.
+    :param logins: BMC credentials by profile. The user is asked for the others.
+    :raises SettingsError: the stack's secrets cannot be read, or its seed is lost.
+    """
+    config = stack.config()
+    for name in names:
+        setting, variable = f"metalswarm:{name}", f"METALSWARM_{name.upper().replace('-', '_')}"
+        if setting in config:
+            continue
+        if variable in os.environ or f"{variable}_FILE" in os.environ:
+            typer.echo(f"{setting} is not stored, because the environment has it; each new shell needs it too")
+            continue
+        kind, _, profile = name.partition("-")
+        source = ""
+        if kind == "seed":
+            config[setting] = _new_seed(stack)
+        elif kind == "ssh":
+            key = key or user_keys()[0]
+            config[setting], source = key.text, f" from {key.source}"
+        elif kind == "bmc":
+            config[setting] = logins.get(profile) or _ask_login(profile)
+        else:
+            continue
+        store_secret(stack.folder, stack.name, setting, config[setting])
+        typer.echo(f"stored the secret {setting}{source}")
+    return Credentials.from_config(config)
+
+
+def _new_seed(stack: Stack) -> str:
+    if was_updated(stack.state()):
+        raise SettingsError(
+            [f"metalswarm:seed: is missing, but {stack.owner} already has hosts, which a new seed cannot manage"],
+            next_step="`pulumi config set --secret metalswarm:seed` (asks for your copy of the seed). If the hosts "
+            "belong to another project, change `name` in Pulumi.yaml",
+        )
+    return base64.b64encode(os.urandom(SEED_BYTES)).decode()
+
+
+def _ask_login(profile: str) -> str:
+    try:
+        user = typer.prompt(f"BMC user (profile {profile})")
+        return json.dumps({"user": user, "password": typer.prompt("BMC password", hide_input=True)})
+    except typer.Abort:
+        setting = f"metalswarm:bmc-{profile}"
+        raise InputError([f"{setting}: no credentials were entered"], next_step=correction(setting)) from None

@@ -1,0 +1,60 @@
+"""The order of the steps, from written files to a stack that is ready for `pulumi up`."""
+
+from __future__ import annotations
+
+import subprocess
+from collections.abc import Mapping, Sequence
+
+import typer
+
+from metalswarm.errors import MetalError
+from metalswarm.project.new_project import LOAD_ENVRC, PROGRAM_SECRETS
+from metalswarm.project.pulumi_cli import typed_in
+from metalswarm.project.setup.backend import ensure_stack
+from metalswarm.project.setup.bmcs import check_bmcs
+from metalswarm.project.setup.ssh import Key
+from metalswarm.project.setup.stack_secrets import ensure_secrets
+from metalswarm.project.stack import Stack
+from metalswarm.settings.credentials import secret_names
+from metalswarm.settings.spec import Fleet
+
+__all__ = ["set_up"]
+
+
+def set_up(
+    stack: Stack, fleet: Fleet | None, commands: Sequence[str], key: Key | None, logins: Mapping[str, str]
+) -> None:
+    """Complete the project, create the stack with its secrets, and check its BMCs.
+
+    :param fleet: None if the program has the hosts.
+    :param commands: those of :func:`metalswarm.project.new_project.complete_project`.
+    :param key, logins: as in :func:`ensure_secrets`.
+    :raises typer.Exit: a BMC has failed. Everything else is done.
+    """
+    _run(stack, [command for command in commands if not command.startswith(("#", "cd ", LOAD_ENVRC))])
+    kept = ensure_stack(stack)
+    names = secret_names(fleet) if fleet else PROGRAM_SECRETS
+    credentials = ensure_secrets(stack, names, key, logins)
+    credentials.check(names)
+    failures = check_bmcs(stack, fleet, credentials) if fleet else []
+    for error in failures:
+        typer.echo(f"\n{error}", err=True)
+    if not failures:
+        edits = [command for command in commands if command.startswith("#")]
+        typer.echo("\n  ".join(["\nNext:", *edits, typed_in(stack.folder, LOAD_ENVRC), "pulumi up"]))
+    kept += [f"the seed, without which a cluster cannot be managed: `{credentials.command('seed', '')}`"]
+    typer.echo("\n  ".join(["\nKeep copies of these in a safe place:", *kept]))
+    if failures:
+        raise typer.Exit(1)
+
+
+def _run(stack: Stack, commands: Sequence[str]) -> None:
+    for at, command in enumerate(commands):
+        typer.echo(f"$ {command}")
+        if code := subprocess.run(["/bin/sh", "-c", command], cwd=stack.folder, check=False).returncode:
+            rest = typed_in(stack.folder, " && ".join(commands[at:]))
+            raise MetalError(
+                "could not complete the project's environment",
+                seen=f"exit code {code} of the command above",
+                next_step=f"correct the cause in its output, and run `{rest}`",
+            )
