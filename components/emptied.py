@@ -5,15 +5,18 @@ The provider refuses those deletions too, but once for each resource, and not in
 
 from __future__ import annotations
 
+from threading import Event
+
 import pulumi
 from pulumi.runtime import stack as sdk
-from pulumi.runtime.settings import get_root_resource
 
 from metalswarm.errors import SettingsError
 from metalswarm.runtime.command.cli_process import find_cli
 from metalswarm.runtime.program.exiting import exit_cleanly
 
-__all__ = ["refuse_emptied_program"]
+__all__ = ["hosts_registered", "refuse_emptied_program"]
+
+hosts_registered = Event()
 
 
 def refuse_emptied_program() -> None:
@@ -23,15 +26,11 @@ def refuse_emptied_program() -> None:
         return
 
     async def check_and_finish() -> None:
-        if (root := get_root_resource()) and not _has_plan(root):
+        if not hosts_registered.is_set():
             _check(f"{pulumi.get_project()}/{pulumi.get_stack()}")
         await finish()
 
     sdk._wait_for_shutdown = check_and_finish
-
-
-def _has_plan(resource: pulumi.Resource) -> bool:
-    return getattr(resource, "_type", "").endswith(":FleetPlan") or any(map(_has_plan, resource._childResources))
 
 
 def _check(owner: str) -> None:
