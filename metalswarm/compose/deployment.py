@@ -81,7 +81,7 @@ def deployment_of(source: Source, normal: Mapping[str, Any], seed: bytes) -> Dep
 
 
 def shown_document(source: Source, normal: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the document of the deployment for a person: secrets and values from `.env` appear as their variables.
+    """Return the document of the deployment for a person: secrets and other private values appear as their variables.
 
     Secrets and configs have their files, and not the names that depend on their content.
     """
@@ -93,7 +93,8 @@ def shown_document(source: Source, normal: Mapping[str, Any]) -> dict[str, Any]:
             return [masked(member) for member in value]
         return hiding.masked(str(value)) if hiding.holds_secret(str(value)) else value
 
-    hiding = replace(source, hidden={escape(value): name for value, name in source.hidden.items()})
+    hidden = {**source.unshown, **source.hidden}
+    hiding = replace(source, hidden={escape(value): name for value, name in hidden.items()})
     files = {kind: escape(normal[kind]) for kind in ("secrets", "configs") if normal.get(kind)}
     document = {**deployment_of(source, normal, b"").document, **files}
     return {key: masked(value) for key, value in document.items() if key != "version"}

@@ -219,8 +219,29 @@ class _Project:
             secrets=self._secrets,
             written=self._texts,
             hidden={form: name for name, value in private for form in _forms(value, commands) if form not in public},
+            unshown={value: name for name, value in self._from_env_files(document) if value not in public},
             faults=tuple(result.faults) if result else (),
         )
+
+    def _from_env_files(self, document: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+        """Yield the variables that a service does not assign itself. Compose does not tell where a value is from."""
+        if not any("env_file" in text for text in self._texts.values()):
+            return
+        assigned = {pair for text in self._texts.values() for pair in _assigned(read_document(text))}
+        for service, keys in entries(document, "services"):
+            for name, value in keys.get("environment", {}).items():
+                if value and (service, name) not in assigned:
+                    yield name, value
+
+
+def _assigned(document: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    """Yield the service and the name of each variable that has a value in `environment`."""
+    for service, keys in entries(document, "services"):
+        given = keys.get("environment")
+        if isinstance(given, Mapping):
+            yield from ((service, name) for name, value in given.items() if value)
+        else:
+            yield from ((service, text.partition("=")[0]) for text in texts(given) if "=" in text)
 
 
 def _forms(value: str, commands: str) -> Iterator[str]:
@@ -260,7 +281,8 @@ def _read_local(root: Path, folder: str, written: str) -> Local:
             return Local(path, is_directory=True, error=f"it has more than {MOST_FILES} files")
         return Local(path, {str(file.relative_to(top)): _read_one(file) for file in sorted(found)}, is_directory=True)
     except OSError as error:
-        return Local(path, is_directory=os.path.isdir(top), error=str(error.strerror))
+        is_missing = isinstance(error, FileNotFoundError) and not top.exists()
+        return Local(path, is_directory=os.path.isdir(top), error=str(error.strerror), is_missing=is_missing)
 
 
 def _files_below(folder: Path) -> Iterator[Path]:

@@ -50,6 +50,7 @@ class Source:
     :ivar mtu: of its overlay networks; 0 for Docker's default.
     :ivar written: with `compose: true`, text of the user's files by path. `files` then has their translation.
     :ivar hidden: values from `.env`, with the name of their variable. They are treated as secrets.
+    :ivar unshown: the same for the `env_file` of services. They only reach `environment`, which no plan shows.
     :ivar notes, faults: of the translation.
     :ivar dotenv: variables in a `.env` that is not read; None if `compose` is set, or the files are not the user's.
     :ivar awaited: services whose end another one waits for, which `files` no longer tell.
@@ -65,6 +66,7 @@ class Source:
     mtu: int = 0
     written: Mapping[str, str] = field(default_factory=dict, repr=False)
     hidden: Mapping[str, str] = field(default_factory=dict, repr=False)
+    unshown: Mapping[str, str] = field(default_factory=dict, repr=False)
     notes: tuple[str, ...] = field(default=(), repr=False)
     faults: tuple[Fault, ...] = field(default=(), repr=False)
     dotenv: frozenset[str] | None = None

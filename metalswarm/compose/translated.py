@@ -36,6 +36,7 @@ class Local:
     files: Mapping[str, LocalFile] = field(default_factory=dict)
     is_directory: bool = False
     error: str = ""
+    is_missing: bool = False
 
 
 @dataclass

@@ -66,8 +66,11 @@ def _local(service: Service, mount: Mapping[str, Any], local: Local) -> None:
         allowed = f"a named volume (`{volume}:{target}`, and `{volume}:` in the top-level `volumes`), "
         allowed += "or an absolute path on the hosts"
         if local.is_directory and local.files and not read_only:
-            allowed += ", or `:ro` if it holds configuration files"
-        service.refuse("volumes", f"is not on the hosts, and cannot become a config ({why})", allowed, mount["source"])
+            allowed = f"`:ro` if it holds configuration files, {allowed}"
+        what = f"is not on the hosts, and cannot become a config ({why})"
+        if local.is_missing and not read_only:
+            what = "is neither on the hosts nor a file on this machine, and a relative directory cannot hold data"
+        service.refuse("volumes", what, allowed, mount["source"])
         return
     configs = service.stack.section("configs")
     for below, file in local.files.items():

@@ -173,9 +173,13 @@ def _ports(service: Service, key: str, ports: Sequence[Mapping[str, Any]]) -> No
         published = str(port.get("published") or "0")
         entry = {name: port[name] for name in ("mode", "target", "protocol") if name in port}
         if address.is_loopback:
+            others = service.stack.read["services"]
+            outside = sorted(name for name in others if others[name].get("network_mode") == _HOST)
+            but = f", but {' and '.join(outside)} cannot reach it with `network_mode: host`" if outside else ""
             service.note(
                 f"port {port['target']} of {service.name} is not published, because Swarm cannot limit it to "
-                f"{address}. Other services reach it as {service.name}:{port['target']}"
+                f"{address}. Other services reach it as {service.name}:{port['target']}{but}. "
+                "To publish it on all addresses of the hosts, remove the address from the port"
             )
         elif not address.is_unspecified:
             what = "is one address, but Swarm publishes a port on all addresses of each host"

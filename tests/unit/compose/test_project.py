@@ -234,3 +234,15 @@ def test_a_directory_of_the_shell_in_a_value_is_named(tmp_path: Path) -> None:
 def test_a_variable_of_an_inactive_profile_needs_no_value(tmp_path: Path) -> None:
     found = prepare(tmp_path, db("") + "  mail: {image: a, user: $A, profiles: [mail]}", compose=True)
     assert ([*services(found)], found.notes) == (["db"], ())
+
+
+@pytest.mark.parametrize("own", ["{B: 'v$APP'}", "['B=v$APP']"])
+@pytest.mark.parametrize(("written", "path"), [("../.env", "../.env"), ("[{path: '${PWD}/a.env'}]", "a.env")])
+def test_values_of_an_env_file_are_not_shown(tmp_path: Path, written: str, path: str, own: str) -> None:
+    text = db(f"env_file: {written}, environment: {own}") + "  web: {image: a, environment: {A: other}}"
+    files = {"compose.yaml": text, path: "A='private${{1'\ndb.word=private-2\nC=true"}
+    found = prepare(tmp_path, files, compose=True, environment={"APP": "shop"})
+    shown = shown_document(found.sources[0], found.normal["shop"])["services"]["db"]
+    assert shown["environment"] == {"A": "${A}", "db.word": "${db.word}", "B": "vshop", "C": "true"}
+    assert services(found)["db"]["environment"]["db.word"] == "private-2"
+    assert "private" not in json.dumps([found.plan(SEED), found.notes])

@@ -33,6 +33,12 @@ def test_a_loopback_port_is_not_published(tmp_path: Path) -> None:
     found = prepare(tmp_path, LOOPBACK, compose=True)
     assert "ports" not in services(found)["db"]
     assert found.notes[0].startswith("shop: port 5432 of db is not published")
+    assert "as db:5432. To publish it on all addresses of the hosts, remove the address" in found.notes[0]
+
+
+def test_a_service_in_the_host_network_cannot_reach_a_loopback_port(tmp_path: Path) -> None:
+    found = prepare(tmp_path, LOOPBACK + "  proxy: {image: a, network_mode: host}", compose=True)
+    assert "as db:5432, but proxy cannot reach it with `network_mode: host`" in found.notes[0]
 
 
 def test_tmpfs_and_shm_size_are_mounts_and_the_container_name_is_an_alias(tmp_path: Path) -> None:
@@ -192,7 +198,8 @@ secrets: {key: {file: gone.txt}}
         )
     )
     assert "a named volume (`db-data:/var/lib/postgresql/data`, and `db-data:` in the top-level `volumes`)" in found[0]
-    assert "`:ro` if it holds configuration files" in found[1]
+    assert "a relative directory cannot hold data; allowed: a named volume" in found[0]
+    assert "allowed: `:ro` if it holds configuration files" in found[1]
 
 
 @pytest.mark.parametrize("compose", [True, False])
