@@ -131,4 +131,9 @@ class NetworkSpec:
 def _describe_link(link: NetworkSpec | LinkSpec) -> str:
     count = link.nics.count.exactly if link.nics else 1
     parts = [f"{link.bond} bond of {count} cards" if link.bond else "one card", f"MTU {link.mtu}"]
-    return ", ".join([*parts, *(f"VLAN {vlan.id} as {vlan.name}" for vlan in link.vlans)])
+    if isinstance(link, LinkSpec) and link.gateway:
+        parts.append(f"default route via {link.gateway}")
+    for vlan in link.vlans:
+        route = f" with the default route via {vlan.gateway}" if vlan.gateway else ""
+        parts.append(f"VLAN {vlan.id} as {vlan.name}{route}")
+    return ", ".join(parts)

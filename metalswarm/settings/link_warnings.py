@@ -37,6 +37,11 @@ def network_warnings(intent: Intent, fleet: Fleet) -> list[str]:
         for part in parts:
             for what, allowed in (*_of_addresses(part, hosts), *_of_bridges(part, hosts[0], fleet)):
                 found.add((*part.path, "subnet"), what, allowed, value=part.model.subnet)
+            for host, address in part.model.addresses.items():
+                # Pools may share one `network`, with the addresses of all their hosts.
+                if host not in pool.hosts and not _has_address(fleet.hosts.get(host), address):
+                    what = f"has no effect, because {host} is not in pool {name}"
+                    found.add((*part.path, "addresses", host), what, "a host of this pool", value=address)
         cluster = intent.clusters.get(pool.cluster or "")
         if cluster and (interface := cluster.swarm.interface):
             where: Path = ("clusters", pool.cluster or "", "swarm", "interface")
@@ -45,6 +50,11 @@ def network_warnings(intent: Intent, fleet: Fleet) -> list[str]:
                 for what, allowed in _of_interface(interface, name, pool.network or HostNetworkModel(), parts):
                     found.add(where, what, allowed, value=interface)
     return found.lines
+
+
+def _has_address(host: HostSpec | None, address: str) -> bool:
+    further = host.network.further if host and host.network else ()
+    return any(each.address.partition("/")[0] == address for each in further)
 
 
 def _of_addresses(part: Part, hosts: Sequence[HostSpec]) -> Iterator[tuple[str, str]]:

@@ -188,3 +188,23 @@ def test_a_probable_mistake_is_valid_with_a_warning(tmp_path, network, edit, sai
 )
 def test_a_corrected_network_has_no_warning(tmp_path, network, edit):
     assert not warnings(tmp_path, network, edit)
+
+
+def test_an_address_for_a_host_of_another_pool_has_a_warning_unless_that_pool_assigns_it(tmp_path):
+    other = document()["pools"]["engines"]["hosts"][0]
+    network = {"vlans": {"a": VLAN | {"addresses": {other: "10.77.20.99"}}}}
+    (warning,) = warnings(tmp_path, network, {})
+    assert f"addresses.{other} = 10.77.20.99: has no effect, because {other} is not in pool core" in warning
+    assert not warnings(tmp_path, network, {"pools": {"engines": {"system": "debian-13", "network": network}}})
+
+
+@pytest.mark.parametrize(
+    ("network", "said"),
+    [
+        ({"vlans": {"a": PUBLIC}}, ", VLAN 100 as a with the default route via 203.0.113.62"),
+        ({"links": {"a": BACK | {"gateway": "10.5.0.9"}}}, "; a: one card, MTU 1500, default route via 10.5.0.9"),
+        ({"vlans": {"a": VLAN}, "links": {"b": BACK}}, ", VLAN 20 as a; b: one card, MTU 1500"),
+    ],
+)
+def test_the_description_of_a_network_names_a_default_route_that_moves(tmp_path, network, said):
+    assert str(fleet(tmp_path, network=network).hosts["n1"].network) == f"one card, MTU 1500{said}"
