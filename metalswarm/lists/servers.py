@@ -135,8 +135,9 @@ def take_servers(found: ServerList, file: str, named: Named | None = None) -> Ta
     used |= {title for row in found.rows for title in role_titles(row)}
     devices = [server.name for server in merged if server.fitness is Fitness.DEVICE]
     result = "so never chosen as a manager" if len(devices) < len(merged) else "but the list has no other servers"
+    advice = "remove from the inventory and the stack file any that is not a server"
     for name in devices:
-        notes.add(f"named or described like a switch, PDU or access point, {result}", name)
+        notes.add(f"named or described like a switch, PDU or access point, {result}; {advice}", name)
     unused = dict.fromkeys(title for row in found.rows for title in row.values if title not in used)
     return Taken(found.kind, tuple(merged), titles, tuple(unused), (*found.notes, *notes.lines()))
 
@@ -162,7 +163,7 @@ def _servers_only(found: ServerList, titles: Mapping[Field, Sequence[str]], note
         elif address := _first(row, "winrm.address"):
             notes.leave_out("it is a Windows host with WinRM", name or address)
         elif role := other_device(row) if role_titles(row) or not name else devices.get(name, ""):
-            notes.leave_out(f"{role} is no role or group of servers", name or row.place)
+            notes.leave_out(f"{role} is not a server role or group", name or row.place)
         else:
             status = _first(row, "status", "status.value")
             options = " ".join(_first(row, f"ansible_ssh_{part}args") for part in ("", "common_", "extra_"))

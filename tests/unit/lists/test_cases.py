@@ -182,7 +182,7 @@ THREE = "a,10.1.0.1,%s\nb,10.1.0.2,%s\nc,10.1.0.3,%s\n"
 def test_only_servers_become_managers_and_other_devices_are_named(file, managers, left_out):
     lines = init(file, "--cluster", "c").splitlines()
     assert f"c: managers {managers}" in lines
-    assert [line.rpartition(": ")[2] for line in lines if "no role or group of servers" in line] == left_out
+    assert [line.rpartition(": ")[2] for line in lines if "is not a server role or group" in line] == left_out
     assert not hosts().keys() & left_out
 
 
@@ -250,8 +250,15 @@ def test_hosts_of_k0sctl_without_ssh_are_left_out_and_a_bastion_is_named():
         assert note in said
 
 
+REMOVE = "remove from the inventory and the stack file any that is not a server"
+
+
 def test_a_list_with_only_names_of_devices_says_so():
-    assert "but the list has no other servers: sw1, sw2" in init("[all]\nsw1\nsw2\n")
+    assert f"but the list has no other servers; {REMOVE}: sw1, sw2" in init("[all]\nsw1\nsw2\n")
+
+
+def test_a_suspected_device_is_named_with_advice():
+    assert f"never chosen as a manager; {REMOVE}: sw1" in init("[all]\nsw1\nweb1\n")
 
 
 def test_hosts_of_k0sctl_may_use_both_ssh_clients():
