@@ -17,6 +17,7 @@ from metalswarm.runtime.program.exiting import exit_cleanly
 __all__ = ["hosts_registered", "refuse_emptied_program"]
 
 hosts_registered = Event()
+"""Set when the program builds its plan, which every program with hosts does."""
 
 
 def refuse_emptied_program() -> None:

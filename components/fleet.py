@@ -11,7 +11,6 @@ import pulumi
 from metalswarm.compat.docker_objects import keep_released_objects
 from metalswarm.components.consul_cluster import ConsulCluster
 from metalswarm.components.docker_host import DockerHost
-from metalswarm.components.emptied import hosts_registered
 from metalswarm.components.hooks import register_hooks
 from metalswarm.components.inputs import Secrets, fleet_plan_inputs, read_secrets
 from metalswarm.components.ready_host import ReadyHost
@@ -91,7 +90,6 @@ async def build_fleet(
     encrypted = encrypt_inputs(secrecy.traced(plain_values(fleet)) if secrecy else secrecy)
     inherited = pulumi.ResourceOptions.merge(take_turns(fleet), encrypted)
     built = BuiltFleet(fleet, FleetPlan(fleet.owner.rpartition("/")[2], fleet_plan_inputs(fleet, secrets)))
-    hosts_registered.set()
     keep_released_objects(built.plan)
     # Resources wait for their component, so a refused plan registers nothing.
     after = pulumi.ResourceOptions(depends_on=[built.plan])

@@ -12,6 +12,7 @@ import pulumi
 
 from metalswarm.cluster.fleet_plan import FleetPlan
 from metalswarm.cluster.quorum import abandons_data
+from metalswarm.components.emptied import hosts_registered
 from metalswarm.compose.names import secret_name
 from metalswarm.compose.normal_form import has_docker, normalise_here
 from metalswarm.compose.prepare import prepare_stacks
@@ -140,6 +141,7 @@ def fleet_plan_inputs(fleet: Fleet, secrets: Mapping[str, Secrets] | None = None
 
     :param secrets: result of :func:`read_secrets`.
     """
+    hosts_registered.set()
     stacks = {name: found.stacks for name, found in (secrets or {}).items() if isinstance(found, StackSecrets)}
     return {"owner": fleet.owner, **encode(FleetPlan.of(fleet, stacks=stacks))}
 

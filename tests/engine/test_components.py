@@ -109,6 +109,7 @@ def test_scale_prints_the_edit_and_an_emptied_program_gets_one_error(shop) -> No
     shop.config({"metalswarm:fleet": COMMON})  # a map, as in the file of a user
     assert "remove n2 from `workers` of SwarmCluster blue and `clients` of its ConsulCluster" in scale("1").stdout
     assert "next: in the program, create a DockerHost like n1" in scale("3").stderr
+    shop.preview().expect()
     before = shop.resources().keys()
     shop.write("import metalswarm\n")
     for refused in (shop.preview(), shop.up("--continue-on-error")):

@@ -22,6 +22,7 @@ from tests.engine.project import CHECKOUT
 from tests.unit.docs.test_readme import README
 
 pytestmark = pytest.mark.engine
+COVERS = ("metalswarm/cli/init.py", "metalswarm/project")
 
 SETUP = "metalswarm init --setup"
 
@@ -130,6 +131,7 @@ def test_bmcs_are_detected_and_confirmed_with_the_users_own_backend(user: User, 
     assert not list(user.home.glob("*metalswarm*"))
 
 
+@pytest.mark.full
 def test_the_logins_of_a_list_are_not_asked_for(user: User) -> None:
     with closing(Responder(USER, PASSWORD)) as ipmi:
         row = f"n1,127.0.9.1,127.0.0.1:{ipmi.port},{USER},{PASSWORD}"
