@@ -99,7 +99,10 @@ def _replaced(draft: Draft, found: FleetStatus, dead: HostStatus) -> Finding:
         return Finding(f"{what}. No Swarm manager reports which volumes it has, so it stays")
     data = [one.name for one in found.volumes if name in one.hosts and one.state is not VolumeState.NOT_BOUND]
     if data and not answers:
-        return Finding(f"{what}. It has the only current copy of {names_in_short(data)}, so it stays")
+        return Finding(
+            f"{what}. It has the only current copy of {names_in_short(data)}, so it stays. If it cannot be repaired, "
+            "set `hold: dead` and `evict: true` for it, and run `pulumi up`, which shows the choices for its data"
+        )
     hold = ("hosts", name)
     if spec.purpose is Purpose.FREE:
         draft.more[*hold, "hold"] = _SILENT

@@ -13,7 +13,7 @@ from metalswarm.volumes.census import measure_copies
 from metalswarm.volumes.census_spec import DATA, Census, Copy, Kind, Marker
 from metalswarm.volumes.copies import Volume
 from metalswarm.volumes.doubts import describe_copy, is_abandoned
-from metalswarm.volumes.hosts import RunNotes
+from metalswarm.volumes.hosts import RunNotes, idle_services
 from metalswarm.volumes.locate import Found, older_copies
 from metalswarm.volumes.move import await_running, finish_moves
 from metalswarm.volumes.record import Record
@@ -110,6 +110,9 @@ def restart(
     how = f"continues with the older copy on {describe_copy(older, usage)}" if older else "starts empty"
     kept = "".join(f"\n  an older copy stays on {describe_copy(one, usage)}" for one in others)
     _warn(record, f"{host}: {group.describe([name])} {how} (limits.abandon){kept}")
+    # The deployment comes later. Until then, a service that waits for a restore would accept writes.
+    for service in sorted(idle_services(ctx, record.cluster) & {one.name for one in group.consumers}):
+        record.stop(service)
     if census.usable(name, host):
         volume.set_aside(DATA, Kind.KEPT)
     if older:

@@ -15,7 +15,7 @@ from metalswarm.swarm.spec import merged_labels
 from metalswarm.volumes.observe import Seen
 from metalswarm.volumes.spec import Host
 
-__all__ = ["RunNotes", "is_busy", "list_hosts", "wanted_services"]
+__all__ = ["RunNotes", "idle_services", "is_busy", "list_hosts", "wanted_services"]
 
 
 @dataclass
@@ -28,6 +28,7 @@ class RunNotes:
     :ivar remote: volumes with another driver or mount options, by cluster.
     :ivar wanted: services of the Compose files, by cluster.
     :ivar custom: volumes to which those files give another driver or mount options, by cluster.
+    :ivar idle: services to which those files give no replicas, by cluster.
     :ivar deployed: services that the state has, by cluster.
     :ivar cleared: hosts that have left their swarm without data that an installation would destroy.
     :ivar silent: clusters whose managers did not answer before an installation.
@@ -40,6 +41,7 @@ class RunNotes:
     remote: dict[str, set[str]] = field(default_factory=dict)
     wanted: dict[str, list[Consumer]] = field(default_factory=dict)
     custom: dict[str, set[str]] = field(default_factory=dict)
+    idle: dict[str, set[str]] = field(default_factory=dict)
     deployed: dict[str, Collection[str]] = field(default_factory=dict)
     cleared: set[str] = field(default_factory=set)
     silent: set[str] = field(default_factory=set)
@@ -55,8 +57,20 @@ def wanted_services(ctx: Context, cluster: str, root: Path) -> list[Consumer]:
     if cluster not in notes.wanted:
         stacks = read_stacks(ctx, cluster, root).normal if ctx.fleet.clusters[cluster].has_stacks else {}
         notes.custom[cluster] = {name for each in stacks.items() for name in custom_volumes(*each)}
+        notes.idle[cluster] = {
+            f"{stack}_{name}"
+            for stack, normal in stacks.items()
+            for name, service in (normal.get("services") or {}).items()
+            if int((service.get("deploy") or {}).get("replicas", 1)) == 0
+        }
         notes.wanted[cluster] = [one for each in stacks.items() for one in consumers_in(*each)]
     return notes.wanted[cluster]
+
+
+def idle_services(ctx: Context, cluster: str) -> set[str]:
+    """Return the services that have `replicas: 0` in the Compose files."""
+    wanted_services(ctx, cluster, ctx.folder)
+    return ctx.shared(RunNotes).idle[cluster]
 
 
 def is_busy(ctx: Context, host: str) -> bool:

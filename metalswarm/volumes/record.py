@@ -6,6 +6,7 @@ import json
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import TypeVar
 
+from metalswarm.actions import Action, Verb
 from metalswarm.compose.volumes import HERE, VOLUME_LABEL, bound_volumes, with_volumes
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent, EngineUnready
@@ -92,6 +93,17 @@ class Record:
         def call(api: DockerApi) -> bool | Pending:
             entry = api.service(service)
             return entry is None or replace_tasks(api, entry) or Pending(f"{service} is being updated")
+
+        self.ask(call)
+
+    def stop(self, service: str) -> None:
+        """Scale a service to no replicas."""
+
+        def call(api: DockerApi) -> None:
+            if (entry := api.service(service)) and service_of(entry).replicas:
+                spec = {**entry["Spec"], "Mode": {"Replicated": {"Replicas": 0}}}
+                api.service_update(entry["ID"], int(entry["Version"]["Index"]), spec)
+                self.ctx.run.record(Action(Verb.UPDATE_SERVICE, self.cluster, service))
 
         self.ask(call)
 

@@ -181,7 +181,8 @@ def test_a_cluster_comes_back_from_the_backups_of_itself_and_of_its_volume(
     assert "starts empty (limits.abandon)" in stack.up("--refresh", unforeseen=HAS_SERVICE).expect().output
     del stack.fleet["limits"]
     (volume,) = db.volumes()
-    home, folder = volume["host"], DATA.removesuffix("/_data")
+    (home,), folder = volume["hosts"], DATA.removesuffix("/_data")
+    assert stack.ssh(home, f"ls {DATA}") == ""
     stack.ssh(home, f"docker volume create {VOLUME} && cd {folder} && mkdir -p _data")
     stack.ssh(home, f"cd {folder} && mv _data kept-$(date +%s) && mkdir _data")
     stack.ssh(home, f"echo {saved} >{DATA}/rows")

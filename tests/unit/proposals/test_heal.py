@@ -143,7 +143,10 @@ def test_a_dead_host_with_data_is_not_replaced(tmp_path: Path) -> None:
     draft = draft_of(tmp_path)
     volumes = (VolumeStatus("shop_data", "blue", ("n4",), stale=("n5",)),)
     (finding,) = heal(draft, status(draft, "n4", volumes=volumes))
-    assert finding.what.endswith("It has the only current copy of shop_data, so it stays")
+    assert finding.what.endswith(
+        "It has the only current copy of shop_data, so it stays. If it cannot be repaired, set `hold: dead` and "
+        "`evict: true` for it, and run `pulumi up`, which shows the choices for its data"
+    )
     assert not draft.changes
     assert heal(draft, status(draft, "n5", volumes=volumes))[0].edits
 
