@@ -70,6 +70,11 @@ class ClusterVolumes:
             groups = self._groups(now.seen) if now.seen.bindings else ()
             self._refuse_redefined(now)
             stuck = [doubt for group in groups for doubt in stranded(self._record, now, group)]
+            # Without a binding, the tasks of a service are the only trace of a copy on a silent host.
+            for name in sorted(now.doubts.keys() - now.seen.bindings.keys()):
+                is_silent = now.census.silent.keys() & {*now.doubts[name].hosts}
+                if is_silent and not any(name in one.volumes for one in self._wanted()):
+                    stuck.append(now.doubts[name])
             # Hosts that are not suspected are asked when they leave.
             suspected = {host for each in self._homes().values() for host in each if self._loses(host)}
             refuse(self._ctx, [*stuck, *self._left_behind(now, suspected & {*members}, deploys=True)])

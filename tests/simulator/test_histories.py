@@ -129,6 +129,10 @@ HISTORIES = {
         "remove @a; up fill=3:others; repair; status; follow",
         "status: run `pulumi up`, which takes care of the volumes on n2",
     ),
+    "a stack that was never bound is removed together with its lost host": (
+        "release 0.2; lose @a; remove-stack a; up; up; follow 2",
+        "removing service shop_db",
+    ),
     "a label is repaired in a swarm from before its change": (
         "label @a; up; avoid a; up; restore; up refresh",
         "status: good",
