@@ -107,7 +107,7 @@ def check_serves(db: Database) -> None:
     wait_for("the database writes", lambda: len(db.rows()) > count)
 
 
-@pytest.mark.job("backup")
+@pytest.mark.job("state")
 def test_a_lost_state_changes_no_host(stack: LabStack, db: Database) -> None:
     before = db.task(), stack.swarm_nodes(), [stack.ssh(name, BOOT_ID) for name in MANAGERS + WORKERS]
     discard_state(stack)
