@@ -50,8 +50,8 @@ def user_keys() -> list[Key]:
     if not keys:
         raise InputError(
             [f"found no SSH key in ssh-agent, and none without a passphrase in ~/.ssh ({', '.join(_FILES)})"],
-            next_step="load your key with `ssh-add`; or create one with `ssh-keygen -t ed25519 -N '' -f "
-            "~/.ssh/metalswarm`, and copy it to the hosts with ssh-copy-id",
+            next_step="load your key with `ssh-add`; or create ~/.ssh/metalswarm on this machine with ssh-keygen, "
+            "without a passphrase, and copy it to the hosts with ssh-copy-id",
         )
     return keys
 
