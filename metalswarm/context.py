@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING, Protocol, TypeVar
 
 from metalswarm.advice import unreachable_leaver
 from metalswarm.errors import SILENT, HostError, HostFault, MetalError
-from metalswarm.run_state import Departures, RolloutSlots
+from metalswarm.rollout.state.departures import Departures
+from metalswarm.rollout.state.slots import RolloutSlots
 from metalswarm.settings.access import Access
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.spec import Fleet

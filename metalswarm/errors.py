@@ -37,7 +37,10 @@ class MetalError(Exception):
     :ivar tried: attempts, in order.
     :ivar seen: the last observation.
     :ivar next_step: advice for the operator.
+    :ivar untouched: the failed step has left its host as it was, so the rollout returns the host to service.
     """
+
+    untouched = False
 
     def __init__(
         self,

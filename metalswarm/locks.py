@@ -1,15 +1,15 @@
-"""Locks for changes of a cluster, and constants of the rollout that several packages need."""
+"""Locks for changes of a cluster."""
 
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 from metalswarm.context import Context
 from metalswarm.wait import Deadline, Limit, Pending, wait_until
 
-__all__ = ["DRAINED_NOTE", "Disrupt", "at_once", "cluster_lock", "timeout"]
+__all__ = ["cluster_lock", "timeout"]
 
 
 _guard = threading.Lock()
@@ -55,16 +55,3 @@ def timeout(ctx: Context, cluster: str) -> float:
     hooks = max((ctx.fleet.hosts[name].hook_seconds for name in spec.managers), default=0.0) if spec else 0.0
     whole = chain + managers * limits.swarm
     return whole + Limit(hooks, "deadline of the hooks") if hooks else whole
-
-
-# Called with the reason. Inside the block the host is out of service and may be disrupted.
-Disrupt = Callable[[str], AbstractContextManager[None]]
-
-# Exists on a host that was drained for a change and is not active again yet.
-DRAINED_NOTE = "/var/lib/metalswarm/drained.json"
-
-
-@contextmanager
-def at_once(why: str) -> Iterator[None]:
-    """Disrupt a host that runs no services, without a rollout slot."""
-    yield

@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, Any
 
 from metalswarm.cluster.fleet_plan import is_dropped, last_resource, was_in_service
 from metalswarm.errors import Cancelled, MetalError
+from metalswarm.rollout.state.trials import Layer
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.spec import Moment, Purpose
-from metalswarm.trials import Layer
 
 if TYPE_CHECKING:
     from metalswarm.context import Context

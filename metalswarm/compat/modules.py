@@ -35,6 +35,7 @@ MOVED = {
     "components.sdk": "runtime.program.sdk",
     "components.settle": "runtime.program.settle",
     "components.turns": "runtime.program.turns",
+    "host.network": "features.network.trial",
     "providers.acts": "runtime.provider.acts",
     "providers.cli_process": "runtime.command.cli_process",
     "providers.destroying": "runtime.provider.destroying",
@@ -56,6 +57,7 @@ MOVED = {
     "providers.stack_state": "runtime.provider.stack_state",
     "providers.stall": "runtime.provider.stall",
     "providers.unsaved": "runtime.provider.unsaved",
+    "run_state": "rollout.state.slots",
     "swarm.objects": "deployment.objects",
     "swarm.stacks": "deployment.deploy",
     "swarm.stacks_command": "deployment.command",
@@ -63,6 +65,7 @@ MOVED = {
     "swarm.stacks_images": "deployment.images",
     "swarm.stacks_plan": "deployment.plan",
     "swarm.stacks_values": "deployment.values",
+    "trials": "rollout.state.trials",
 }
 """Present place of each module in `metalswarm`. After a colon: the object whose methods its functions have become."""
 

@@ -14,7 +14,7 @@ from metalswarm.consul.stopped import start_stopped_on
 from metalswarm.context import Context
 from metalswarm.errors import HostError
 from metalswarm.locks import timeout
-from metalswarm.run_state import FailedHosts
+from metalswarm.rollout.state.slots import FailedHosts
 from metalswarm.wait import LOOK_SECONDS, Pending, wait_until
 
 __all__ = ["FormedResult", "wait_formed"]

@@ -44,8 +44,9 @@ from metalswarm.errors import ClusterError, PlanRefused
 from metalswarm.host.data import DataFolder, record_data, refuse_lost_data
 from metalswarm.host.failure import refuse_damaged
 from metalswarm.host.service import ensure_active
-from metalswarm.locks import Disrupt, at_once, cluster_lock
+from metalswarm.locks import cluster_lock
 from metalswarm.pki.secrets import ClusterSecrets
+from metalswarm.rollout.state.disrupt import Disrupt, at_once
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Deadline, Pending, wait_until
 

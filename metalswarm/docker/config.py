@@ -23,9 +23,9 @@ from metalswarm.docker.packet_filter import find_lost_rules, find_no_forwarding
 from metalswarm.docker.spec import TLS_PORT, EngineSpec, EngineStatus
 from metalswarm.errors import ClusterError, HostError, HostFault, PlanRefused
 from metalswarm.host.service import ensure_active, ensure_units, observe_unit, remove_unit, stop
-from metalswarm.locks import DRAINED_NOTE
 from metalswarm.pki.authority import Authority, admits_hosts
 from metalswarm.pki.certificates import client_certificate, specimen_of_host
+from metalswarm.rollout.state.disrupt import DRAINED_NOTE
 from metalswarm.settings.access import Access, every_address
 from metalswarm.settings.daemon import swarm_conflicts
 from metalswarm.ssh.session import Ssh

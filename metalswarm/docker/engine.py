@@ -44,10 +44,10 @@ from metalswarm.host.service import (
     start,
     stop,
 )
-from metalswarm.locks import Disrupt, at_once
 from metalswarm.machine.observe import is_off
 from metalswarm.pki.authority import BOTH, Authority, trusted, trusted_for_users
 from metalswarm.pki.certificates import CertificateResult, ensure_host_certificate, remove_host_certificate
+from metalswarm.rollout.state.disrupt import Disrupt, at_once
 from metalswarm.settings.access import with_port
 from metalswarm.ssh.session import File, Ssh
 from metalswarm.wait import Deadline, Pending, wait_until

@@ -6,8 +6,8 @@ import hashlib
 import json
 from collections.abc import Collection, Mapping
 
+from metalswarm.rollout.state.trials import Edit, Layer
 from metalswarm.settings.spec import Fleet, HookSpec, Moment
-from metalswarm.trials import Edit, Layer
 
 __all__ = ["choose_command", "drained_hooks", "edits_of", "fingerprint"]
 

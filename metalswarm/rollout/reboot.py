@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from metalswarm.actions import Action, Verb
 from metalswarm.context import Context
 from metalswarm.host.reboot import RebootMove, RebootNote, decide_reboot, read_boot_id, read_note, reboot, write_note
-from metalswarm.locks import Disrupt
 from metalswarm.machine.console_log import showing_console
 from metalswarm.rollout.hooks import due_hooks, resume_hooks, run_drained
+from metalswarm.rollout.state.disrupt import Disrupt
 from metalswarm.settings.access import Access
 from metalswarm.settings.spec import Moment
 

@@ -11,14 +11,15 @@ from metalswarm.advice import restart_docker
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
 from metalswarm.errors import Cancelled, ClusterError, MetalError
-from metalswarm.locks import DRAINED_NOTE, Disrupt
 from metalswarm.rollout.check import Unhealthy, await_container, await_restarts, await_tasks, may_collect_logs
 from metalswarm.rollout.handover import hand_over
 from metalswarm.rollout.health import NodeHealth
 from metalswarm.rollout.note import DrainNote, read_drain, write_drain
 from metalswarm.rollout.plan import edits_of
 from metalswarm.rollout.slots import await_slot, read_neighbours
-from metalswarm.run_state import Neighbours, slot_of
+from metalswarm.rollout.state.disrupt import DRAINED_NOTE, Disrupt
+from metalswarm.rollout.state.slots import Neighbours, slot_of
+from metalswarm.rollout.state.trials import Layer
 from metalswarm.settings.access import Access
 from metalswarm.settings.spec import OnStuck
 from metalswarm.swarm.autolock import remember_key
@@ -36,7 +37,6 @@ from metalswarm.swarm.plan import LocalState
 from metalswarm.swarm.returning import is_global
 from metalswarm.swarm.state import View
 from metalswarm.swarm.steady import read_steady
-from metalswarm.trials import Layer
 from metalswarm.volumes.guard import before_drain
 from metalswarm.wait import Pending, wait_until
 

@@ -10,11 +10,11 @@ from metalswarm.docker.api import DockerApi
 from metalswarm.docker.probe import start_container
 from metalswarm.errors import HostError
 from metalswarm.rollout.note import read_drain
-from metalswarm.run_state import Neighbours, Slot, WaveStopped
+from metalswarm.rollout.state.slots import Neighbours, Slot, WaveStopped
+from metalswarm.rollout.state.trials import Layer
 from metalswarm.swarm.plan import Role
 from metalswarm.swarm.state import Node, View
 from metalswarm.swarm.steady import read_replicas
-from metalswarm.trials import Layer
 from metalswarm.wait import LOOK_SECONDS, Pending, wait_until
 
 __all__ = ["await_slot", "away_hosts", "read_neighbours"]

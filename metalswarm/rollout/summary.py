@@ -23,8 +23,8 @@ from metalswarm.rollout.disks import (
     untouched_leavers,
 )
 from metalswarm.rollout.services import describe_additions, describe_losses, with_registered
+from metalswarm.rollout.state.slots import plan_waves, slot_of
 from metalswarm.rollout.unfinished import Built, describe_due, describe_redeployments, describe_repairs
-from metalswarm.run_state import plan_waves, slot_of
 from metalswarm.settings.spec import EngineRule, Fleet, HostSpec, OnLeave
 from metalswarm.volumes.announce import describe_limits, describe_new_volumes
 from metalswarm.volumes.known import Known

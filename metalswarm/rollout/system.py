@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from metalswarm.context import Context
 from metalswarm.docker.package import renew_runtime
+from metalswarm.features.network.trial import change_network, plan_network
 from metalswarm.host.facts import observe_facts
-from metalswarm.host.network import change_network, plan_network
 from metalswarm.host.spec import ReadySpec
 from metalswarm.host.upgrade import is_upgraded, note_upgraded, upgrade_packages
-from metalswarm.locks import Disrupt
 from metalswarm.rollout.bios import await_bios, plan_bios, request_bios
 from metalswarm.rollout.reboot import reboot_host
+from metalswarm.rollout.state.disrupt import Disrupt
 from metalswarm.settings.access import Access
 from metalswarm.ssh.session import Ssh
 

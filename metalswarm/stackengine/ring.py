@@ -13,7 +13,7 @@ from metalswarm.consul.spec import MemberSpec
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError
 from metalswarm.pki.secrets import fingerprint
-from metalswarm.run_state import FailedHosts
+from metalswarm.rollout.state.slots import FailedHosts
 from metalswarm.ssh.session import Ssh
 from metalswarm.stackengine.api import driver_for
 from metalswarm.stackengine.driver import Driver, ManagerApi, RingNode

@@ -8,7 +8,7 @@ from metalswarm.cluster.quorum import Rule, majority, waives
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError
 from metalswarm.locks import timeout
-from metalswarm.run_state import FailedHosts
+from metalswarm.rollout.state.slots import FailedHosts
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.plan import Role
 from metalswarm.swarm.state import View

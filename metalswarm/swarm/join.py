@@ -16,7 +16,8 @@ from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
 from metalswarm.docker.config import ensure_swarm_port, has_tls, remove_swarm_port
 from metalswarm.docker.data import read_data_folder, refuse_lost_membership
 from metalswarm.errors import ClusterError, PlanRefused
-from metalswarm.locks import Disrupt, at_once, cluster_lock, timeout
+from metalswarm.locks import cluster_lock, timeout
+from metalswarm.rollout.state.disrupt import Disrupt, at_once
 from metalswarm.settings.access import with_port
 from metalswarm.swarm.addresses import observe_move
 from metalswarm.swarm.autolock import unlock

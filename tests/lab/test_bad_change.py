@@ -20,7 +20,12 @@ from tests.lab.two_pools import (
 )
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("metalswarm/rollout", "metalswarm/trials.py", "metalswarm/docker/probe.py", "metalswarm/swarm/services.py")
+COVERS = (
+    "metalswarm/rollout",
+    "metalswarm/rollout/state/trials.py",
+    "metalswarm/docker/probe.py",
+    "metalswarm/swarm/services.py",
+)
 
 AGENT = {**IDLE, "deploy": ON_WORKERS}
 NO_LOG_SERVER = {"log-driver": "syslog", "log-opts": {"syslog-address": "tcp://127.0.0.1:5140"}}

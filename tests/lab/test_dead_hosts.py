@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.root, pytest.mark.lab, pytest.mark.engine]
 
 COVERS = (
     "metalswarm/machine/fencing.py",
-    "metalswarm/run_state.py",
+    "metalswarm/rollout/state/slots.py",
     "metalswarm/swarm",
     "metalswarm/runtime/provider/presence.py",
 )

@@ -16,8 +16,8 @@ import pytest
 from lab.mirror import ensure_packages
 from lab.process import output, put_link
 from metalswarm.errors import HostError, PlanRefused
+from metalswarm.features.network.trial import change_network, plan_network
 from metalswarm.host.facts import observe_facts
-from metalswarm.host.network import change_network, plan_network
 from metalswarm.host.network_plan import choose_cards, network_document
 from metalswarm.settings.boot_model import BootModel
 from metalswarm.settings.layout import NetworkSpec
@@ -30,10 +30,10 @@ from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.full]
 COVERS = (
-    "metalswarm/host/network.py",
+    "metalswarm/features/network/trial.py",
     "metalswarm/host/network_plan.py",
-    "metalswarm/host/network_trial.sh",
-    "metalswarm/host/uplink.py",
+    "metalswarm/features/network/trial.sh",
+    "metalswarm/features/network/uplink.py",
     "metalswarm/settings/links.py",
 )
 

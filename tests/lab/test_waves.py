@@ -16,10 +16,10 @@ from metalswarm.docker.config import observe_engine
 from metalswarm.docker.engine import ensure_engine
 from metalswarm.errors import Cancelled, MetalError
 from metalswarm.host.reboot import read_boot_id
-from metalswarm.locks import DRAINED_NOTE
 from metalswarm.rollout.reboot import ensure_rebooted
 from metalswarm.rollout.rolling import Layer, rolling
-from metalswarm.run_state import WaveStopped
+from metalswarm.rollout.state.disrupt import DRAINED_NOTE
+from metalswarm.rollout.state.slots import WaveStopped
 from metalswarm.swarm.join import ensure_node
 from metalswarm.swarm.state import observe_view
 from metalswarm.wait import Run
@@ -29,7 +29,7 @@ from tests.lab.stack import busybox_image
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.full]
-COVERS = ("metalswarm/rollout", "metalswarm/run_state.py")
+COVERS = ("metalswarm/rollout", "metalswarm/rollout/state/slots.py")
 
 MANAGERS, WORKERS = ["n1", "n2", "n3"], ["n4", "n5"]
 HOSTS = [*MANAGERS, *WORKERS]

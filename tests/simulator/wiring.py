@@ -23,9 +23,9 @@ from metalswarm.docker.spec import EngineStatus
 from metalswarm.errors import SILENT, Cancelled, HostError, HostFault
 from metalswarm.host.marker import Marker, MarkerState, read_marker, write_marker
 from metalswarm.host.spec import ReadyResult, ReadyStatus
-from metalswarm.locks import DRAINED_NOTE
 from metalswarm.machine.fencing import reach_leaver
 from metalswarm.pki.authority import Authority
+from metalswarm.rollout.state.disrupt import DRAINED_NOTE
 from metalswarm.settings.credentials import Credentials
 from metalswarm.swarm.task_errors import TaskErrors
 from metalswarm.volumes.transfer import Transfer

@@ -22,7 +22,8 @@ from metalswarm.consul.spec import MemberSpec
 from metalswarm.context import Context
 from metalswarm.doctor import examine as doctor
 from metalswarm.errors import HostError, HostFault
-from metalswarm.locks import at_once, timeout
+from metalswarm.locks import timeout
+from metalswarm.rollout.state.disrupt import at_once
 from metalswarm.settings.access import BmcAddress, BmcProtocol
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.spec import Artifact, Deadlines, SwarmSpec

@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from metalswarm.errors import Cancelled, ClusterError
-from metalswarm.run_state import Group, RolloutSlots, Slot, WaveStopped
+from metalswarm.rollout.state.slots import Group, RolloutSlots, Slot, WaveStopped
 from metalswarm.wait import Pending, Run, wait_until
 
 WEB = Group("pool web", 2)

@@ -26,7 +26,7 @@ import metalswarm.swarm.maintain
 import metalswarm.volumes.guard
 import metalswarm.volumes.update
 from metalswarm.context import Context
-from metalswarm.locks import at_once
+from metalswarm.rollout.state.disrupt import at_once
 from tests.engine.fakemetal import chassis, cluster
 
 Context.bmcs = property(lambda self: chassis.Bmcs())

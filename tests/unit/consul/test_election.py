@@ -13,7 +13,7 @@ import pytest
 from metalswarm.consul import connect
 from metalswarm.consul.api import ConsulApi, ConsulSilent
 from metalswarm.consul.spec import MemberSpec
-from metalswarm.run_state import RolloutSlots
+from metalswarm.rollout.state.slots import RolloutSlots
 from metalswarm.wait import Deadline
 from tests.unit.consul.test_answers import quick_run
 from tests.unit.small_fleet import document, small_fleet

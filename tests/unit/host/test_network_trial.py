@@ -13,7 +13,7 @@ import pytest
 
 from metalswarm.context import Context
 from metalswarm.errors import HostError
-from metalswarm.host.network import NetworkChange, change_network
+from metalswarm.features.network.trial import NetworkChange, change_network
 from metalswarm.host.network_plan import network_document
 from metalswarm.settings.access import Access
 from metalswarm.settings.credentials import Credentials

@@ -12,9 +12,9 @@ from unittest.mock import MagicMock, create_autospec
 
 import pytest
 
-from metalswarm.locks import at_once
 from metalswarm.machine.lifecycle import find_end
 from metalswarm.rollout.reboot import ensure_rebooted
+from metalswarm.rollout.state.disrupt import at_once
 from metalswarm.runtime.command import cli_process
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.credentials import Credentials

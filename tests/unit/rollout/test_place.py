@@ -11,7 +11,7 @@ import pytest
 from metalswarm.context import Context
 from metalswarm.rollout.rolling import await_host
 from metalswarm.rollout.slots import await_slot, away_hosts
-from metalswarm.run_state import Neighbours, WaveStopped, slot_of
+from metalswarm.rollout.state.slots import Neighbours, WaveStopped, slot_of
 from metalswarm.settings.credentials import Credentials
 from metalswarm.swarm.plan import Role
 from metalswarm.swarm.state import Node, View

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from metalswarm.run_state import Group, RolloutSlots, Slot, WaveStopped, plan_waves
-from metalswarm.trials import Edit, Layer
+from metalswarm.rollout.state.slots import Group, RolloutSlots, Slot, WaveStopped, plan_waves
+from metalswarm.rollout.state.trials import Edit, Layer
 from metalswarm.wait import Pending
 
 EDITS = (Edit(Layer.ENGINE),)

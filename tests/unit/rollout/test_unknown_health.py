@@ -9,8 +9,8 @@ from metalswarm.context import Context
 from metalswarm.docker.api import EngineSilent
 from metalswarm.errors import ClusterError
 from metalswarm.rollout import health, rolling
+from metalswarm.rollout.state.trials import Layer
 from metalswarm.settings.credentials import Credentials
-from metalswarm.trials import Layer
 from metalswarm.wait import Pending, Run
 from tests.unit.rollout.test_summary import three_managers
 from tests.unit.small_fleet import small_fleet

@@ -8,7 +8,17 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from metalswarm.cluster.verdict import Wait
-from metalswarm.run_state import Go, Group, Neighbours, RolloutSlots, Slot, Stop, decide_slot, plan_waves, slot_of
+from metalswarm.rollout.state.slots import (
+    Go,
+    Group,
+    Neighbours,
+    RolloutSlots,
+    Slot,
+    Stop,
+    decide_slot,
+    plan_waves,
+    slot_of,
+)
 from metalswarm.wait import Pending
 from tests.unit.small_fleet import document, small_fleet
 

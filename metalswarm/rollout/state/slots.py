@@ -1,4 +1,4 @@
-"""State that the threads of one run share: rollout slots, failures, and hosts that leave a swarm."""
+"""Rollout slots: which hosts may be out of service at once, and which have failed in this run."""
 
 from __future__ import annotations
 
@@ -10,12 +10,11 @@ from dataclasses import dataclass, field, replace
 
 from metalswarm.cluster.verdict import Wait
 from metalswarm.errors import ClusterError
+from metalswarm.rollout.state.trials import Edit, Layer, Trials
 from metalswarm.settings.spec import Fleet
-from metalswarm.trials import Edit, Layer, Trials
 from metalswarm.wait import Pending
 
 __all__ = [
-    "Departures",
     "FailedHosts",
     "Go",
     "Group",
@@ -422,44 +421,3 @@ class FailedHosts:
                 next_step=self._slots.cure(failed[0]),
             )
         return failed
-
-
-@dataclass
-class Departures:
-    """Hosts that leave a swarm in this run.
-
-    All resources of a stack run as threads of one process, so the list is complete.
-    """
-
-    _lock: threading.Lock = field(default_factory=threading.Lock)
-    _left: set[tuple[str, str]] = field(default_factory=set)
-    _turns: dict[str, threading.Lock] = field(default_factory=dict)
-    _without_services: set[str] = field(default_factory=set)
-
-    @contextmanager
-    def services(self, cluster: str) -> Iterator[bool]:
-        """Let one host end the services of a deleted cluster, while the others wait. Yield False to the others."""
-        with self.lock(f"services of {cluster}"):
-            first = cluster not in self._without_services
-            # Also after a failure: each host would wait for the same dead managers.
-            self._without_services.add(cluster)
-            yield first
-
-    def note_left(self, host: str, cluster: str) -> None:
-        """Record that the host has left the cluster's swarm and that the managers no longer list it."""
-        with self._lock:
-            self._left.add((host, cluster))
-
-    def note_joining(self, host: str, cluster: str) -> None:
-        """Record that the host may be in the cluster's swarm from now on."""
-        with self._lock:
-            self._left.discard((host, cluster))
-
-    def has_left(self, host: str, cluster: str) -> bool:
-        with self._lock:
-            return (host, cluster) in self._left
-
-    def lock(self, host: str) -> threading.Lock:
-        """Return the lock for removing the host from its swarm. Its other resources wait here, then find it removed."""
-        with self._lock:
-            return self._turns.setdefault(host, threading.Lock())

@@ -15,6 +15,7 @@ import yaml
 from metalswarm.actions import Action, Verb
 from metalswarm.context import Context
 from metalswarm.errors import SILENT, HostError, HostFault, PlanRefused
+from metalswarm.features.network.uplink import answering, lost_uplink, refuse_removal
 from metalswarm.host.facts import observe_facts
 from metalswarm.host.firewall import was_ready
 from metalswarm.host.network_plan import (
@@ -29,7 +30,6 @@ from metalswarm.host.network_plan import (
     objection,
     targets,
 )
-from metalswarm.host.uplink import answering, lost_uplink, refuse_removal
 from metalswarm.settings.access import Access
 from metalswarm.settings.layout import BOND, NetworkSpec
 from metalswarm.ssh.session import Ssh
@@ -141,7 +141,7 @@ def change_network(ctx: Context, access: Access, change: NetworkChange) -> None:
     peers = _find_peers(ctx, host)
     ssh = ctx.ssh.connect(access, deadline=ctx.run.deadline(limits.ssh))
     routed, uplink = _routed(ctx, ssh, peers), answering(ssh, change.old)
-    ssh.write(_TRIAL, files(__package__).joinpath("network_trial.sh").read_text(), mode=0o600)
+    ssh.write(_TRIAL, files(__package__).joinpath("trial.sh").read_text(), mode=0o600)
     ctx.run.progress(f"{host}: changing its network; it rolls back after {limits.network:.0f} s unless confirmed")
     ctx.run.record(Action(Verb.CHANGE_NETWORK, host))
     deadline = ctx.run.deadline(limits.network)

@@ -1,0 +1,12 @@
+"""Host features: what the configuration sets on a host. Each is a package here that follows `contract.py`."""
+
+NAMES = (
+    "timezone",
+    "network",
+    "upgrade",
+    "bios",
+    "reboot",
+    "tuning",
+    "images",
+)
+"""The packages of all features, in the order in which a host gets them."""

@@ -1,0 +1,1 @@
+"""The feature `network`: cards, bonds, VLANs, gateways and DNS servers."""

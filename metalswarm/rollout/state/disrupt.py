@@ -1,0 +1,22 @@
+"""What lower layers know of the rollout: the function that they call before they interrupt a host."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager
+
+# Called with the reason. Inside the block the host is out of service and may be disrupted.
+Disrupt = Callable[[str], AbstractContextManager[None]]
+
+# Exists on a host that was drained for a change and is not active again yet.
+DRAINED_NOTE = "/var/lib/metalswarm/drained.json"
+
+
+@contextmanager
+def at_once(why: str) -> Iterator[None]:
+    """Disrupt a host that runs no services, without a rollout slot."""
+    yield
+
+
+class Repair(str):
+    """A reason for a disruption that repairs the host. A manager gets it even if its swarm has no leader."""
