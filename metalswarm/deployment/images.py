@@ -5,20 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 
 from metalswarm.compose.deployment import Deployment
+from metalswarm.docker.image import full_name
 
-__all__ = ["full_name", "needed_registries", "resolve_rule"]
-
-_HUB = "docker.io"
-
-
-def full_name(image: str) -> str:
-    """Return the name of an image with its registry and tag, as Docker completes it."""
-    first, slash, _ = image.partition("/")
-    if not slash:
-        image = f"{_HUB}/library/{image}"
-    elif "." not in first and ":" not in first and first != "localhost":
-        image = f"{_HUB}/{image}"
-    return image if "@" in image or ":" in image.rpartition("/")[2] else f"{image}:latest"
+__all__ = ["needed_registries", "resolve_rule"]
 
 
 def resolve_rule(stack: Deployment, pushed: Iterable[str]) -> str:

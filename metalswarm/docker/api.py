@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import contextlib
 import json
 import ssl
@@ -21,6 +22,7 @@ from metalswarm.host.service import observe_unit
 from metalswarm.settings.spec import DATA_ROOT
 from metalswarm.ssh.session import Ssh
 from metalswarm.ssh.tunnel_client import TunnelClient
+from metalswarm.wait import Deadline
 
 __all__ = ["DockerApi", "EngineRefused", "EngineSilent", "EngineUnready"]
 
@@ -242,6 +244,40 @@ class DockerApi:
         except httpx.HTTPError as error:
             seen = f"{type(error).__name__}: {error}"
             raise EngineSilent(f"the Docker Engine did not send the image {name}", host=self.host, seen=seen) from error
+
+    def pull_image(self, name: str, login: tuple[str, str] | None, *, deadline: Deadline) -> None:
+        """Pull an image.
+
+        :param name: with a tag or a digest. Without one, the engine pulls all tags.
+        :param login: user and password for the registry.
+        :raises EngineRefused: the pull failed or took too long; has the registry's answer.
+        """
+        if self._client is None:
+            raise RuntimeError("DockerApi is used outside its with block")
+        auth = json.dumps({"username": login[0], "password": login[1]} if login else {})
+        headers = {"X-Registry-Auth": base64.urlsafe_b64encode(auth.encode()).decode()}
+        status, late = 504, f"timeout after {deadline}"
+        try:
+            with self._client.stream(
+                "POST", "/images/create", params={"fromImage": name}, headers=headers, timeout=deadline.remaining
+            ) as answer:
+                status, seen = answer.status_code, ""
+                # An error during the download comes after status 200.
+                for line in map(json.loads, filter(None, answer.iter_lines())):
+                    deadline.run.pause(0, host=self.host)
+                    if seen := line.get("errorDetail", line).get("message") or (late if deadline.passed else ""):
+                        break
+        except httpx.ReadTimeout:
+            seen = late
+        except (httpx.HTTPError, ValueError) as error:
+            seen = f"{type(error).__name__}: {error}"
+            raise EngineSilent(f"the Docker Engine did not pull the image {name}", host=self.host, seen=seen) from error
+        if seen:
+            what = f"the Docker Engine could not pull the image {name}"
+            raise EngineRefused(what, status=status, host=self.host, tried="POST /images/create", seen=seen[:500])
+
+    def image_tag(self, image: str, repository: str, tag: str) -> None:
+        self._call("POST", f"/images/{image}/tag", params={"repo": repository, "tag": tag})
 
     def image_remove(self, name: str) -> bool:
         """Remove an image by its name. Return False if the engine does not have it."""

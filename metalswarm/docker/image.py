@@ -7,8 +7,9 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-__all__ = ["configuration_digest", "image_ids"]
+__all__ = ["configuration_digest", "full_name", "image_ids"]
 
+_HUB = "docker.io"
 
 # Older engines add fields of a container to these. Source: Docker image specification v1.3.
 _CONFIG = (
@@ -25,6 +26,16 @@ _CONFIG = (
     "Volumes",
     "WorkingDir",
 )
+
+
+def full_name(image: str) -> str:
+    """Return the name of an image with its registry and tag, as Docker completes it."""
+    first, slash, _ = image.partition("/")
+    if not slash:
+        image = f"{_HUB}/library/{image}"
+    elif "." not in first and ":" not in first and first != "localhost":
+        image = f"{_HUB}/{image}"
+    return image if "@" in image or ":" in image.rpartition("/")[2] else f"{image}:latest"
 
 
 def image_ids(inspected: Mapping[str, Any]) -> frozenset[str]:

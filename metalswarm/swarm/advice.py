@@ -11,17 +11,21 @@ from metalswarm.advice import on_host
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.volumes import VOLUME_LABEL, bound_volumes, with_volumes
 from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
+from metalswarm.docker.image import full_name
 from metalswarm.settings.spec import Availability, ClusterSpec, Fleet, HostSpec
 from metalswarm.settings.validate import natural
 from metalswarm.swarm.listing import read_candidates, service_of
 from metalswarm.swarm.placement import NodeCandidate, Service, Task, fits
 from metalswarm.swarm.spec import NAMESPACE
 
-__all__ = ["SwarmServices", "advise", "missing_hosts", "read_swarm", "settings_of"]
+__all__ = ["SwarmServices", "advise", "missing_hosts", "pull_advice", "read_swarm", "settings_of"]
 
 # An answer of Docker, not of the registry. Sources: Go's packages net, net/http and crypto/tls.
 _NO_REGISTRY = r"dial |lookup |timeout|refused|no route|unreachable|EOF|reset by peer|handshake|certificate|exceeded"
 _NO_LOGIN = r"denied|unauthorized|authentication|login"
+_LIMITED = r"(?i)too ?many ?requests|rate limit|(?:status|code|HTTP):? 429\b"
+_FAULTY = r"(?i)internal server error|bad gateway|unavailable|gateway time|(?:status|code|HTTP):? 5\d\d\b"
+_NO_SPACE = r"no space left"
 # Longest list of hosts in one advice.
 _SHOWN = 5
 
@@ -76,6 +80,33 @@ def advise(seen: SwarmServices, name: str, error: str) -> str:
     return _Case(seen, name, error, entry).next_step()
 
 
+def pull_advice(image: str, answer: str, host: str = "the host") -> str:
+    """Return what to do about a failed pull of an image whose name is correct.
+
+    :param answer: Docker's error.
+    """
+    registry = full_name(image).partition("/")[0]
+    login = f"add a valid login for {registry} to `registries`"
+    if re.search(_NO_SPACE, answer):
+        return f"free disk space in Docker's data directory on {host}"
+    if re.search(_LIMITED, answer):
+        cure = f"wait until the rate limit of the registry {registry} has ended, or {login}"
+    elif re.search(_FAULTY, answer):
+        cure = f"wait until the registry {registry} works again"
+    elif re.search(_NO_REGISTRY, answer):
+        cure = f"check that the registry {registry} is running, and that {host} can reach it"
+    elif re.search(_NO_LOGIN, answer):
+        cure = login
+    else:
+        cure = f"push {image} to the registry {registry} again"
+    # An image from the workstation has no digest.
+    return cure if "@" in image else f"{cure}; or {_push(image)}"
+
+
+def _push(image: str) -> str:
+    return f"run `metalswarm image push {image}`, which sends it from your local Docker to all hosts"
+
+
 @dataclass(frozen=True)
 class _Case:
     """One service with its error. The entry is None for a service that is gone."""
@@ -125,9 +156,14 @@ class _Case:
 
     def _image(self, found: re.Match[str]) -> str:
         image, answer = found[1], found[2] or ""
+        if any(re.search(cause, answer) for cause in (_LIMITED, _FAULTY, _NO_SPACE)):
+            return pull_advice(image, answer)
+        if "@" in image and not answer:  # the registry had the image when Docker resolved its digest
+            return f"run {self._docker(f'pull {image}')}, which shows the answer of the registry"
+        if "@" in image and re.search(_NO_REGISTRY, answer):
+            return pull_advice(image, answer)
         if not answer or re.search(_NO_REGISTRY, answer):
-            sent = f"run `metalswarm image push {image}`, which sends it from your local Docker to all hosts"
-            return f"{sent}; or {self._edit('correct `image`')}"
+            return f"{_push(image)}; or {self._edit('correct `image`')}"
         if re.search(_NO_LOGIN, answer):
             return self._edit("correct `image`") + ", or add the login of its registry to `registries`"
         return self._edit("correct `image`") + f", because the registry does not have {image}"

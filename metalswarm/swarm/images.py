@@ -22,9 +22,18 @@ from metalswarm.swarm.spec import HOST_LABEL
 from metalswarm.swarm.state import View
 from metalswarm.wait import LOOK_SECONDS
 
-__all__ = ["copy_recorded", "find_outdated", "push_images", "remove_images"]
+__all__ = [
+    "AT_ONCE",
+    "connect",
+    "copy_from",
+    "copy_recorded",
+    "find_outdated",
+    "on_engines",
+    "push_images",
+    "remove_images",
+]
 
-_AT_ONCE = 8
+AT_ONCE = 8
 # Attempts to copy an image, each from another host.
 _SOURCES = 3
 
@@ -135,7 +144,7 @@ class _Push:
     def _copied(self, host: str, ssh: Ssh, source: str) -> bool:
         self._tell(host, f"copying {self._images.shown} from {source}")
         try:
-            copy_images(_connect(self._ctx, source), ssh, self._images.ids, seconds=self._ctx.fleet.deadlines.packages)
+            copy_images(connect(self._ctx, source), ssh, self._images.ids, seconds=self._ctx.fleet.deadlines.packages)
         except HostError as error:
             self._tell(host, f"cannot copy from {source}: {error.seen or error.what}")
             return False
@@ -169,7 +178,7 @@ def on_engines(
 
     def one(host: str) -> None:
         try:
-            ssh = _connect(ctx, host)
+            ssh = connect(ctx, host)
             with DockerApi(ssh) as api:
                 act(host, ssh, api)
         except Cancelled:
@@ -178,7 +187,7 @@ def on_engines(
             failures[host] = error
 
     if hosts:
-        with ThreadPoolExecutor(min(_AT_ONCE, len(hosts))) as threads:
+        with ThreadPoolExecutor(min(AT_ONCE, len(hosts))) as threads:
             list(threads.map(one, hosts))
     return failures
 
@@ -197,7 +206,7 @@ def copy_recorded(ctx: Context, ssh: Ssh, api: DockerApi, view: View, recorded: 
         seen = "the swarm has no other ready node"
         for other in random.sample(others, min(_SOURCES, len(others))):
             try:
-                if _fetch(ctx, ssh, api, other, name):
+                if copy_from(ctx, ssh, api, other, name):
                     break
                 seen = f"{other} lacks it too"
             except (HostError, ClusterError) as error:
@@ -206,13 +215,13 @@ def copy_recorded(ctx: Context, ssh: Ssh, api: DockerApi, view: View, recorded: 
             ctx.run.progress(f"{host}: warning: lacks the image {name} ({seen}); run `metalswarm image push` again")
 
 
-def _fetch(ctx: Context, ssh: Ssh, api: DockerApi, other: str, name: str) -> bool:
+def copy_from(ctx: Context, ssh: Ssh, api: DockerApi, other: str, name: str) -> bool:
     """Copy an image from another host, through this machine if necessary. Return False if that host lacks it."""
-    host, seconds, source = ssh.access.host, ctx.fleet.deadlines.packages, _connect(ctx, other)
+    host, seconds, source = ssh.access.host, ctx.fleet.deadlines.packages, connect(ctx, other)
     with DockerApi(source) as holder:
         if not holder.image_ids(name):
             return False
-        ctx.run.progress(f"{host}: copying the image {name} from {other}")
+        ctx.run.progress(f"{host}: copying the image {name.partition('@')[0]} from {other}")
         try:
             copy_images(source, ssh, [name], seconds=seconds)
         except HostError as error:
@@ -230,5 +239,5 @@ def _until_cancelled(ctx: Context, host: str, parts: Iterator[bytes]) -> Iterato
         yield part
 
 
-def _connect(ctx: Context, host: str) -> Ssh:
+def connect(ctx: Context, host: str) -> Ssh:
     return ctx.ssh.connect(ctx.access(host), deadline=ctx.run.deadline(LOOK_SECONDS))

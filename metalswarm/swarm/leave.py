@@ -25,6 +25,7 @@ from metalswarm.swarm.gates import before_demotion
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.nodes import await_down, demote, remove
 from metalswarm.swarm.plan import BirthRecord, LeaveAct, LeaveState, LeaveStep, ListedNode, LocalState, Role, plan_leave
+from metalswarm.swarm.prefetch import images_before_drain
 from metalswarm.swarm.services import end_all
 from metalswarm.swarm.spec import NodeSpec, SwarmRecord
 from metalswarm.swarm.state import Local, Node, View, observe_local, observe_view
@@ -62,6 +63,7 @@ def remove_node(
     :param vacate: moves the host's volumes. Called with the swarm's ID before the first step, if the swarm stays.
     :raises ClusterError: not in time; has the remaining tasks or the missing condition.
     :raises PlanRefused: a service can run on no other node, and the host leaves for good.
+    :raises ImageMissing: another node cannot get the image of a service; the node is not drained.
     """
     if record is None and not destroying_cluster:
         raise ValueError("the record is required unless the whole cluster is destroyed")
@@ -158,6 +160,8 @@ class _Leaver:
         with self._look() as (api, record, local, found):
             if found and until_manager:
                 self.swarm = found[1].swarm
+                if local and local.node and found[1].node(local.node) and not self.destroying_cluster:
+                    self._fetch_images(found[0], local.node)  # before a move of volumes stops a service
                 return False
             planned = self._plan(record, local, found)
             if isinstance(planned, Pending) or not planned:
@@ -276,6 +280,7 @@ class _Leaver:
             elif step.act is LeaveAct.AWAIT_WORKER:
                 self._await_worker(api, deadline=whole.within(limits.swarm))
             elif step.act is LeaveAct.DRAIN:
+                self._fetch_images(manager, node)
                 self.emptying = self.emptying or run.deadline(limits.drain)
                 take_work(self.ctx, self.spec, manager, node, deadline=self.emptying)
             elif step.act is LeaveAct.AWAIT_EMPTY:
@@ -297,6 +302,10 @@ class _Leaver:
                 )
             else:
                 remove(manager, node, deadline=run.deadline(limits.down), host=self.host)
+
+    def _fetch_images(self, manager: DockerApi, node: str) -> None:
+        if self.engine:  # otherwise its tasks have stopped already
+            images_before_drain(self.ctx, self.spec.cluster, manager, node, host=self.host, on_stuck=self.spec.on_stuck)
 
     def _await_worker(self, api: DockerApi | None, *, deadline: Deadline) -> None:
         assert api is not None

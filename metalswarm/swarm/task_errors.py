@@ -14,6 +14,8 @@ __all__ = ["TaskErrors"]
 
 _SECONDS = 8.0
 _LONGEST = 200
+# The answer of a registry may follow a name and a URL, each with a digest.
+_LONGEST_PULL = 500
 
 # Arguments: kind of error, ID of the task, port. Prints one line, or nothing.
 _SCRIPT = """
@@ -88,7 +90,7 @@ class TaskErrors:
         except MetalError:
             self._silent.add(host)
             return ""
-        found = said.replace('\\"', '"')[:_LONGEST]
+        found = said.replace('\\"', '"')[: _LONGEST_PULL if kind == "image" else _LONGEST]
         return f"{found} on {host}" if found and kind == "port" else found
 
 

@@ -8,6 +8,7 @@ from dataclasses import replace
 from metalswarm.compose.volumes import is_pin
 from metalswarm.context import Context
 from metalswarm.errors import PlanRefused
+from metalswarm.swarm.prefetch import images_before_move
 from metalswarm.volumes.binding import restart, start_copy
 from metalswarm.volumes.census import take_census
 from metalswarm.volumes.census_spec import Census, Copy
@@ -90,6 +91,7 @@ def place_group(record: Record, now: Review, group: Group, *, leaving: str = "")
     :param leaving: host that must not keep them.
     :returns: Pending if this update has to finish a host first.
     :raises PlanRefused: they cannot move, and the settings do not give them up.
+    :raises ImageMissing: the new host cannot get the image of a service, which keeps running.
     """
     ctx, seen, census = record.ctx, record.look(), now.census
     sources = _by_host(seen, group)
@@ -114,6 +116,10 @@ def place_group(record: Record, now: Review, group: Group, *, leaving: str = "")
             obstacles.append(obstacle)
             continue
         assert target.node is not None
+        for host, volumes in sources.items():
+            if host != target.name and census.is_running(host) and (node := seen.node_of(host)):
+                running = [seen.entries[name] for name in seen.bound_to(volumes) if host in seen.running_on(name)]
+                images_before_move(ctx, running, node, target.node)
         for volumes in moves.values():
             move(record, census, group, volumes, target.node)
         _give_up_rest(record, census, group, target)

@@ -11,7 +11,8 @@ import pytest
 from metalswarm.compose.deployment import Deployment
 from metalswarm.deployment.command import _RUN, client_settings, framed, versioned_document
 from metalswarm.deployment.drift import describe_drift, digest_services
-from metalswarm.deployment.images import full_name, needed_registries, resolve_rule
+from metalswarm.deployment.images import needed_registries, resolve_rule
+from metalswarm.docker.image import full_name
 
 SEED = b"s" * 32
 

@@ -1,0 +1,234 @@
+"""Images for the hosts that will take over tasks, before a drain or a move stops those tasks."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from metalswarm.context import Context
+from metalswarm.docker.api import DockerApi, EngineRefused
+from metalswarm.docker.image import full_name
+from metalswarm.docker.image_digest import lend_manifests
+from metalswarm.errors import ClusterError, HostError, MetalError
+from metalswarm.settings.spec import OnStuck
+from metalswarm.ssh.session import Ssh
+from metalswarm.swarm.advice import pull_advice
+from metalswarm.swarm.images import AT_ONCE, connect, copy_from, on_engines
+from metalswarm.swarm.listing import read_candidates, service_of, task_of
+from metalswarm.swarm.placement import NodeCandidate, Task, fits, stuck_policy
+from metalswarm.swarm.steady import read_steady
+
+__all__ = ["ImageMissing", "images_before_drain", "images_before_move", "likely_nodes"]
+
+# Hosts that get an image while its registry works. Each pull counts against the registry's rate limit.
+_FIRST = 3
+# A clean-up may remove an unused image, and a registry may recover.
+_MEMORY_SECONDS = 600.0
+
+
+class ImageMissing(ClusterError):
+    """Neither the registry nor another host could supply an image. No task was stopped."""
+
+
+@dataclass
+class _Memory:
+    """Results of this run, each with the time at which it expires.
+
+    :ivar present: by image and node ID, because a reinstalled host has a new node.
+    :ivar refused: failed pulls, by image.
+    """
+
+    present: dict[tuple[str, str], float] = field(default_factory=dict)
+    refused: dict[str, float] = field(default_factory=dict)
+
+    def close(self) -> None:
+        """Nothing is open."""
+
+
+def images_before_drain(
+    ctx: Context, cluster: str, manager: DockerApi, node: str, *, host: str, on_stuck: OnStuck = OnStuck.WAIT
+) -> None:
+    """Give the images of the services that work on a node to the nodes that will take over their tasks.
+
+    :param on_stuck: setting of the host's previous pool, if it has left that pool.
+    :raises ImageMissing: unless `on_stuck` is force.
+    """
+    steady = read_steady(manager, node)
+    entries = [one for one in manager.services() if one["ID"] in steady and service_of(one).replicas] if steady else []
+    nodes = read_candidates(manager) if entries else ()
+    source = next((one for one in nodes if one.id == node), None)
+    if source is None:
+        return
+    others = [one for one in nodes if one.open and one is not source and _may_ask(ctx, one.host)]
+    tasks = [*map(task_of, manager.all_tasks())] if len(others) > _FIRST else []
+    for entry in entries:
+        try:
+            _Supply(ctx, entry, source).to(likely_nodes(entry, others, tasks, node))
+        except ImageMissing as error:
+            if stuck_policy(ctx.fleet.facts(host), cluster, on_stuck) is OnStuck.FORCE:
+                ctx.run.progress(f"{host}: warning: continuing (on_stuck: force), although {error.brief}")
+                continue
+            error.what = f"not drained: {error.what}"
+            error.next_step += (
+                f". To interrupt {entry['Spec']['Name']} instead, set `hosts.{host}.on_stuck: force` in the stack file"
+            )
+            raise
+
+
+def images_before_move(
+    ctx: Context, entries: Collection[Mapping[str, Any]], source: NodeCandidate, target: NodeCandidate
+) -> None:
+    """Give the images of services to the node to which their volumes will move.
+
+    :param entries: services that run on `source`, as the API lists them.
+    :raises ImageMissing: also with `on_stuck: force`, which is about drains.
+    """
+    for entry in entries:
+        try:
+            _Supply(ctx, entry, source).to([target])
+        except ImageMissing as error:
+            error.what = f"volumes not moved: {error.what}"
+            raise
+
+
+def likely_nodes(
+    entry: Mapping[str, Any], others: Sequence[NodeCandidate], tasks: Sequence[Task], drained: str
+) -> list[NodeCandidate]:
+    """Return the nodes that Swarm may choose for a service's tasks on a drained node, the most likely first.
+
+    It prefers nodes with few tasks of the service, then those with few tasks. Source: swarmkit, scheduler.go.
+    """
+    service, spec = service_of(entry), entry["Spec"]
+    active = [task for task in tasks if task.wanted in ("ready", "running")]
+    load = Counter(task.node for task in active)
+    own = Counter(task.node for task in active if task.service == service.id)
+
+    def rank(node: NodeCandidate) -> tuple[int, int]:
+        return own[node.id], load[node.id]
+
+    fitting = sorted((node for node in others if fits(service, node)), key=rank)
+    # With these settings, Swarm may pass over any number of nodes.
+    if (
+        (spec["TaskTemplate"].get("Resources") or {}).get("Reservations")
+        or (spec["TaskTemplate"].get("Placement") or {}).get("Preferences")
+        or any(port.get("PublishMode") == "host" for port in (spec.get("EndpointSpec") or {}).get("Ports") or ())
+    ):
+        return fitting
+    # Each other task of the drained node may take one of the best nodes first.
+    best = fitting[: max(_FIRST, load[drained])]
+    return [node for node in fitting if rank(node) <= rank(best[-1])]
+
+
+def _may_ask(ctx: Context, host: str) -> bool:
+    facts = ctx.fleet.facts(host)
+    return facts is not None and not (facts.hold or facts.given_up or ctx.fencing.known(host))
+
+
+class _Supply:
+    """The image of one service on its way to other nodes.
+
+    :param source: node on which the service runs.
+    """
+
+    def __init__(self, ctx: Context, entry: Mapping[str, Any], source: NodeCandidate) -> None:
+        self._ctx, self._source, self._service = ctx, source, str(entry["Spec"]["Name"])
+        self._image = str(entry["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"])
+        self._name, _, self._digest = self._image.partition("@")
+        self._memory = ctx.shared(_Memory)
+        self._pulled = False
+
+    def to(self, nodes: Sequence[NodeCandidate]) -> None:
+        """Supply the nodes in their order, until a pull shows that the others can get the image from the registry."""
+        unknown = {node.host: node for node in nodes if not self._is_on(node)}
+        left, size, silent = [*unknown], _FIRST, dict[str, MetalError]()
+        while left and (not self._pulled or self._is_refused()):
+            failures = on_engines(self._ctx, left[:size], lambda host, ssh, api: self._give(unknown[host], ssh, api))
+            left, size = left[size:], AT_ONCE
+            for host, error in sorted(failures.items()):
+                if isinstance(error, ImageMissing):
+                    raise error
+                if not self._ctx.slots.holds(host):  # else this update has drained and restarted it meanwhile
+                    silent[host] = error
+        for host, error in silent.items():
+            what = f"could not check that {host} has the image {self._name} of service {self._service}"
+            # Swarm moves on to another node if this one is dead, or rejects the task.
+            if not any(map(self._is_on, nodes)):
+                raise ImageMissing(
+                    what,
+                    host=self._source.host,
+                    seen=error.brief,
+                    next_step=error.next_step or "run `metalswarm status`, which names the cause",
+                )
+            self._ctx.run.progress(f"{self._source.host}: warning: {what}: {error.brief}")
+
+    def _is_on(self, node: NodeCandidate) -> bool:
+        return self._memory.present.get((self._image, node.id), 0.0) > self._ctx.run.clock()
+
+    def _is_refused(self) -> bool:
+        return self._memory.refused.get(self._image, 0.0) > self._ctx.run.clock()
+
+    def _give(self, node: NodeCandidate, ssh: Ssh, api: DockerApi) -> None:
+        if not api.image_ids(self._image):
+            # An unreachable registry would cost a timeout on each host.
+            if self._is_refused():
+                answer = (copy := self._copy(node, ssh, api)) and self._from_registry(api)
+            else:
+                copy = (answer := self._from_registry(api)) and self._copy(node, ssh, api)
+            if answer and copy:
+                raise ImageMissing(
+                    f"{node.host} cannot get the image {self._name} of service {self._service}",
+                    host=self._source.host,
+                    tried=["a pull from the registry", f"a copy from {self._source.host} ({copy})"],
+                    seen=answer,
+                    next_step=pull_advice(self._image, answer, node.host),
+                )
+        self._memory.present[self._image, node.id] = self._ctx.run.clock() + _MEMORY_SECONDS
+
+    def _from_registry(self, api: DockerApi) -> str:
+        """Return why the pull failed, or an empty string."""
+        run = self._ctx.run
+        run.progress(f"{api.host}: pulling the image {self._name}")
+        if answer := self._pull(api):
+            run.progress(f"{api.host}: cannot pull {self._name}: {answer}")
+            self._memory.refused[self._image] = run.clock() + _MEMORY_SECONDS
+        else:
+            self._pulled = True
+        return answer
+
+    def _pull(self, api: DockerApi) -> str:
+        ctx, name = self._ctx, full_name(self._image)
+        profile = ctx.fleet.registries.get(name.partition("/")[0])
+        login = ctx.credentials.registry(profile) if profile else None
+        try:
+            api.pull_image(name, login, deadline=ctx.run.deadline(ctx.fleet.deadlines.packages))
+        except EngineRefused as error:
+            return error.seen or error.what
+        return ""
+
+    def _copy(self, node: NodeCandidate, ssh: Ssh, api: DockerApi) -> str:
+        """Return why the copy from the source failed, or an empty string."""
+        ctx, source = self._ctx, self._source
+        if not _may_ask(ctx, source.host):
+            return "that host is on hold, or not in the inventory"
+        if source.arch != node.arch:
+            return "that host has another CPU architecture"
+        try:
+            if not copy_from(ctx, ssh, api, source.host, self._image):
+                return "that host no longer has an image of this name"
+            if self._digest and not api.image_ids(self._image):
+                self._restore_digest(ssh, api)
+        except (HostError, ClusterError) as error:
+            return error.brief
+        return "" if api.image_ids(self._image) else "Docker needs the registry to give the copy its digest"
+
+    def _restore_digest(self, ssh: Ssh, api: DockerApi) -> None:
+        """Let the engine find a copied image by the name in the service. `docker save` drops a name with a digest."""
+        repository = full_name(self._name).rpartition(":")[0]
+        if api.image_ids(self._digest):
+            # In containerd's image store, the digest is the ID, and any tag of the repository will do.
+            api.image_tag(self._digest, repository, self._digest.replace(":", "-"))
+            return
+        with lend_manifests(connect(self._ctx, self._source.host), ssh, repository, self._digest):
+            self._pull(api)
