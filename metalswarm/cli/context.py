@@ -7,8 +7,10 @@ import hashlib
 import json
 import os
 import socket
+import ssl
 import tempfile
 from collections.abc import Callable, Mapping
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -19,11 +21,12 @@ from metalswarm.docker.config import tls_context
 from metalswarm.errors import MetalError
 from metalswarm.pki.authority import Authority, trusted
 from metalswarm.pki.certificates import client_certificate
+from metalswarm.pki.expiry import EXPIRED, expiries_of, renewal_step
 from metalswarm.portainer.console import console_url
 from metalswarm.project.stack import named_cluster, open_stack
 from metalswarm.settings.access import with_port
 from metalswarm.settings.credentials import Credentials
-from metalswarm.settings.spec import ClusterSpec, Fleet
+from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec
 from metalswarm.stackengine.spec import WEB_PAGE, WEB_PORT
 
 __all__ = ["app", "context_meta", "docker_line", "other_access", "store_paths", "write_private"]
@@ -149,9 +152,12 @@ def write_private(folder: Path, files: Mapping[str, str]) -> None:
 
 
 def _endpoint(fleet: Fleet, cluster: ClusterSpec, authority: Authority) -> tuple[str, bool]:
-    """Return the first manager that answers on the swarm's port and True, or the first manager and False."""
+    """Return the first manager that answers on the swarm's port and True, or the first manager and False.
+
+    :raises MetalError: none answers, and the certificate of at least one has expired.
+    """
     tls = tls_context(authority, with_certificate=True)
-    managers = [fleet.hosts[name].access.address for name in cluster.managers if not fleet.hosts[name].hold]
+    managers = [fleet.hosts[name] for name in cluster.managers if not fleet.hosts[name].hold]
     if not managers:
         first = cluster.managers[0]
         raise MetalError(
@@ -159,15 +165,39 @@ def _endpoint(fleet: Fleet, cluster: ClusterSpec, authority: Authority) -> tuple
             seen=f"{first}: {fleet.hosts[first].hold}",
             next_step=f"remove `hosts.{first}.hold` from the inventory",
         )
+    expired: list[HostSpec] = []
     with httpx.Client(verify=tls, timeout=_ASK_SECONDS, trust_env=False) as http:
-        for address in managers:
-            at = with_port(address, cluster.swarm.port)
+        for host in managers:
+            at = with_port(host.access.address, cluster.swarm.port)
             try:
-                if http.get(f"https://{at}/_ping").status_code == httpx.codes.OK:
-                    return f"tcp://{at}", True
-            except httpx.TransportError:
-                continue
-    return f"tcp://{with_port(managers[0], cluster.swarm.port)}", False
+                with http.stream("GET", f"https://{at}/_ping") as answer:
+                    if answer.status_code == httpx.codes.OK:
+                        _warn_of_expiry(host, answer, expired)
+                        return f"tcp://{at}", True
+            except httpx.TransportError as error:
+                if EXPIRED in str(error):
+                    expired.append(host)
+    if expired:
+        raise _expired(expired)
+    return f"tcp://{with_port(managers[0].access.address, cluster.swarm.port)}", False
+
+
+def _warn_of_expiry(host: HostSpec, answer: httpx.Response, skipped: list[HostSpec]) -> None:
+    """Warn of the certificate of the chosen manager, and of managers that were skipped for an expired one."""
+    if skipped:
+        typer.echo(f"warning: {_expired(skipped)}", err=True)
+    certificate = answer.extensions["network_stream"].get_extra_info("ssl_object").getpeercert()
+    end = datetime.fromtimestamp(ssl.cert_time_to_seconds(certificate["notAfter"]), UTC)
+    for one in expiries_of(host, datetime.now(UTC), engine=end.isoformat()):
+        if one.soon:
+            typer.echo(f"warning: {host.name}: {one}\n  next: {one.next_step}", err=True)
+
+
+def _expired(managers: list[HostSpec]) -> MetalError:
+    return MetalError(
+        f"the certificate of Docker Engine has expired on {', '.join(host.name for host in managers)}",
+        next_step=renewal_step(managers[0], "engine"),
+    )
 
 
 def _refuse_foreign(path: Path, name: str, force: bool) -> None:

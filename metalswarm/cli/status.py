@@ -13,12 +13,13 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
+from metalswarm.advice import naming_stack
 from metalswarm.cli.interrupt import begin_run
 from metalswarm.docker.spec import ACCEPTS_HOSTS
 from metalswarm.errors import InputError
 from metalswarm.local_files import is_locked
 from metalswarm.settings.validate import known_names, natural
-from metalswarm.status.host_certificates import accepting_hosts
+from metalswarm.status.host_certificates import accepting_hosts, expiring_hosts
 from metalswarm.status.report import LAYERS, NOT_ASKED, Check, FleetStatus, unknown_health
 from metalswarm.status.stacks import StackStatus
 from metalswarm.status.volumes import VolumeState, VolumeStatus
@@ -155,6 +156,10 @@ def _print(found: FleetStatus) -> None:
         cure = found.hosts[accepting[0]].engine.next_step
         told = "" if cure in found.next_step else f"; {cure}"
         console.print(f"warning: {', '.join(accepting)}: Docker Engine {ACCEPTS_HOSTS}{told}", soft_wrap=True)
+    for (what, cure), names in expiring_hosts(found.hosts).items():
+        step = naming_stack(cure, found.stack) if found.stack else cure
+        told = "" if found.updating or step in found.next_step else f"; {step}"
+        console.print(f"warning: {', '.join(names)}: {what}{told}", soft_wrap=True)
     if not found.updating:  # otherwise the next step lists what is not finished
         for line in _faults(found):
             console.print(line, soft_wrap=True)

@@ -9,11 +9,13 @@ from dataclasses import replace
 from metalswarm.advice import quorum_lost
 from metalswarm.consul import spec as paths
 from metalswarm.consul.api import ConsulApi, ConsulRefused, ConsulSilent, open_api
+from metalswarm.consul.renew import renew_expired
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.consul.stopped import start_stopped_on
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError
 from metalswarm.host.failure import find_failure
+from metalswarm.pki.expiry import EXPIRED
 from metalswarm.ssh.forwarding import ForwardingForbidden
 from metalswarm.wait import Deadline, Pending, wait_until
 
@@ -115,7 +117,7 @@ def leader_api(
     """Wait for a server that knows a leader, and connect to it.
 
     :param without: host that must not be asked.
-    :param starts: start servers' agents that somebody has stopped. For updates, not for looks.
+    :param starts: start stopped servers, and renew expired certificates. For updates, not for looks.
     :raises ClusterError: no server knows a leader in time. The error has each server's answer.
     """
 
@@ -129,6 +131,8 @@ def leader_api(
     def probe() -> str | Pending:
         found = find_leader(ctx, spec, without=without, deadline=deadline)
         if starts and isinstance(found, Pending):
+            if EXPIRED in found.seen:
+                renew_expired(ctx, spec.cluster)
             start_stopped_on(ctx, dialable_servers(ctx, spec, without=without))
         return found
 

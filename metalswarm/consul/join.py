@@ -25,6 +25,7 @@ from metalswarm.consul.plan import (
     decide_start,
     servers_behind,
 )
+from metalswarm.consul.renew import renew_expired
 from metalswarm.consul.rotate import retire, rotate
 from metalswarm.consul.secrets import discard_stale_keyring, ensure_tokens, has_stale_keyring, reload_agent
 from metalswarm.consul.spec import MemberResult, MemberSpec
@@ -114,6 +115,8 @@ def ensure_member(ctx: Context, spec: MemberSpec, *, disrupt: Disrupt = at_once)
     secrets = spec.secrets(ctx)
     files = observe_files(ssh)
     refuse_foreign(ssh, files)
+    if files.config:
+        renew_expired(ctx, spec.cluster, spec.host)
     if files.raft and not spec.server:
         step_down(ctx, spec)
         files = observe_files(ssh)

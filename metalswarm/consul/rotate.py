@@ -32,7 +32,7 @@ from metalswarm.errors import ClusterError, HostError, MetalError
 from metalswarm.locks import cluster_lock
 from metalswarm.pki.authority import BOTH, Authority, generation_of, generations_in, joined, trusted
 from metalswarm.pki.certificates import CertificateResult, ensure_host_certificate
-from metalswarm.pki.renewal import CONSUL_RENEW_DAYS
+from metalswarm.pki.renewal import CONSUL_DAYS, CONSUL_RENEW_DAYS
 from metalswarm.pki.secrets import ClusterSecrets
 from metalswarm.settings.spec import Identity
 from metalswarm.ssh.session import Ssh
@@ -49,9 +49,7 @@ __all__ = [
 ]
 
 
-_DAYS = 730
-
-_CA, _CERTIFICATE = f"{paths.TLS_FOLDER}/ca.pem", f"{paths.TLS_FOLDER}/cert.pem"
+_CA = f"{paths.TLS_FOLDER}/ca.pem"
 _AT_ONCE = 16
 # Three phases, each with one repetition.
 _ROUNDS = 6
@@ -100,7 +98,7 @@ def ensure_certificate(
         names=[f"{role}.{spec.datacenter}.consul", "localhost"],
         addresses=["127.0.0.1", *([spec.address] if spec.server else [])],
         usages=BOTH,
-        days=_DAYS,
+        days=CONSUL_DAYS,
         renew_before_days=CONSUL_RENEW_DAYS,
         directory=paths.TLS_FOLDER,
         owner=f"{paths.USER}:{paths.USER}",
@@ -114,7 +112,7 @@ def observe_certificates(ctx: Context, spec: MemberSpec, ssh: Ssh) -> CaMember:
     """Return which of the cluster's CAs the host trusts, and which one signed its certificate."""
     seed, goal = ctx.credentials.seed(), spec.wanted(ctx).ca
     known = (goal + 1, *candidates(goal, spec.identity.ca))
-    bundle, certificate = _text(ssh.read(_CA)), _text(ssh.read(_CERTIFICATE))
+    bundle, certificate = _text(ssh.read(_CA)), _text(ssh.read(paths.CERTIFICATE))
     return CaMember(
         generations_in(seed, spec.cluster, bundle, known), generation_of(seed, spec.cluster, certificate, known)
     )

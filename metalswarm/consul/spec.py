@@ -134,6 +134,7 @@ CONFIG_FOLDER = "/etc/consul.d"
 CONFIG = f"{CONFIG_FOLDER}/metalswarm.json"
 SERVICE = f"{CONFIG_FOLDER}/docker-swarm.json"
 TLS_FOLDER = f"{CONFIG_FOLDER}/tls"
+CERTIFICATE = f"{TLS_FOLDER}/cert.pem"
 DATA = "/var/lib/consul"
 KEYRING = f"{DATA}/serf/local.keyring"
 

@@ -13,10 +13,10 @@ from metalswarm.consul.connect import reachable_hosts
 from metalswarm.consul.node_list import is_listed
 from metalswarm.consul.plan import ServerState, Voters
 from metalswarm.consul.register import SERF_CHECK, SWARM_CHECK, line_key, old_line_key
+from metalswarm.consul.renew import certificate_end
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError, PlanRefused
-from metalswarm.pki.certificates import end_of_certificate
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import LOOK_SECONDS, Run
 
@@ -229,7 +229,7 @@ def observe_member(ctx: Context, spec: MemberSpec) -> MemberStatus:
     """
     ssh = ctx.ssh.connect(spec.access, deadline=ctx.run.deadline(LOOK_SECONDS))
     files = observe_files(ssh)
-    not_after = end_of_certificate(ssh.read(f"{paths.TLS_FOLDER}/cert.pem"))
+    not_after = certificate_end(ssh)
     if not files.active:
         return MemberStatus(spec.host, active=False, not_after=not_after)
     try:

@@ -25,6 +25,7 @@ from metalswarm.errors import ClusterError, HostError, HostFault, PlanRefused
 from metalswarm.host.service import ensure_active, ensure_units, observe_unit, remove_unit, stop
 from metalswarm.pki.authority import Authority, admits_hosts
 from metalswarm.pki.certificates import client_certificate, specimen_of_host
+from metalswarm.pki.served import first_end
 from metalswarm.rollout.state.disrupt import DRAINED_NOTE
 from metalswarm.settings.access import Access, every_address
 from metalswarm.settings.daemon import swarm_conflicts
@@ -36,6 +37,7 @@ __all__ = [
     "TLS_DIRECTORY",
     "accepts_hosts",
     "as_text",
+    "certificate_end",
     "check_tls",
     "daemon_json",
     "ensure_swarm_port",
@@ -321,7 +323,7 @@ def observe_engine(ctx: Context, access: Access) -> EngineStatus:
     pem, note, written, found, started, authorities = ssh.read_all(
         f"{TLS_DIRECTORY}/cert.pem", DRAINED_NOTE, paths.WRITTEN, paths.DAEMON_JSON, paths.STARTED, AUTHORITIES
     )
-    certificate, not_after = _certificate_seen(pem)
+    certificate, not_after = _certificate_seen(ssh, pem, started)
     seen = EngineStatus(
         installed=True,
         active=unit.up,
@@ -366,12 +368,21 @@ def in_swarm(ssh: Ssh, spec: EngineSpec) -> bool:
     return ssh.read(f"{folder}/docker-state.json") is not None
 
 
-def _certificate_seen(content: bytes | None) -> tuple[str | None, str | None]:
+def certificate_end(ssh: Ssh) -> str | None:
+    """Return the end of the engine's certificate (ISO 8601, UTC). None without one."""
+    return _certificate_seen(ssh, *ssh.read_all(f"{TLS_DIRECTORY}/cert.pem", paths.STARTED))[1]
+
+
+def _certificate_seen(ssh: Ssh, content: bytes | None, started: bytes | None) -> tuple[str | None, str | None]:
     try:
         certificate = x509.load_pem_x509_certificate(content or b"")
     except ValueError:
         return None, None
-    return certificate.fingerprint(hashes.SHA256()).hex(), certificate.not_valid_after_utc.isoformat()
+    fingerprint = certificate.fingerprint(hashes.SHA256()).hex()
+    # The engine logs each handshake without a client certificate, so it is asked only if it started with another file.
+    if fingerprint.encode() in (started or b""):
+        return fingerprint, certificate.not_valid_after_utc.isoformat()
+    return fingerprint, first_end(ssh, content, TLS_PORT)
 
 
 def as_text(content: bytes | None) -> str | None:

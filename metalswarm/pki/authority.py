@@ -152,6 +152,25 @@ class Authority:
         certificate = builder.sign(self._key, hashes.SHA256(), ecdsa_deterministic=True)
         return certificate.public_bytes(serialization.Encoding.PEM).decode()
 
+    def renew(self, certificate: str, *, days: int, now: datetime | None = None) -> str:
+        """Sign one of this authority's certificates (PEM) again, with the same key, names and usages.
+
+        :param days, now: see :meth:`sign`.
+        :raises ValueError: another authority has signed it.
+        """
+        old, issuer = x509.load_pem_x509_certificate(certificate.encode()), self.parsed
+        if not self.issued(old):
+            raise ValueError("another authority has signed the certificate")
+        start = now or datetime.now(UTC)
+        builder = (
+            x509.CertificateBuilder(old.issuer, old.subject, old.public_key(), extensions=list(old.extensions))
+            .serial_number(x509.random_serial_number())
+            .not_valid_before(max(start - _BACKDATED, issuer.not_valid_before_utc))
+            .not_valid_after(min(start + timedelta(days=days), issuer.not_valid_after_utc))
+        )
+        renewed = builder.sign(self._key, hashes.SHA256(), ecdsa_deterministic=True)
+        return renewed.public_bytes(serialization.Encoding.PEM).decode()
+
     def for_users(self) -> str:
         """Return the authority's certificate (PEM) with constraints that exclude the certificates of hosts.
 

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from datetime import datetime, timedelta
 
-__all__ = ["CONSUL_RENEW_DAYS", "ENGINE_RENEW_DAYS", "is_due"]
+__all__ = ["CONSUL_DAYS", "CONSUL_RENEW_DAYS", "ENGINE_RENEW_DAYS", "is_due"]
+
+CONSUL_DAYS = 730
+"""Validity of the certificate of a Consul agent."""
 
 CONSUL_RENEW_DAYS = 180
 """Renew the certificate of a Consul agent with fewer days left. A reload of Consul suffices."""

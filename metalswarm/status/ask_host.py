@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor, wait
 from dataclasses import dataclass, field, replace
 from typing import Generic, TypeVar
 
+from metalswarm.consul.renew import certificate_end
 from metalswarm.consul.spec import UNIT as CONSUL
 from metalswarm.context import Context
 from metalswarm.docker.config import observe_engine
@@ -56,6 +57,7 @@ class HostAnswers:
     :ivar moved: how the addresses of its swarm node differ from the settings.
     :ivar lost_rules: rules of Docker that the packet filter has lost.
     :ivar visit: all answers of the BMC.
+    :ivar consul_end: end of the certificate of its Consul agent, ISO 8601.
     """
 
     power: Answer[str] = field(default_factory=Answer)
@@ -65,6 +67,7 @@ class HostAnswers:
     moved: str = ""
     lost_rules: Shortfall | None = None
     visit: BmcVisit | None = None
+    consul_end: str | None = None
 
 
 def try_ask(ask: Callable[[], T]) -> Answer[T]:
@@ -99,11 +102,20 @@ def ask_host(ctx: Context, host: HostSpec) -> HostAnswers:
         engine = None if ready.condition in SILENT else try_ask(lambda: observe_engine(ctx, access))
         asks_consul = host.cluster and ready.condition not in SILENT
         consul = try_ask(lambda: observe_unit(_ssh(ctx, host), CONSUL)).value if asks_consul else None
+        end = try_ask(lambda: certificate_end(_ssh(ctx, host))).value if consul else None
         in_swarm = host.cluster and engine and engine.value and engine.value.swarm == "active"
         moved = try_ask(lambda: read_move(ctx, NodeSpec.of(ctx.fleet, host.name))).value if in_swarm else None
         runs_docker = engine and engine.value and engine.value.active
         lost = try_ask(lambda: _lost_rules(ctx, host)).value if runs_docker else None
-        return replace(power.result(), ready=ready, engine=engine, consul=consul, moved=moved or "", lost_rules=lost)
+        return replace(
+            power.result(),
+            ready=ready,
+            engine=engine,
+            consul=consul,
+            moved=moved or "",
+            lost_rules=lost,
+            consul_end=end,
+        )
 
 
 def _ask_bmc(ctx: Context, bmc: BmcAddress) -> HostAnswers:

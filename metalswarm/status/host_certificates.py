@@ -1,4 +1,4 @@
-"""Report of engines that accept the certificates of hosts. No I/O."""
+"""Report of certificates that expire, and of engines that accept the certificates of hosts. No I/O."""
 
 from __future__ import annotations
 
@@ -7,13 +7,28 @@ from typing import TYPE_CHECKING
 
 from metalswarm.cluster.verdict import Check
 from metalswarm.docker.spec import ACCEPTS_HOSTS, REFUSE_HOSTS
+from metalswarm.pki.expiry import Expiry
 from metalswarm.settings.spec import EngineRule, HostSpec
 from metalswarm.settings.validate import natural
 
 if TYPE_CHECKING:
     from metalswarm.status.report import HostStatus
 
-__all__ = ["accepting_check", "accepting_hosts"]
+__all__ = ["accepting_check", "accepting_hosts", "expired_check", "expiring_hosts"]
+
+
+def expired_check(expiry: Expiry) -> Check:
+    return Check("certificate expired", False, str(expiry), expiry.next_step)
+
+
+def expiring_hosts(hosts: Mapping[str, HostStatus]) -> dict[tuple[str, str], list[str]]:
+    """Return the hosts whose certificates expire soon, sorted, by warning and next step."""
+    found: dict[tuple[str, str], list[str]] = {}
+    for name in sorted(hosts, key=natural):
+        for one in hosts[name].expiries:
+            if one.soon:
+                found.setdefault((str(one), one.next_step), []).append(name)
+    return found
 
 
 def accepting_check(host: HostSpec, version: str, *, must_refuse: bool) -> Check:

@@ -12,7 +12,7 @@ from metalswarm.cluster.quorum import majority
 from metalswarm.cluster.verdict import Check
 from metalswarm.machine.unsaved import continue_installation
 from metalswarm.settings.validate import natural
-from metalswarm.status.host_certificates import accepting_hosts
+from metalswarm.status.host_certificates import accepting_hosts, expiring_hosts
 
 if TYPE_CHECKING:
     from metalswarm.status.report import FleetStatus, HostStatus
@@ -50,7 +50,7 @@ def choose_next_step(found: FleetStatus) -> str:
     if found.unreadable:
         return found.unreadable  # no update can run before
     if found.good:
-        return _failing_hardware(found) or _refuse_hosts(found)
+        return _failing_hardware(found) or _renew_soon(found) or _refuse_hosts(found)
     if found.updating:
         return _wait_for_update(found)
     step = _applied(next(filter(None, _steps(found))))
@@ -61,6 +61,10 @@ def choose_next_step(found: FleetStatus) -> str:
 def _failing_hardware(found: FleetStatus) -> str:
     failing = [name for name in _sorted(found.hosts) if found.hosts[name].hardware.good is False]
     return f"run `metalswarm doctor {' '.join(failing)}`: it names the failing parts" if failing else ""
+
+
+def _renew_soon(found: FleetStatus) -> str:
+    return "" if found.updating else next((step for _, step in expiring_hosts(found.hosts)), "")
 
 
 def _refuse_hosts(found: FleetStatus) -> str:
@@ -129,6 +133,8 @@ def _steps(found: FleetStatus) -> Iterator[str]:
     yield from (host.power.next_step for host in hosts if host.power.state == "no jump host" and not host.ready.good)
     yield from (host.ready.next_step or UP for host in hosts if host.ready.good is False)
     yield from (host.swarm.next_step for host in hosts if host.swarm.state == "locked")
+    # Consul servers with expired certificates look like a lost quorum to all other hosts.
+    yield from (one.next_step for host in hosts for one in host.expiries if one.expired)
     for layer in _LAYERS_ABOVE:
         bad = [host for host in hosts if layer in host.faults]
         yield from (_layer(host, layer).next_step for host in bad)

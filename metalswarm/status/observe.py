@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime
 from typing import Any, TypeVar
 
 from metalswarm.compose.stacks import stack_names
@@ -16,12 +17,13 @@ from metalswarm.deployment.drift import digest_services
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import ClusterError
 from metalswarm.host.spec import ReadyStatus
+from metalswarm.pki.expiry import expiries_of
 from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec
 from metalswarm.stackengine.driver import RingNode
 from metalswarm.stackengine.ring import read_nodes
 from metalswarm.status.ask_host import SILENT, Answer, HostAnswers, ask_host, presence_of, show_installation, try_ask
 from metalswarm.status.hardware import QUICK_SECONDS, complete_health
-from metalswarm.status.host_certificates import accepting_check
+from metalswarm.status.host_certificates import accepting_check, expired_check
 from metalswarm.status.last_update import DeployedService
 from metalswarm.status.next_step import UP, lost_majority
 from metalswarm.status.parallel import ask_all
@@ -215,6 +217,12 @@ def _observe_host(
     member, node = (members.value or {}).get(host.name), _incarnation_of(host.name, nodes.value or ())
     held = Check("on hold", None, host.hold) if host.hold else None
     engine = _advised(engine_check(host, own.engine.value, own.engine.why), own.engine) if own.engine else NOT_ASKED
+    engine_end = own.engine.value.not_after if own.engine and own.engine.value else None
+    expiries = expiries_of(host, datetime.now(UTC), engine=engine_end, consul=own.consul_end)
+    expired = {one.layer: expired_check(one) for one in expiries if one.expired}
+    if engine.good:
+        engine = expired.get("engine", engine)
+    consul = expired.get("consul") or _advised(consul_check(host, member, members.why, own.consul), members)
     if own.lost_rules and engine.good:
         lost = own.lost_rules
         engine = Check(f"{engine.state}, firewall rules lost", False, lost.seen, lost.next_step)
@@ -231,12 +239,13 @@ def _observe_host(
         power=held or power_check(host, own.power.value, own.power.error),
         ready=held or ready_check(host, own.ready),
         engine=held or engine,
-        consul=_unless_held(host, _advised(consul_check(host, member, members.why, own.consul), members)),
+        consul=_unless_held(host, consul),
         swarm=_unless_held(host, swarm),
         manager=_unless_held(host, _advised(_container_manager_check(host, managed), managed)),
         hold=host.hold or "",
         versions=_versions(own, member),
-        certificate=((own.engine and own.engine.value and own.engine.value.not_after) or "")[:10],
+        certificate=(engine_end or "")[:10],
+        expiries=expiries,
     )
 
 

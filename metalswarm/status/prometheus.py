@@ -59,6 +59,15 @@ def format_metrics(found: FleetStatus, stack: str) -> str:
                     if host.hardware.state in _HEALTH
                 ),
             ),
+            gauge(
+                "host_certificate_expiry_timestamp_seconds",
+                "Unix time at which this certificate of the host expires.",
+                (
+                    ({**own, "certificate": one.layer}, int(one.end.timestamp()))
+                    for own, host in hosts
+                    for one in host.expiries
+                ),
+            ),
             gauge("service_tasks_running", "Number of running tasks.", ((own, one.running) for own, one in services)),
             gauge("service_tasks_desired", "Number of desired tasks.", ((own, one.wanted) for own, one in services)),
         )

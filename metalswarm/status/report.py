@@ -15,6 +15,7 @@ from metalswarm.docker.spec import EngineStatus
 from metalswarm.errors import BmcError, BmcFault, MetalError, SettingsError
 from metalswarm.host.service import UnitState
 from metalswarm.host.spec import ReadyStatus
+from metalswarm.pki.expiry import Expiry
 from metalswarm.settings.spec import EngineRule, HostSpec, PowerState, Purpose
 from metalswarm.status.next_step import UP, choose_next_step
 from metalswarm.status.stacks import Problem, StackStatus
@@ -63,6 +64,7 @@ class HostStatus:
     :ivar versions: of its software, by name.
     :ivar certificate: day on which the certificate of its engine ends, as in 2027-03-01; empty if unknown.
     :ivar hardware: health that its BMC reports. It is no setting, so it does not count for :attr:`good`.
+    :ivar expiries: of the certificates of its engine and its Consul agent.
     """
 
     host: str
@@ -79,6 +81,7 @@ class HostStatus:
     versions: Mapping[str, str] = field(default_factory=dict)
     certificate: str = ""
     hardware: Check = NOT_ASKED
+    expiries: tuple[Expiry, ...] = ()
 
     @property
     def good(self) -> bool:
@@ -110,6 +113,7 @@ class HostStatus:
             "good": self.good,
             **layers,
             "hardware": self.hardware.to_dict(),
+            "certificates": {one.layer: one.end.isoformat() for one in self.expiries},
         }
 
 

@@ -284,7 +284,7 @@ def test_a_host_says_in_one_more_command_whether_its_consul_agent_runs(tmp_path,
         asked.append(command)
         return SimpleNamespace(stdout="LoadState=loaded\nActiveState=inactive\n")
 
-    ssh = SimpleNamespace(connect=lambda *args, **more: SimpleNamespace(run=run))
+    ssh = SimpleNamespace(connect=lambda *args, **more: SimpleNamespace(run=run, read=lambda path: None))
     monkeypatch.setattr(ask_host, "visit_bmc", lambda ctx, bmc: BmcVisit("on"))
     monkeypatch.setattr(ask_host, "observe_ready", lambda *args, **more: ReadyStatus(None, "ready"))
     monkeypatch.setattr(ask_host, "observe_engine", lambda *args: EngineStatus(installed=True, active=False))
