@@ -41,6 +41,7 @@ from metalswarm.swarm.plan import (
     Role,
     decide_join,
 )
+from metalswarm.swarm.prefetch import images_before_drain
 from metalswarm.swarm.spec import NodeResult, NodeSpec, SwarmRecord, merged_labels
 from metalswarm.swarm.state import Local, Node, OwnEngine, View, observe_view, read_node
 from metalswarm.swarm.steady import read_steady_globals
@@ -341,6 +342,8 @@ class _Member:
             with cluster_lock("swarm", self.spec.cluster, host=self.host, deadline=deadline):
                 self._prune(manager, stale, deadline)
         copy_recorded(self.ctx, self.ssh, self.api, view, self.record.images())
+        if self.spec.availability == "drain" and node.availability != "drain":
+            images_before_drain(self.ctx, self.spec.cluster, manager, node.id, host=self.host)
         # Copying may have taken longer than the rest of the time.
         deadline = self.ctx.run.deadline(self.ctx.fleet.deadlines.swarm)
         labels = merged_labels(node.labels, self.spec.labels, self.host)
