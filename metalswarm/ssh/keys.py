@@ -57,22 +57,34 @@ def authorized_keys(login: SshLogin) -> list[str]:
     return list(dict.fromkeys([*(key.export_public_key().decode().strip() for key in keys), *others]))
 
 
+class _Agent(asyncssh.SSHAgentClient):
+    """Notes a refusal to sign, which asyncssh reports as a login that the server refused."""
+
+    refused = False
+
+    async def sign(self, key_blob: bytes, data: bytes, flags: int = 0) -> bytes:
+        try:
+            return await super().sign(key_blob, data, flags)
+        except ValueError:
+            self.refused = True
+            raise
+
+
 @contextlib.asynccontextmanager
 async def client_keys(login: SshLogin) -> AsyncIterator[Sequence[asyncssh.SSHKeyPair]]:
     """Yield the keys to offer, certificates first. They can sign until the block ends.
 
-    :raises SettingsError: the profile cannot be read, or the agent has none of its keys.
+    :raises SettingsError: the profile cannot be read, or the agent has none of its keys or refuses to sign.
     """
     allowed = authorized_keys(login)
     if not login.uses_agent:
         yield _with_certificates(login, asyncssh.load_keypairs([private_key(login)]))
         return
-    async with contextlib.AsyncExitStack() as stack:
+    async with _Agent(login.agent) as agent:
         pairs: Sequence[asyncssh.SSHKeyPair] = []
         seen = "SSH_AUTH_SOCK is not set"
         if login.agent:
             try:
-                agent = await stack.enter_async_context(asyncssh.connect_agent(login.agent))
                 loaded = await agent.get_keys()
                 pairs, seen = (
                     [pair for pair in loaded if _is_allowed(pair, allowed)],
@@ -86,7 +98,16 @@ async def client_keys(login: SshLogin) -> AsyncIterator[Sequence[asyncssh.SSHKey
                 [f"metalswarm:ssh-{login.profile}: needs ssh-agent, but {seen}"],
                 next_step=f"start ssh-agent if none runs, and load the key with ssh-add{passphrase}",
             )
-        yield _with_certificates(login, sorted(pairs, key=lambda pair: not _is_certificate(pair)))
+        try:
+            yield _with_certificates(login, sorted(pairs, key=lambda pair: not _is_certificate(pair)))
+        except asyncssh.DisconnectError:
+            if not agent.refused:
+                raise
+            raise SettingsError(
+                [f"metalswarm:ssh-{login.profile}: ssh-agent refused to sign with a key that the host accepts"],
+                next_step="run the same command again, and confirm each request of ssh-agent or of your security key. "
+                "If none appears, load the key again with ssh-add, without the options -c and -h",
+            ) from None
 
 
 def _is_certificate(pair: asyncssh.SSHKeyPair) -> bool:

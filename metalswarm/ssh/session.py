@@ -204,7 +204,7 @@ class Ssh:
         done = self.script(READ, path, timeout=_FILE_SECONDS, check=False)
         if done.rc == ABSENT:
             return None
-        self._checked(done, f"read {path}")
+        self.checked(done, f"read {path}")
         return done.raw
 
     def read_all(self, *paths: str) -> list[bytes | None]:
@@ -234,13 +234,13 @@ class Ssh:
             arguments += [file.path, format(file.mode, "o"), file.owner, str(len(data))]
             sent += hashlib.sha256(data).hexdigest().encode() + b"\n" + data
         done = self.script(WRITE, *arguments, stdin=sent, timeout=_FILE_SECONDS, check=False)
-        self._checked(done, f"write {', '.join(file.path for file in files)}")
+        self.checked(done, f"write {', '.join(file.path for file in files)}")
         return frozenset(done.stdout.splitlines())
 
     def remove(self, *paths: str) -> bool:
         """Remove files. Return True if any existed."""
         done = self.script(REMOVE, *paths, timeout=_FILE_SECONDS, check=False)
-        return bool(self._checked(done, f"remove {', '.join(paths)}").stdout)
+        return bool(self.checked(done, f"remove {', '.join(paths)}").stdout)
 
     def borrow(self, key: Hashable, connect: Callable[[], AbstractContextManager[R]]) -> AbstractContextManager[R]:
         """Use a client that was connected through a tunnel to this host a moment ago, or else connect a new one.
@@ -382,9 +382,10 @@ class Ssh:
                 host=host,
                 tried=[shown],
             ) from None
-        return self._checked(done, shown) if check else done
+        return self.checked(done, shown) if check else done
 
-    def _checked(self, done: Completed, shown: str) -> Completed:
+    def checked(self, done: Completed, shown: str) -> Completed:
+        """Return the result of a command that succeeded, or raise the error of :meth:`run`."""
         if done.rc == 0:
             return done
         output = "; ".join(

@@ -10,7 +10,6 @@ from __future__ import annotations
 import threading
 from collections.abc import Collection, Sequence
 from dataclasses import replace
-from functools import partial
 from operator import lt
 
 from metalswarm.actions import Action, Verb
@@ -22,7 +21,6 @@ from metalswarm.errors import Cancelled, HostError, MetalError
 from metalswarm.settings.requirements import spell_size
 from metalswarm.swarm.listing import read_tasks, service_of
 from metalswarm.swarm.placement import NodeCandidate, cause_of, fits
-from metalswarm.swarm.services import replace_tasks
 from metalswarm.volumes.census import take_census
 from metalswarm.volumes.census_spec import DATA, Census, Copy, Kind, Marker
 from metalswarm.volumes.copies import Volume, connect, off_limits
@@ -217,7 +215,7 @@ def finish_moves(record: Record, *, discard: bool = False) -> None:
     record.write(ended)
     record.label()
     for service in sorted({service for one in ended.values() for service in one.stopped}):
-        record.ask(partial(_revive, service))
+        _revive(record, service)
     record.write({name: replace(one, stopped=()) for name, one in ended.items()})
 
 
@@ -258,14 +256,18 @@ def _end_transfer(ctx: Context, host: str) -> bool:
     return True
 
 
-def _revive(service: str, api: DockerApi) -> bool | Pending:
+def _revive(record: Record, service: str) -> None:
     """Start a service whose restart policy does not replace the stopped task."""
-    entry = api.service(service)
-    if entry is None or not service_of(entry).replicas:
-        return True
-    if any(task.wanted in ("ready", "running") and task.state not in _ENDED for task in read_tasks(api, [entry["ID"]])):
-        return True
-    return replace_tasks(api, entry) or Pending(f"{service} is being updated")
+
+    def is_stopped(api: DockerApi) -> bool:
+        entry = api.service(service)
+        if entry is None or not service_of(entry).replicas:
+            return False
+        tasks = read_tasks(api, [entry["ID"]])
+        return not any(task.wanted in ("ready", "running") and task.state not in _ENDED for task in tasks)
+
+    if record.ask(is_stopped):
+        record.restart(service)
 
 
 def await_running(record: Record, services: Collection[str], host: str) -> None:

@@ -1,7 +1,7 @@
 """Copying of directories from host to host, with rsync over SSH.
 
-The target pulls. Its key is made for one move and stays in its memory. On the source, that key can only start an rsync
-daemon that serves these directories read-only.
+The target pulls through one connection, which is open before the services stop. Its temporary key can only start an
+rsync daemon that serves these directories read-only.
 """
 
 from __future__ import annotations
@@ -12,41 +12,19 @@ from dataclasses import dataclass
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault
 from metalswarm.host.package_managers import packages_of
-from metalswarm.settings.access import bracketed
 from metalswarm.ssh.session import Ssh
+from metalswarm.ssh.temporary_key import REMOVE_KEY, TemporaryKey
 
 __all__ = ["Paths", "Transfer", "end_transfer"]
 
-_FOLDER = "/run/metalswarm-move"
 _MARK = "metalswarm-move"
+# The directory of the key, which is removed with it.
+_FOLDER = f"/run/{_MARK}"
 _LONGEST_LIST = 1024**3
 # Exit statuses of rsync for files that changed or vanished while it read them.
 _CHANGING = (23, 24)
 
-_KEY = f"""
-# create the key for a move
-umask 077
-mkdir -p {_FOLDER}
-cd {_FOLDER}
-ssh-keygen -q -t ed25519 -N '' -C {_MARK} -f key </dev/null
-echo "source $1" >known_hosts
-cat key.pub
-"""
-
-# Arguments: user, command prefix, public key, seconds until it expires. Standard input: settings of the daemon.
-_SERVE = f"""
-# authorize the key for a move
-umask 077
-mkdir -p {_FOLDER}
-cat >{_FOLDER}/rsyncd.conf
-keys=$(getent passwd "$1" | cut -d : -f 6)/.ssh/authorized_keys
-[ -d "${{keys%/*}}" ] || install -d -m 700 -o "$1" "${{keys%/*}}"
-[ -e "$keys" ] || install -m 600 -o "$1" /dev/null "$keys"
-[ -z "$(tail -c 1 "$keys")" ] || echo >>"$keys"
-printf 'restrict,expiry-time="%s",command="%srsync --server --daemon --config={_FOLDER}/rsyncd.conf ." %s\\n' \\
-  "$(date -d "+$4 seconds" +%Y%m%d%H%M%S)" "$2" "$3" >>"$keys"
-"""
-
+_SERVE = f"exec rsync --server --daemon --config={_FOLDER}/rsyncd.conf ."
 _DAEMON = """\
 uid = 0
 gid = 0
@@ -60,19 +38,15 @@ reverse lookup = no
 _END = f"""
 # end a move
 systemctl stop '{_MARK}-*.scope'
-rm -rf {_FOLDER}
-keys=$(getent passwd "$1" | cut -d : -f 6)/.ssh/authorized_keys
-if grep -qs ' {_MARK}$' "$keys"; then sed -i --follow-symlinks '/ {_MARK}$/d' "$keys"; sync "$keys"; fi
+{REMOVE_KEY}
 """
 
-# Arguments: user, port, those of rsync. By its scope, the next update finds the rsync of a killed one.
-# Without --inplace, a large file that changes would need its space twice.
+# Arguments: the remote shell, those of rsync. By its scope, the next update finds the rsync of a killed one.
+# Without --inplace, a large file that changes would need its space twice. The remote shell needs --blocking-io.
 _PULL = f"""
 # copy a volume with rsync
-shell="ssh -F /dev/null -l $1 -p $2 -i {_FOLDER}/key -o IdentitiesOnly=yes -o BatchMode=yes -o ConnectTimeout=20"
-shell="$shell -o StrictHostKeyChecking=yes -o HostKeyAlias=source -o UserKnownHostsFile={_FOLDER}/known_hosts"
-shift 2
-exec systemd-run --quiet --scope --collect --unit={_MARK}-$$ rsync --rsh="$shell -o ServerAliveInterval=15" \\
+shell=$1; shift
+exec systemd-run --quiet --scope --collect --unit={_MARK}-$$ rsync --rsh="$shell" --blocking-io \\
   --archive --hard-links --acls --xattrs --sparse --inplace --numeric-ids --modify-window=-1 "$@"
 """
 
@@ -103,8 +77,8 @@ class Paths:
 
 
 def end_transfer(ssh: Ssh) -> None:
-    """Stop rsync and remove the key, on a source or a target."""
-    ssh.script(_END, ssh.access.user, timeout=120)
+    """Stop rsync, close the connection and remove the key, on a source or a target."""
+    ssh.script(_END, _MARK, ssh.access.user, timeout=120)
 
 
 class Transfer:
@@ -117,17 +91,18 @@ class Transfer:
         self._ctx, self._source, self._target, self._paths = ctx, source, target, paths
         self._deadline = ctx.run.deadline(ctx.fleet.deadlines.move)
         self._compared: set[str] = set()
+        self._key = TemporaryKey(source, target, _MARK)
 
     def open(self) -> None:
-        """Install rsync where it is missing, and let the target read the directories."""
+        """Install rsync where it is missing, and connect the target to the source."""
         for ssh in (self._source, self._target):
             if ssh.script("command -v rsync", check=False).rc:
                 deadline = self._ctx.run.deadline(self._ctx.fleet.deadlines.packages)
                 packages_of(ssh).ensure("rsync", "*", deadline, pin=False)
-        key = self._target.script(_KEY, self._source.host_key).stdout.strip()
-        user, seconds = self._source.access.user, str(int(self._deadline.seconds))
+        self._key.authorize(_SERVE, seconds=self._deadline.seconds, keep_open=True)
         modules = "".join(f"[volume-{name}]\npath = {paths.source}\n" for name, paths in self._paths.items())
-        self._source.script(_SERVE, user, "" if user == "root" else "sudo -n ", key, seconds, stdin=_DAEMON + modules)
+        self._source.write(f"{_FOLDER}/rsyncd.conf", _DAEMON + modules, mode=0o600)
+        self._connect()
 
     def copy_live(self) -> None:
         """Copy and compare everything while the services run, so that little is left for their downtime."""
@@ -137,6 +112,7 @@ class Transfer:
             if self._rsync(name, "--delete", "--checksum", tolerated=_CHANGING)[0] != _CHANGING[0]:
                 self._compared.add(name)
             self._flush(paths)
+        self._connect()  # the flush can take minutes, and the services stop next
 
     def copy_rest(self) -> None:
         """Copy the changes since :meth:`copy_live`, and verify the result. Nothing may write to the volumes.
@@ -162,22 +138,25 @@ class Transfer:
     def _left(self) -> float:
         return max(1.0, self._deadline.remaining)
 
+    def _connect(self) -> None:
+        """Prove that the source's rsync answers. This opens the connection, unless it is open."""
+        done = self._key.pull(_PULL, "source::", timeout=self._left)
+        self._target.checked(done, f"connect to rsync on {self._source.access.host}")
+
     def _flush(self, paths: Paths) -> None:
         self._target.run(["sync", "-f", paths.target], timeout=self._left)
 
     def _rsync(self, name: str, *options: str, files: bytes = b"", tolerated: tuple[int, ...] = ()) -> tuple[int, str]:
         """Return the exit status and the output."""
         access = self._source.access
-        ends = (f"{bracketed(access.address)}::volume-{name}/", f"{self._paths[name].target}/")
-        done = self._target.script(
-            _PULL, access.user, str(access.port), *options, *ends, stdin=files, timeout=self._left, check=False
-        )
+        ends = (f"source::volume-{name}/", f"{self._paths[name].target}/")
+        done = self._key.pull(_PULL, *options, *ends, stdin=files, timeout=self._left)
         if done.rc and done.rc not in tolerated:
             raise self._failure(
                 f"rsync could not copy volume {name} from {access.host} (exit status {done.rc})",
                 done.stderr,
                 f"check that {self._target.access.host} has free space and reaches port {access.port} of "
-                f"{access.address}, and that sshd there reads ~{access.user}/.ssh/authorized_keys",
+                f"{access.address}",
             )
         return done.rc, done.stdout
 

@@ -97,7 +97,7 @@ def test_a_new_cluster_admits_users_and_no_host(stack: LabStack, user: ssl.SSLCo
 # Stands in for ssh on the target. Before and after the copy, it tries what else the key allows.
 _CURIOUS_SSH = """\
 #!/bin/bash
-/usr/bin/ssh -W localhost:22 "${@:1:$#-1}" 2>/run/forwarding >/dev/null
+/usr/bin/ssh -o LogLevel=INFO -W localhost:22 "${@:1:$#-1}" &>/dev/null; mv log /run/forwarding
 /usr/bin/ssh "${@:1:$#-1}" 'touch /run/opened' || exit
 /usr/bin/ssh "$@" 2>/dev/null | wc -c >/run/again
 """

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -16,7 +17,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.engine]
 COVERS = ("metalswarm/volumes",)
 
 SUDO_USER = """
-useradd -m -p '*' admin; cp -r /root/.ssh /home/admin; chown -R admin /home/admin
+useradd -m -s /bin/bash -p '*' admin; cp -r /root/.ssh /home/admin; chown -R admin /home/admin
 echo 'admin ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/admin
 """
 
@@ -59,9 +60,34 @@ def usable(db: Database) -> list[str]:
 
 def leftovers(db: Database) -> str:
     look = (
-        "grep -s metalswarm-move {/root,/home/admin}/.ssh/authorized_keys; ls -d /run/metalswarm-move; pgrep -x rsync"
+        "grep -s metalswarm-move {/root,/home/admin}/.ssh/authorized_keys /etc/ssh/keys/*; ls -d /run/metalswarm-move; "
+        "pgrep -x rsync; pgrep -x ssh"
     )
     return "".join(db.stack.ssh(host, look, check=False) for host in ("n2", "n3"))
+
+
+CENTRAL_KEYS = """
+for user in root admin; do install -D -m 644 /root/.ssh/authorized_keys /etc/ssh/keys/$user; done
+seq -f 'notice, line %g' 6 >/etc/issue.net
+printf 'AuthorizedKeysFile /etc/ssh/keys/%%u\\nBanner /etc/issue.net\\n' >/etc/ssh/sshd_config.d/0.conf
+sshd -T | grep /etc/ssh/keys/
+systemctl reload ssh
+"""
+
+
+@contextmanager
+def one_login_to_a_strict_source(db: Database, source: str, target: str) -> Iterator[None]:
+    """Give the source the rules of `ufw limit ssh`, a greeting, a banner and central keys. The last two stay."""
+    start_up = "/home/admin/.bashrc" if source == "n3" else "/root/.bashrc"
+    # Only for the target, because each command of this test is a login too.
+    new = f"INPUT -s {db.stack.address(target)} -p tcp --dport 22 -m conntrack --ctstate NEW -m recent"
+    rules = f"iptables $do {new} --set; iptables $do {new} --update --seconds 30 --hitcount 6 -j REJECT"
+    db.stack.ssh(source, f"set -e; do=-A; {rules}; sed -i '1i echo Welcome' {start_up}{CENTRAL_KEYS}")
+    try:
+        yield
+    finally:
+        counters = db.stack.ssh(source, f"set -e; sed -i 1d {start_up}; iptables -nvxL INPUT; do=-D; {rules}")
+    assert [line.split()[0] for line in counters.splitlines() if "recent:" in line] == ["1", "0"], counters
 
 
 def test_the_volume_follows_the_placement_with_all_attributes(db: Database) -> None:
@@ -70,7 +96,7 @@ def test_the_volume_follows_the_placement_with_all_attributes(db: Database) -> N
         stack.ssh(host, "apt-get install --yes attr")
     before = stack.ssh(source, f"set -e; cd {DATA}; rm -rf own{FILES}{DESCRIBE}")
     assert f"volume {VOLUME} of service shop_db will move from {source} to {target}" in stack.preview().expect().output
-    with db.keeping_rows():
+    with db.keeping_rows(), one_login_to_a_strict_source(db, source, target):
         stack.up().expect()
     assert stack.ssh(target, f"cd {DATA}{DESCRIBE}") == before
     assert usable(db) == [db.host()] == [target]

@@ -17,6 +17,7 @@ trap 'exit 130' HUP INT TERM
 installed() { [ "$(dpkg-query --show --showformat '${db:Status-Status}' "$1" 2>/dev/null)" = installed ]; }
 
 installed dnsmasq-base || wanted="$wanted dnsmasq-base"
+installed rsync || wanted="$wanted rsync"
 # Ubuntu has Chromium only as a snap, which a container cannot install.
 if ! installed chromium && grep -qs '^ID=debian' /etc/os-release; then wanted="$wanted chromium fonts-dejavu-core"; fi
 if ! installed openssh-server; then

@@ -13,6 +13,7 @@ CURE = Trouble("what is wrong", "what to do")
 @pytest.mark.parametrize(
     ("seen", "state", "code"),
     [(SshStatus(forwarding=CURE), "no forwarding", "no-forwarding"),
+     (SshStatus(key_file=CURE), "no key file", "no-key-file"),
      (SshStatus(lost_rules=CURE), "firewall", "docker-rules"),
      (SshStatus(blocked=CURE), "firewall", "ports-blocked")],
 )  # fmt: skip

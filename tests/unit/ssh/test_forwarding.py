@@ -20,7 +20,7 @@ from metalswarm.settings.credentials import Credentials
 from metalswarm.ssh.forwarding import ForwardingForbidden
 from metalswarm.ssh.pool import SshPool
 from metalswarm.wait import Run
-from tests.unit.small_fleet import small_fleet
+from tests.unit.small_fleet import document, small_fleet
 from tests.unit.ssh.loopback_sshd import Sshd
 
 pytestmark = pytest.mark.root
@@ -46,9 +46,11 @@ def serving(tmp_path: Path) -> Iterator[Serving]:
 
 
 def cluster_of(server: Sshd, folder: Path) -> Context:
-    """Make a context whose cluster has one manager: the server."""
+    """Make a context whose cluster has one host: the server."""
     ssh = {"port": server.port, "user": "root", "key": "test"}
-    fleet = small_fleet(folder, n1={"address": server.address, "ssh": ssh})
+    wanted = document()
+    wanted["pools"]["core"]["hosts"] = ["n1"]
+    fleet = small_fleet(folder, wanted, n1={"address": server.address, "ssh": ssh})
     secrets = {
         "metalswarm:ssh-test": (server.folder / "login").read_text(),
         "metalswarm:seed": b64encode(SEED).decode(),

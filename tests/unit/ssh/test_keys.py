@@ -49,7 +49,8 @@ class Keys:
 @pytest.fixture
 def keys(own, tmp_path_factory):
     folder = tmp_path_factory.mktemp("k")
-    with subprocess.Popen(["ssh-agent", "-D", "-a", folder / "agent"], stdout=subprocess.DEVNULL) as agent:
+    denying = ["env", "SSH_ASKPASS=/bin/false", "SSH_ASKPASS_REQUIRE=force"]
+    with subprocess.Popen([*denying, "ssh-agent", "-D", "-a", folder / "agent"], stdout=subprocess.DEVNULL) as agent:
         try:
             wait_for("the agent listens", (folder / "agent").exists)
             yield Keys(folder, own)
@@ -63,6 +64,20 @@ def test_the_agent_signs_for_a_key_that_the_profile_names(keys, files):
     credentials = keys.credentials(*files)
     keys.authorise("\n".join(authorized_keys(credentials.ssh_login("test"))))
     keys.logs_in(credentials)
+
+
+@pytest.mark.parametrize("jump", [False, True])
+def test_a_denied_confirmation_is_blamed_on_the_agent(keys, jump):
+    keys.shell("ssh-add -c plain")
+    keys.authorise((keys.folder / "me.pub").read_text())
+    access = keys.server.access(jump=keys.server.jump() if jump else None)
+    with SshPool(keys.credentials("me.pub")) as pool, pytest.raises(HostError) as refused:
+        pool.connect(access, deadline=Run().deadline(30))
+    assert refused.value.fault is HostFault.SETUP
+    assert "ssh-agent refused to sign" in refused.value.seen
+    assert "console" not in refused.value.next_step
+    keys.shell("ssh-add plain")
+    keys.logs_in(keys.credentials("me.pub"))
 
 
 def test_a_key_with_its_passphrase_needs_no_agent(keys):
