@@ -37,10 +37,10 @@ def doctor(
 ) -> None:
     """Examine BMCs and hosts, and show a next step for each problem. Changes nothing.
 
-    Checks login, cipher suites, privilege, firmware, power, boot override, SSH, disk, clock, package manager and
-    hardware health.
+    Checks login, cipher suites, privilege, firmware, power, boot override, SSH, disk, clock, package manager,
+    certificates and hardware health.
 
-    Exit codes: 0 no findings, 1 findings, 2 invalid arguments or settings.
+    Exit codes: 0 no findings or only certificates that expire soon, 1 findings, 2 invalid arguments or settings.
     """
     _check_codes(ignore or [])
     found = _examine(hosts or [], stack).ignoring(ignore or [])

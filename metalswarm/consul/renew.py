@@ -92,9 +92,10 @@ def _renew_cluster(ctx: Context, cluster: ClusterSpec, servers: Sequence[str]) -
     with ThreadPoolExecutor(_AT_ONCE) as threads:
         found = dict(zip(servers, threads.map(lambda name: _renew(ctx, cluster, name), servers), strict=True))
         if renewed := [name for name in servers if found[name]]:
+            # A client that reloads without a leader may wait 30 s before it registers again.
+            _await_election(ctx, renewed[0])
             clients = [name for name in cluster.hosts if name not in cluster.consul_servers]
             list(threads.map(renew_client, _in_service(ctx, clients)))
-            _await_election(ctx, renewed[0])
     return found
 
 
