@@ -19,6 +19,7 @@ from metalswarm.consul.spec import HTTPS_PORT
 from metalswarm.context import Context
 from metalswarm.docker.packet_filter import find_lost_rules, find_no_forwarding
 from metalswarm.docker.spec import TLS_PORT
+from metalswarm.doctor.certificates import observe_expiries
 from metalswarm.doctor.findings import judge
 from metalswarm.doctor.hardware import version_findings
 from metalswarm.doctor.overlay import check_overlay
@@ -45,6 +46,7 @@ from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.spec import EngineRule, HostFacts, HostSpec
 from metalswarm.settings.validate import named_hosts
 from metalswarm.ssh.forwarding import ForwardingForbidden
+from metalswarm.ssh.key_file import NoKeyFile, find_key_file
 from metalswarm.ssh.session import Ssh
 from metalswarm.stackengine.spec import WEB_PORT
 from metalswarm.wait import LOOK_SECONDS, Deadline, Run
@@ -238,9 +240,11 @@ def observe_host(ctx: Context, facts: HostFacts, *, timeout: float = LOOK_SECOND
         holder = lock_holder(ssh, packages_of(ssh, seen).locks) or ""
         wanted = ctx.fleet.hosts.get(facts.name)
         forwarding = _forwarding(ssh, wanted)
+        key_file = None if seen.read_only else _key_file(ctx, ssh, wanted)
         lost_rules = find_lost_rules(ssh, kept=bool(wanted and wanted.engine is EngineRule.KEEP))
         blocked = next(iter(check_ports(ctx, ssh)), None)
         found = {"ip-forwarding": find_no_forwarding(ssh), "overlay": None if blocked else check_overlay(ctx, ssh)}
+        expiries = observe_expiries(ssh, wanted)
     except (HostError, SettingsError) as error:
         return SshStatus(trouble=Trouble.of(error))
     spec, mismatch = _spec(ctx, facts), None
@@ -258,9 +262,11 @@ def observe_host(ctx: Context, facts: HostFacts, *, timeout: float = LOOK_SECOND
         low_disks=low,
         mismatch=mismatch,
         forwarding=forwarding,
+        key_file=key_file,
         lost_rules=_trouble(lost_rules),
         blocked=_trouble(blocked),
         data_path={code: Trouble(each.seen, each.next_step) for code, each in found.items() if each},
+        expiries=expiries,
     )
 
 
@@ -278,6 +284,18 @@ def _forwarding(ssh: Ssh, host: HostSpec | None) -> Trouble | None:
             ssh.check_forwarding(port)
     except ForwardingForbidden as error:
         return Trouble.of(error)
+    return None
+
+
+def _key_file(ctx: Context, ssh: Ssh, host: HostSpec | None) -> Trouble | None:
+    """Return why a host of a cluster cannot authorize a temporary key of another one."""
+    if host is None or host.cluster is None:
+        return None
+    peers = (one for one in ctx.fleet.hosts.values() if one.cluster == host.cluster and one.name != host.name)
+    try:
+        find_key_file(ssh, next((one.access.address for one in peers), ""))
+    except NoKeyFile as error:
+        return Trouble(f"other hosts cannot copy its volumes and images: {error.brief}", error.next_step)
     return None
 
 

@@ -27,7 +27,7 @@ def judge(machine: Machine, seen: HostState, compared: Iterable[Finding] = ()) -
         *hardware_findings(machine, hardware),
         *compared,
     )
-    bad = {finding.check for finding in findings}
+    bad = {finding.check for finding in findings if not finding.warning}
     checks = {check: replace(word, good=False) if check in bad else word for check, word in checks.items()}
     return Examination(machine.host, machine.address, machine.bmc, checks, findings)
 
@@ -42,6 +42,8 @@ CODES = frozenset(
         "anonymous",
         "bios-version",
         "bmc-version",
+        "certificate-expired",
+        "certificate-expiring",
         "cipher-0",
         "clock-skew",
         "disk-low",
@@ -56,6 +58,7 @@ CODES = frozenset(
         "no-firmware",
         "no-forwarding",
         "no-ipmi-2",
+        "no-key-file",
         "no-mailbox",
         "no-power",
         "other-machine",

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from metalswarm.advice import clock_wrong, disk_read_only, lock_held
+from metalswarm.doctor.certificates import certificate_findings
 from metalswarm.doctor.report import Check, Finding, HostState, Machine, SshStatus
 from metalswarm.errors import HostFault
 
@@ -36,8 +37,12 @@ def host_checks(machine: Machine, seen: HostState) -> dict[str, Check]:
     state = "ok" if good else "not root" if not ssh.root else "other machine"
     if good and (ssh.forwarding or ssh.lost_rules or ssh.blocked):
         good, state = False, "no forwarding" if ssh.forwarding else "firewall"
+    elif good and any(one.expired for one in ssh.expiries):
+        good, state = False, "certificate expired"
     elif good and ssh.data_path:
         good, state = False, "data path"
+    elif good and ssh.key_file:
+        good, state = False, "no key file"
     return {"ssh": Check(state, good, ssh.release), "disk": disk, "clock": clock, "lock": lock}
 
 
@@ -69,6 +74,8 @@ def host_findings(machine: Machine, seen: HostState) -> Iterator[Finding]:
         yield Finding("ssh", "other-machine", ssh.mismatch.what, ssh.mismatch.next_step)
     if ssh.forwarding is not None:
         yield Finding("ssh", "no-forwarding", ssh.forwarding.what, ssh.forwarding.next_step)
+    if ssh.key_file is not None:
+        yield Finding("ssh", "no-key-file", ssh.key_file.what, ssh.key_file.next_step)
     if ssh.read_only:
         yield Finding(
             "disk",
@@ -98,3 +105,4 @@ def host_findings(machine: Machine, seen: HostState) -> Iterator[Finding]:
         yield Finding("ssh", "ports-blocked", ssh.blocked.what, ssh.blocked.next_step)
     for code, trouble in ssh.data_path.items():
         yield Finding("ssh", code, trouble.what, trouble.next_step)
+    yield from certificate_findings(ssh.expiries)

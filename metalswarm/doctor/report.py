@@ -11,6 +11,7 @@ from metalswarm.bmc.ipmi.channel import AuthCapabilities
 from metalswarm.cluster.verdict import Check
 from metalswarm.errors import BmcError, HostError, MetalError, SettingsError
 from metalswarm.host.facts import Skew
+from metalswarm.pki.expiry import Expiry
 
 __all__ = [
     "CHECKS",
@@ -133,8 +134,10 @@ class SshStatus:
     :ivar forwarding: refusal of sshd to forward a connection that an update needs.
     :ivar lost_rules: rules of Docker that the packet filter has lost.
     :ivar blocked: ports that a firewall closes to the host's cluster.
+    :ivar key_file: why the host cannot authorize the key with which another host copies from it.
     :ivar root_advice: what lets commands run as root.
     :ivar data_path: faults that keep packets from containers, by the code of their finding.
+    :ivar expiries: of the certificates of its engine and its Consul agent.
     """
 
     seconds: float = 0.0
@@ -149,8 +152,10 @@ class SshStatus:
     forwarding: Trouble | None = None
     lost_rules: Trouble | None = None
     blocked: Trouble | None = None
+    key_file: Trouble | None = None
     root_advice: str = ""
     data_path: Mapping[str, Trouble] = field(default_factory=dict)
+    expiries: tuple[Expiry, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -190,6 +195,7 @@ class Finding:
     :ivar code: short and stable name, for `--ignore`.
     :ivar ignored: listed in `--ignore`.
     :ivar events: latest entries of the BMC's event log, a line each.
+    :ivar warning: nothing is broken yet, so it does not change the exit code.
     """
 
     check: str
@@ -198,6 +204,7 @@ class Finding:
     next_step: str
     ignored: bool = False
     events: tuple[str, ...] = ()
+    warning: bool = False
 
     def to_dict(self) -> dict[str, Any]:
         return {
@@ -206,6 +213,7 @@ class Finding:
             "what": self.what,
             "next_step": self.next_step,
             "ignored": self.ignored,
+            **({"warning": True} if self.warning else {}),
         } | ({"events": list(self.events)} if self.events else {})
 
 
@@ -225,7 +233,7 @@ class Examination:
 
     @property
     def good(self) -> bool:
-        return all(finding.ignored for finding in self.findings)
+        return all(finding.ignored or finding.warning for finding in self.findings)
 
     def ignoring(self, codes: Collection[str]) -> Examination:
         """Return a copy in which findings with these codes are ignored."""
