@@ -143,7 +143,8 @@ def index_repository(directory: Path) -> None:
         content = package.read_bytes()
         digest = hashlib.sha256(content).hexdigest()
         stanzas.append(f"{control}\nFilename: ./{package.name}\nSize: {len(content)}\nSHA256: {digest}\n")
-    index = "\n".join(stanzas).encode()
+    # apt 2.6 can fail to read the last stanza of a short index, unless an empty line follows it.
+    index = "".join(f"{stanza}\n" for stanza in stanzas).encode()
     (directory / "Packages").write_bytes(index)
     (directory / "Packages.gz").write_bytes(gzip.compress(index, mtime=0))
     # apt refuses a Release from the future, and a host's clock may be wrong.

@@ -19,6 +19,7 @@ from metalswarm.context import Context
 from metalswarm.docker import spec as paths
 from metalswarm.docker.api import DockerApi, EngineSilent
 from metalswarm.docker.data import swarm_folder
+from metalswarm.docker.package import is_runtime_exposed
 from metalswarm.docker.packet_filter import find_lost_rules, find_no_forwarding
 from metalswarm.docker.spec import TLS_PORT, EngineSpec, EngineStatus
 from metalswarm.errors import ClusterError, HostError, HostFault, PlanRefused
@@ -333,6 +334,7 @@ def observe_engine(ctx: Context, access: Access) -> EngineStatus:
         # Without our copy, Metalswarm has not written the file.
         edited=written is not None and written != found,
         accepts_hosts=accepts_hosts(as_text(started), as_text(authorities)),
+        runtime_exposed=is_runtime_exposed(ssh),
     )
     if not unit.up:
         return seen

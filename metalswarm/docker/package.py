@@ -11,13 +11,13 @@ from metalswarm.context import Context
 from metalswarm.docker import spec as paths
 from metalswarm.docker.spec import TLS_PORT, EngineSpec
 from metalswarm.errors import PlanRefused
-from metalswarm.host.package_managers import packages_of
+from metalswarm.host.package_managers import Apt, packages_of
 from metalswarm.host.packages import WouldRemove
 from metalswarm.host.service import restart
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Deadline
 
-__all__ = ["ensure_package", "refuse_own_command", "renew_runtime"]
+__all__ = ["RUNTIME_RULE", "ensure_package", "is_runtime_exposed", "refuse_own_command", "renew_runtime"]
 
 # Debian 13 has the `docker` command in a package of its own.
 _ALONG = {"docker.io": "docker-cli"}
@@ -35,7 +35,8 @@ def ensure_package(
     """Install and pin the engine's package with the `docker` command, and return its version.
 
     :param started: package version that Metalswarm started last. Only this engine may be replaced.
-    :param before: called with the reason before a running engine gets another package; None if no engine runs.
+    :param before: called with the reason before a running engine gets another package, which is downloaded by then;
+        None if no engine runs.
     :raises PlanRefused: it would remove a package of somebody else, or replace the engine by an older one.
     """
 
@@ -48,23 +49,42 @@ def ensure_package(
     # A new version of the same package may drop parts too.
     parts = (*_PARTS.get(former, ()), *_PARTS.get(spec.package, ())) if started else ()
     replaces = (former, *parts) if former else parts
+
+    def prepare(due: str) -> None:
+        if former:
+            _refuse_older(spec, due, former, started)
+        if before:
+            packages.download(spec.package, due, deadline(), along=along)
+            # Some packages restart a running engine during their installation.
+            before(f"{spec.package} {due}")
+
     try:
-        if (before or former) and (
-            due := packages.due(spec.package, spec.version, deadline(), along=along, replaces=replaces)
-        ):
-            if former:
-                _refuse_older(spec, due, former, started)
-            if before:
-                # Some packages restart a running engine during their installation.
-                before(f"{spec.package} {due}")
-        version = packages.ensure(spec.package, spec.version, deadline(), along=along, replaces=replaces)
+        version = packages.ensure(
+            spec.package, spec.version, deadline(), along=along, replaces=replaces, before=prepare
+        )
     except WouldRemove as error:
         pool = ctx.fleet.hosts[spec.host].pool
         raise PlanRefused(error.what, host=spec.host, next_step=_choices(spec.host, pool, error.packages)) from None
     if ssh.script("command -v docker", check=False).rc:
         # Any version works with any engine, so system upgrades may replace it.
         packages.ensure("docker-cli", "*", deadline(), pin=False)
+    if isinstance(packages, Apt):
+        ssh.write(RUNTIME_RULE, _RULE, mode=0o644)
     return version
+
+
+RUNTIME_RULE = "/etc/apt/apt.conf.d/52metalswarm-runtime"
+# A hold would also stop `upgrade`, and a new engine that needs a newer runtime.
+_RULE = """\
+// Written by Metalswarm. The setting `upgrade` replaces these packages, while the host is drained.
+Unattended-Upgrade::Package-Blacklist { "(moby-)?(containerd|runc)$"; "containerd[.]io$"; };
+"""
+_EXPOSED = 'if [ -x /usr/bin/unattended-upgrade ] && [ -e "$1" ] && [ ! -e "$2" ]; then echo yes; fi'
+
+
+def is_runtime_exposed(ssh: Ssh) -> bool:
+    """Return True if unattended-upgrades may replace containerd and runc of an engine that Metalswarm has started."""
+    return bool(ssh.script(_EXPOSED, paths.STARTED, RUNTIME_RULE).stdout)
 
 
 def _choices(host: str, pool: str, removed: Sequence[str]) -> str:

@@ -123,6 +123,7 @@ class EngineStatus:
     :ivar edited: daemon.json is no longer the file that Metalswarm wrote.
     :ivar no_forwarding: IP forwarding was switched off after the engine's start.
     :ivar accepts_hosts: see :data:`ACCEPTS_HOSTS`.
+    :ivar runtime_exposed: unattended-upgrades may replace containerd and runc.
     """
 
     installed: bool
@@ -136,6 +137,7 @@ class EngineStatus:
     edited: bool = False
     no_forwarding: bool = False
     accepts_hosts: bool = False
+    runtime_exposed: bool = False
 
     def renewal_due(self, now: datetime) -> bool:
         """Return True if the certificate ends within :data:`RENEW_BEFORE_DAYS`."""

@@ -15,6 +15,7 @@ from metalswarm.host.redundancy import Array, BondState, parse_arrays, parse_bon
 from metalswarm.ssh.session import Ssh
 
 __all__ = [
+    "NOTE_KERNEL",
     "Facts",
     "FileSystem",
     "Nic",
@@ -31,6 +32,13 @@ __all__ = [
 
 # Folders that Metalswarm, Consul and containerd write to. The engine's data folder is an argument of the script.
 _FOLDERS = ("/etc", "/var/lib/metalswarm", "/var/lib/consul", "/var/lib/containerd")
+
+# Run before an upgrade, because a fix may replace the running kernel under the same name. A reboot removes the note.
+NOTE_KERNEL = """
+if [ -e "/boot/vmlinuz-$(uname -r)" ] && [ ! -s /run/metalswarm-kernel ]; then
+  sha256sum "/boot/vmlinuz-$(uname -r)" >/run/metalswarm-kernel
+fi
+"""
 
 _RELEASE = """
 release=/etc/os-release
@@ -69,6 +77,8 @@ fi
 # A container has no kernel in /boot.
 newest=$(ls /boot/vmlinuz-* 2>/dev/null | sort -V | tail -n 1)
 if [ -n "$newest" ] && [ "${newest#*-}" != "$(uname -r)" ]; then say reboot "kernel ${newest#*-} is installed"
+elif [ -s /run/metalswarm-kernel ] && ! sha256sum --check --status /run/metalswarm-kernel; then
+  say reboot "a new build of its kernel is installed"
 elif [ -e /run/reboot-required ]; then say reboot "a package asks for it"
 elif grep -qs '\\.so.* (deleted)$' /proc/1/maps; then say reboot "system libraries were replaced"
 fi

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import IO
 
-from metalswarm.advice import by_bmc
+from metalswarm.advice import by_bmc, on_host
 from metalswarm.context import Context
 from metalswarm.errors import SILENT, Cancelled, HostError, HostFault, MetalError
 from metalswarm.host.reboot import read_boot_id
@@ -23,7 +23,17 @@ from metalswarm.settings.access import Access
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Deadline, Pending, Run, wait_until
 
-__all__ = ["Job", "JobState", "JobStatus", "observe_job", "parse_job", "run_job", "run_local_job"]
+__all__ = [
+    "Job",
+    "JobFailed",
+    "JobState",
+    "JobStatus",
+    "await_earlier_job",
+    "observe_job",
+    "parse_job",
+    "run_job",
+    "run_local_job",
+]
 
 
 _PROPERTIES = "LoadState,ActiveState,SubState,Result,ExecMainStatus,Description,InvocationID"
@@ -37,6 +47,7 @@ _STOP_SECONDS = 60.0
 _GRACE_SECONDS = 120.0
 _AWAIT_SECONDS = 15
 _TICK_SECONDS = 0.5
+_RUNNING = "running"
 # Variables that may hold secrets of the stack. A script on this workstation does not need them.
 _PRIVATE = ("METALSWARM_", "PULUMI_")
 
@@ -59,6 +70,8 @@ class Job:
     :ivar deadline: seconds after which systemd stops the script with all its processes, even if this process has ended.
     :ivar stdin: secret on its standard input.
     :ivar version: of what the script does, where the script alone does not tell.
+    :ivar stoppable: False if stopping the script would damage the host. The deadline and a cancelled run then end only
+        the wait. The next run waits for the script, and runs it again.
     """
 
     name: str
@@ -67,6 +80,7 @@ class Job:
     stdin: str = field(default="", repr=False)
     variables: Mapping[str, str] = field(default_factory=dict)
     version: str = ""
+    stoppable: bool = True
 
     @property
     def unit(self) -> str:
@@ -75,6 +89,10 @@ class Job:
     @property
     def fingerprint(self) -> str:
         return hashlib.sha256(f"{self.version}\0{self.script}".encode()).hexdigest()[:12]
+
+
+class JobFailed(HostError):
+    """The script has ended with a failure. After any other error it may still be running."""
 
 
 class JobState(StrEnum):
@@ -127,19 +145,37 @@ def run_job(ctx: Context, access: Access, job: Job) -> None:
     """Run a job to its end.
 
     After a crash of this process the script continues, and the next call waits for it or takes its result. Cancelling a
-    run stops the script.
+    run stops the script, if it is stoppable.
 
     :raises HostError: COMMAND: failed, with its last lines; TIMEOUT: not finished in time, or the host stopped
         answering.
     """
     ssh = ctx.ssh.connect(access, deadline=ctx.run.deadline(ctx.fleet.deadlines.ssh))
+    if not job.stoppable:
+        await_earlier_job(ctx, ssh, job)
     found = observe_job(ssh, job.unit)
-    if found.fingerprint == job.fingerprint and found.state in (JobState.RUNNING, JobState.PASSED):
+    if job.stoppable and found.fingerprint == job.fingerprint and found.state in (JobState.RUNNING, JobState.PASSED):
         ctx.run.progress(f"{access.host}: {job.name}: continuing from an earlier run")
     else:
         _start(ssh, job)
     _await_end(ctx, ssh, job)
     _stop(ssh, job)
+
+
+def await_earlier_job(ctx: Context, ssh: Ssh, job: Job) -> None:
+    """Wait until no script runs under the name of the job, whatever its version and result.
+
+    :raises HostError: TIMEOUT.
+    """
+    host, deadline = ssh.access.host, ctx.run.deadline(job.deadline)
+    wait_until(
+        f"the {job.name} of an earlier run has ended",
+        lambda: observe_job(ssh, job.unit).state is not JobState.RUNNING or Pending(_RUNNING),
+        deadline=deadline,
+        fail=lambda late, seen: _late(host, job, deadline, seen),
+        interval=2,
+        host=host,
+    )
 
 
 def run_local_job(ctx: Context, host: str, job: Job) -> None:
@@ -211,7 +247,7 @@ def _start(ssh: Ssh, job: Job) -> None:
             "--remain-after-exit",
             f"--unit={job.unit}",
             f"--description=metalswarm {job.name} {job.fingerprint}",
-            f"--property=RuntimeMaxSec={job.deadline:.0f}",
+            *([f"--property=RuntimeMaxSec={job.deadline:.0f}"] if job.stoppable else []),
             f"--property=TimeoutStopSec={_STOP_SECONDS / 2:.0f}",
             "--property=WorkingDirectory=/",
             "/bin/sh",
@@ -232,7 +268,7 @@ def _stop(ssh: Ssh, job: Job, *, wait: bool = True) -> None:
 
 def _await_end(ctx: Context, ssh: Ssh, job: Job) -> None:
     host = ssh.access.host
-    deadline = ctx.run.deadline(job.deadline + _GRACE_SECONDS)
+    deadline = ctx.run.deadline(job.deadline + (_GRACE_SECONDS if job.stoppable else 0))
     boot_id = read_boot_id(ssh)
 
     def probe() -> bool | Pending:
@@ -249,7 +285,7 @@ def _await_end(ctx: Context, ssh: Ssh, job: Job) -> None:
             raise _failure(host, job, seen, output)
         if seen.state is JobState.ABSENT:
             raise _gone(host, job, restarted=read_boot_id(ssh) != boot_id)
-        return seen.state is JobState.PASSED or Pending("running")
+        return seen.state is JobState.PASSED or Pending(_RUNNING)
 
     try:
         wait_until(
@@ -261,7 +297,9 @@ def _await_end(ctx: Context, ssh: Ssh, job: Job) -> None:
             host=host,
         )
     except Cancelled:
-        if not ctx.run.orphaned():
+        if not job.stoppable:
+            ctx.run.progress(f"{host}: {job.name} continues on the host; the next run waits for it")
+        elif not ctx.run.orphaned():
             _end(ctx, ssh.access, job)
         raise
 
@@ -275,10 +313,10 @@ def _end(ctx: Context, access: Access, job: Job) -> None:
         ctx.run.progress(f"{access.host}: could not stop {job.name}; systemd stops it at its deadline: {error.what}")
 
 
-def _failure(host: str, job: Job, seen: JobStatus, output: str) -> HostError:
+def _failure(host: str, job: Job, seen: JobStatus, output: str) -> JobFailed:
     late = seen.result == "timeout"
     lines = without_trace(job.script, output.strip())[-_TAIL:] or ["(no output)"]
-    return HostError(
+    return JobFailed(
         f"{job.name} not finished within {job.deadline:.0f} s" if late else f"{job.name} failed",
         fault=HostFault.TIMEOUT if late else HostFault.COMMAND,
         host=host,
@@ -301,6 +339,15 @@ def _gone(host: str, job: Job, *, restarted: bool) -> HostError:
 
 
 def _late(host: str, job: Job, deadline: Deadline, seen: str) -> HostError:
+    if seen == _RUNNING and not job.stoppable:
+        return HostError(
+            f"{job.name} not finished after {deadline}; it continues on the host",
+            fault=HostFault.TIMEOUT,
+            host=host,
+            seen=f"{job.unit} is running",
+            next_step="run `pulumi up` again, which waits for it. Its processes and last lines: "
+            + on_host(host, f"systemctl status {job.unit}"),
+        )
     return HostError(
         f"no result of {job.name} after {deadline}",
         fault=HostFault.TIMEOUT,

@@ -8,7 +8,7 @@ from collections.abc import Collection, Sequence
 from metalswarm.advice import on_host
 from metalswarm.errors import HostError, HostFault
 from metalswarm.host.facts import Facts, Release, read_release
-from metalswarm.host.packages import Packages, attempt, choose
+from metalswarm.host.packages import Packages, attempt, choose, unstoppable
 from metalswarm.host.rpm_version import older_version, version_key
 from metalswarm.ssh.process import Completed
 from metalswarm.ssh.session import Ssh
@@ -54,31 +54,32 @@ also=
 offered=$([ -z "$4" ] || apt-cache madison "$4")
 case $offered in *" $2 |"*) also=$4=$2 ;; ?*) also=$4 ;; esac
 """
-_INSTALL = f"""{_QUIETLY}{_ALSO}
+_INSTALL = unstoppable(f"""{_QUIETLY}{_ALSO}
 get install --no-install-recommends --allow-change-held-packages $3 "$1=$2" $also
-"""
-_SIMULATE = f"""{_ALSO}
-simulate() {{ apt-get --simulate -q "$@" install --no-install-recommends $option "$wanted" $also; }}
+""")
+# The option is --simulate or --download-only.
+_PREPARE = f"""{_ALSO}
+get() {{ apt-get -y -q --allow-downgrades "$@" install --no-install-recommends $option "$wanted" $also; }}
 wanted=$1=$2 option=$3
-simulate --allow-change-held-packages 2>/dev/null && exit
+get --allow-change-held-packages 2>/dev/null && exit
 # apt gives up rather than remove a held package. A copy of its list has no holds.
-status=$(mktemp)
-trap 'rm -f "$status"' EXIT
-sed 's/^Status: hold /Status: install /' /var/lib/dpkg/status >"$status"
-simulate -o Dir::State::status="$status" -o Dir::Cache::pkgcache=
+copy=$(mktemp -d)
+trap 'rm -r "$copy"' EXIT
+sed 's/^Status: hold /Status: install /' /var/lib/dpkg/status >"$copy/status"
+get -o Dir::State::status="$copy/status" -o Dir::Cache::pkgcache=
 """
 
-_REMOVE = f"""{_QUIETLY}
+_REMOVE = unstoppable(f"""{_QUIETLY}
 apt-mark unhold "$1" >/dev/null
 get remove "$1"
-"""
+""")
 
-_REPAIR = f"""
+_REPAIR = unstoppable(f"""
 [ -n "$(dpkg --audit)" ] || [ -n "$(ls /var/lib/dpkg/updates)" ] || exit 0
 {_QUIETLY}
 dpkg --configure -a --force-confdef --force-confold 9>&-
 get -f install
-"""
+""")
 
 _HOLD = '[ -n "$(apt-mark showhold "$1")" ] || apt-mark hold "$1"'
 
@@ -119,6 +120,10 @@ class Apt(Packages):
     def older(self, left: str, right: str) -> bool:
         return self.ssh.run(["dpkg", "--compare-versions", left, "lt", right], check=False).rc == 0
 
+    def download(self, name: str, version: str, deadline: Deadline, *, along: str = "") -> None:
+        what = f"{name} {version} is downloaded"
+        attempt(self.ssh, what, _PREPARE, name, version, "--download-only", along, deadline=deadline)
+
     def install(self, name: str, version: str, deadline: Deadline, *, downgrade: bool, along: str = "") -> None:
         option = "--allow-downgrades" if downgrade else ""
         attempt(self.ssh, f"{name} {version} is installed", _INSTALL, name, version, option, along, deadline=deadline)
@@ -127,7 +132,7 @@ class Apt(Packages):
         self, name: str, version: str, deadline: Deadline, along: str, known: Collection[str]
     ) -> tuple[str, ...]:
         what = f"{name} {version} can be installed"
-        plan = attempt(self.ssh, what, _SIMULATE, name, version, "--allow-downgrades", along, deadline=deadline).stdout
+        plan = attempt(self.ssh, what, _PREPARE, name, version, "--simulate", along, deadline=deadline).stdout
         return tuple(re.findall(r"^(?:Remv|Purg) ([^\s:]+)", plan, re.MULTILINE))
 
     def give_way(self, names: Sequence[str], deadline: Deadline) -> None:
@@ -218,9 +223,12 @@ _FAILING = re.compile(r"(?:for repo(?:sitory)? ['\"]|repomd\.xml from |valid bas
 _DNF_REFRESH = f"{_TOOL}pm makecache"
 _LIST = f"""{_TOOL}unless 'o matching Packages' --disableplugin=versionlock --showduplicates list "$1" """
 # A version lock hides all other versions, so the plug-in is disabled to change a pinned package.
-_DNF_INSTALL = f"""{_TOOL}pm --disableplugin=versionlock "$3" "$1-$2" """
-_DNF_REMOVE = f"""{_TOOL}pm versionlock delete "$1" >/dev/null 2>&1 || true
-pm remove "$1" """
+_DNF_INSTALL = unstoppable(f"""{_TOOL}pm --disableplugin=versionlock "$3" "$1-$2" """)
+# The package that this one replaces is still installed. Without keepcache, its removal would delete the download.
+_DNF_DOWNLOAD = f"""{_TOOL}case $tool in *dnf) erasing=--allowerasing ;; *) erasing= ;; esac
+pm --disableplugin=versionlock --setopt=keepcache=True install --downloadonly $erasing "$1-$2" """
+_DNF_REMOVE = unstoppable(f"""{_TOOL}pm versionlock delete "$1" >/dev/null 2>&1 || true
+pm remove "$1" """)
 _LOCKED = f"{_TOOL}unless 'o such command' versionlock list"
 # The plug-in has its own package: python3-dnf-plugin-versionlock or yum-plugin-versionlock. Adding a second lock to a
 # package does nothing, so the old one is deleted first.
@@ -273,7 +281,7 @@ class Dnf(Packages):
         """Run a script without the repositories that fail. Every command of dnf reads the lists of all others."""
         while True:
             options = " ".join(f"--disablerepo={name}" for name in self._disabled)
-            text = f"without='{options}'\n{script}" if options else script
+            text = f"export without='{options}'\n{script}" if options else script
             done = attempt(self.ssh, what, text, *args, deadline=deadline, accept=self._disable_failing)
             if done.rc == 0:
                 return done
@@ -288,6 +296,9 @@ class Dnf(Packages):
 
     def older(self, left: str, right: str) -> bool:
         return older_version(left, right)
+
+    def download(self, name: str, version: str, deadline: Deadline, *, along: str = "") -> None:
+        self._attempt(f"{name} {version} is downloaded", _DNF_DOWNLOAD, name, version, deadline=deadline)
 
     def install(self, name: str, version: str, deadline: Deadline, *, downgrade: bool, along: str = "") -> None:
         have = self.installed(name)

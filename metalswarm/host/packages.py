@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Sequence
 from fnmatch import fnmatchcase
@@ -15,18 +16,46 @@ from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Deadline, Pending, wait_until
 
 __all__ = [
+    "PROXY",
     "Packages",
     "WouldRemove",
     "attempt",
     "choose",
     "first_boot_ended",
+    "is_locked",
     "judge",
+    "last_output",
     "lock_holder",
     "matches",
     "parse_holder",
     "parse_status",
     "passes",
+    "unstoppable",
 ]
+
+# Exports the proxy settings of /etc/environment, which systemd and some sudo rules leave out. It is no shell script.
+PROXY = r"""
+while IFS= read -r setting; do [ -z "$setting" ] || export "$setting"; done <<END
+$(sed -En 's/^\s*(export\s+)?([a-z]+_proxy=)[\x22\x27]?([^\x22\x27]*[^\x22\x27 ]).*/\2\3/Ip' \
+  /etc/environment 2>/dev/null)
+END
+"""
+
+# Signals find a remote command by its process group and by a variable. A closed connection breaks its pipes.
+_UNSTOPPABLE = """
+out=$(mktemp) err=$(mktemp) status=0
+exec 3>"$out" 4<"$out" 5>"$err" 6<"$err"
+rm "$out" "$err"
+env -u METALSWARM_RUN setsid --wait sh -euc {script} sh "$@" </dev/null >&3 2>&5 3>&- 4<&- 5>&- 6<&- || status=$?
+cat <&4
+cat <&6 >&2
+exit "$status"
+"""
+
+
+def unstoppable(script: str) -> str:
+    """Make a script run to its end after Ctrl-C, a deadline or a lost connection. It must not contain a secret."""
+    return _UNSTOPPABLE.format(script=shlex.quote(script))
 
 
 # Arguments: lock files. Prints `pid path command line` for each process that holds one of them. dnf and yum write their
@@ -134,6 +163,7 @@ class Packages(ABC):
         pin: bool = True,
         along: str = "",
         replaces: Collection[str] = (),
+        before: Callable[[str], None] | None = None,
     ) -> str:
         """Install `name` in a matching version and pin it. Does not start its services.
 
@@ -145,6 +175,7 @@ class Packages(ABC):
         :param pin: pin the installed version. Set False for tools that may be upgraded with the system.
         :param along: another package to install in the same step, if a source has it. Only for apt.
         :param replaces: the only packages that the installation may remove.
+        :param before: called with the chosen version before it is installed. The deadline then starts again.
         :returns: the installed version.
         :raises WouldRemove: the installation would remove other packages.
         :raises HostError: TIMEOUT with the lock's holder; COMMAND; NOT_READY: no such version, or a downgrade.
@@ -155,7 +186,11 @@ class Packages(ABC):
                 self.hold(name, deadline)
             return have
         wanted = self._resolve(name, version_glob, have, deadline, downgrade=downgrade)
-        if removed := self._removals(name, wanted, deadline, along, replaces):
+        removed = self._removals(name, wanted, deadline, along, replaces)
+        if before:
+            before(wanted)
+            deadline = deadline.run.deadline(deadline.seconds)
+        if removed:
             self.give_way(removed, deadline)
         self.install(name, wanted, deadline, downgrade=downgrade, along=along)
         if pin:
@@ -170,20 +205,6 @@ class Packages(ABC):
                 seen=now or "absent",
             )
         return now
-
-    def due(
-        self, name: str, version_glob: str, deadline: Deadline, *, along: str = "", replaces: Collection[str] = ()
-    ) -> str | None:
-        """Return the version that :meth:`ensure` would install. None if the installed version matches.
-
-        :raises HostError: see :meth:`ensure`.
-        """
-        have = self.installed(name)
-        if have is not None and matches(have, version_glob):
-            return None
-        wanted = self._resolve(name, version_glob, have, deadline, downgrade=False)
-        self._removals(name, wanted, deadline, along, replaces)
-        return wanted
 
     def _removals(
         self, name: str, version: str, deadline: Deadline, along: str, allowed: Collection[str]
@@ -264,6 +285,10 @@ class Packages(ABC):
         """Return True if version `left` is older than `right`, by the family's rules."""
 
     @abstractmethod
+    def download(self, name: str, version: str, deadline: Deadline, *, along: str = "") -> None:
+        """Download all packages that :meth:`install` needs."""
+
+    @abstractmethod
     def install(self, name: str, version: str, deadline: Deadline, *, downgrade: bool, along: str = "") -> None:
         """Install exactly that version without starting services."""
 
@@ -326,20 +351,32 @@ _RETRY_SECONDS = 5.0
 _TAIL = 1500
 
 # Messages in the C locale, which every command uses.
-_PASSING = re.compile(
+_LOCKED = re.compile(
     r"could not get lock|unable to acquire|unable to lock|is another process using it|another process holds"
-    r"|already locked by|holding the yum lock"
-    r"|temporary failure|failed to fetch|failed to download|cannot download|could not resolve|could not connect"
+    r"|already locked by|holding the yum lock|rpm: *can't create transaction lock",
+    re.IGNORECASE,
+)
+_NETWORK = re.compile(
+    r"temporary failure|failed to fetch|failed to download|cannot download|could not resolve|could not connect"
     r"|connection (timed out|reset|refused|failed)|timeout was reached|hash sum mismatch|file has unexpected size"
-    r"|network is unreachable|no route to host|503 |502 |cannot retrieve (repository metadata|metalink)"
-    r"|rpm: *can't create transaction lock",
+    r"|network is unreachable|no route to host|503 |502 |cannot retrieve (repository metadata|metalink)",
     re.IGNORECASE,
 )
 
 
 def passes(text: str) -> bool:
     """Return True if the output shows a temporary failure: a lock or the network."""
-    return _PASSING.search(text) is not None
+    return bool(_LOCKED.search(text) or _NETWORK.search(text))
+
+
+def is_locked(done: Completed) -> bool:
+    """Return True if a command failed because another process holds a package lock."""
+    return _LOCKED.search(done.stderr + done.stdout) is not None
+
+
+def last_output(done: Completed) -> str:
+    """Return the end of a failed command's output."""
+    return (done.stderr.strip() or done.stdout.strip())[-_TAIL:] or f"status {done.rc}"
 
 
 def attempt(
@@ -368,10 +405,15 @@ def attempt(
         )
 
     def probe() -> Completed | Pending:
-        done = ssh.script(script, *args, timeout=max(5.0, deadline.remaining), check=False)
+        try:
+            done = ssh.script(f"# {what}{PROXY}{script}", *args, timeout=max(5.0, deadline.remaining), check=False)
+        except HostError as error:
+            if error.fault is HostFault.TIMEOUT:
+                error.what = f"the package manager did not finish in time, and may still be running; expected: {what}"
+            raise
         if done.rc == 0 or accept(done):
             return done
-        output = (done.stderr.strip() or done.stdout.strip())[-_TAIL:] or f"status {done.rc}"
+        output = last_output(done)
         if passes(done.stderr + done.stdout):
             return Pending(output)
         raise broken(output)

@@ -252,6 +252,13 @@ def engine_check(host: HostSpec, seen: EngineStatus | None, why: str = "") -> Ch
     if seen.no_forwarding:
         found = no_forwarding(host.name)
         return Check(f"{seen.version or 'silent'}, no IP forwarding", False, found.seen, found.next_step)
+    if seen.version and seen.runtime_exposed and host.engine is not EngineRule.KEEP:
+        return Check(
+            f"{seen.version}, runtime unprotected",
+            True,
+            "unattended-upgrades may replace containerd and runc while services run",
+            "run `pulumi up --refresh`, which excludes them without a restart",
+        )
     return Check(seen.version, True) if seen.version else Check("silent", False, "does not answer")
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -12,17 +13,19 @@ from lab.bmc.client import PowerAct
 from lab.mirror import ensure_packages
 from lab.process import put_link
 from metalswarm.errors import HostError, HostFault
+from metalswarm.features.upgrade.packages import download_packages, left_over, upgrade_packages
 from metalswarm.host.facts import observe_facts
 from metalswarm.host.package_managers import packages_of
 from metalswarm.settings.access import Access
 from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.spec import Deadlines
 from metalswarm.ssh.pool import SshPool
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Run
 from tests.lab.labs import small_lab
 
 pytestmark = pytest.mark.lab
-COVERS = ("metalswarm/host/package_managers.py", "metalswarm/host/packages.py")
+COVERS = ("metalswarm/host/package_managers.py", "metalswarm/host/packages.py", "metalswarm/features/upgrade")
 
 DEBIAN = ("createrepo-c", "dnf", "dnf-plugins-core", "rpm")
 VERSIONS = ("20.10.23", "20.10.24", "27.3.1")
@@ -50,6 +53,7 @@ for version in {versions}; do
     sed -e 's/lab-base/docker-ce/; /^Provides/d' -e "s/^Version:.*/Epoch: 3\\nVersion: $version/" \\
         /root/specs/base.spec >"/root/specs/docker-$version.spec"
 done
+sed 's/^Version:.*/Version: 2/' /root/specs/base.spec >/root/specs/base-2.spec
 for spec in /root/specs/*.spec; do
     rpmbuild --quiet -bb --define '_rpmdir /srv/repo' "$spec" 2>/dev/null
 done
@@ -104,3 +108,17 @@ def test_docker_is_installed_held_raised_and_removed(ssh: Ssh) -> None:
     assert packages.remove("docker-ce", Run().deadline(120))
     assert not packages.remove("docker-ce", Run().deadline(120))
     assert packages.installed("docker-ce") is None
+
+
+def test_an_upgrade_is_downloaded_first_and_names_the_engine_as_kept_back(ssh: Ssh) -> None:
+    pool = SimpleNamespace(connect=lambda access, deadline: ssh)
+    ctx = SimpleNamespace(run=Run(), fleet=SimpleNamespace(deadlines=Deadlines(packages=120)), ssh=pool)
+    packages = packages_of(ssh)
+    packages.ensure("lab-base", "1-*", Run().deadline(120), pin=False)
+    packages.ensure("docker-ce", "20.10.23*", Run().deadline(120), pin=False)
+    packages.download("docker-ce", "3:27.3.1-1", Run().deadline(120))
+    download_packages(ctx, ssh, "patch-1")
+    assert packages.installed("lab-base") == "1-1"
+    upgrade_packages(ctx, ssh, "patch-1")
+    assert (packages.installed("lab-base"), packages.installed("docker-ce")) == ("2-1", "3:20.10.23-1")
+    assert left_over(ctx, ssh)[0].startswith("not upgraded: docker-ce (")

@@ -23,6 +23,7 @@ APT::Architecture "amd64";
 APT::Sandbox::User "root";
 Acquire::Languages "none";
 Acquire::Retries "0";
+Acquire::http::Proxy "DIRECT";
 """
 
 
