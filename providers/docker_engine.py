@@ -12,6 +12,7 @@ from pulumi.dynamic import DiffResult, Resource
 from metalswarm.docker.spec import ACCEPTS_HOSTS, REFUSE_HOSTS, EngineSpec
 from metalswarm.errors import PlanRefused
 from metalswarm.pki.renewal import ENGINE_RENEW_DAYS, is_due
+from metalswarm.providers.features import FeatureResource
 from metalswarm.providers.resource import HostResource, pinned_access, spec_of
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.spec import DATA_ROOT
@@ -22,7 +23,7 @@ __all__ = ["DockerEngine"]
 _FOLDER = {"data-root": DATA_ROOT, "userns-remap": ""}
 
 
-class DockerEngineProvider(HostResource):
+class DockerEngineProvider(FeatureResource):
     inputs = EngineSpec
     starts_with_host = True
     # Another authority means another cluster. The node must leave the old cluster before its engine stops.
@@ -31,6 +32,7 @@ class DockerEngineProvider(HostResource):
     quiet = (*HostResource.quiet, "refuse_host_certificates")
     disruptive = frozenset(
         {"access", "ca", "daemon", "edited", "lost_rules", "package", "refuses_hosts", "renewal_due", "version"}
+        | {"reconfigured"}
     )
 
     def identity(self, props: dict[str, Any]) -> str:
@@ -44,6 +46,8 @@ class DockerEngineProvider(HostResource):
         with rolling(ctx, spec.host, spec.access, Layer.ENGINE) as disrupt:
             spec = replace(spec, known=bool(before.get("engine_version")))
             report = ensure_engine(ctx, spec, disrupt=disrupt)
+        process.data(str(props["owner"])).reconfigured(spec.host).unlink(missing_ok=True)
+        self.change_features(before, props)
         return {
             "engine_version": report.version,
             "endpoint": report.endpoint,
@@ -65,12 +69,12 @@ class DockerEngineProvider(HostResource):
             live["not_after"] = seen.not_after
         if seen.drained:
             live["drained"] = True
-        for name in ("lost_rules", "edited", "no_forwarding"):
+        for name in ("lost_rules", "edited", "no_forwarding", "runtime_exposed"):
             if getattr(seen, name) or name in props:
                 live[name] = getattr(seen, name)
         if "refuses_hosts" in props:
             live["refuses_hosts"] = not seen.accepts_hosts
-        return live
+        return live | super().refresh(props)
 
     def diff(self, id_: str, olds: dict[str, Any], news: dict[str, Any]) -> DiffResult:
         seen, spec = self._full(olds), self._full(news)
@@ -92,9 +96,12 @@ class DockerEngineProvider(HostResource):
         due = olds.get("renewal_due") or is_due(olds.get("not_after"), datetime.now(UTC), days=ENGINE_RENEW_DAYS)
         renewal = ("renewal_due",) if due and not news.get("keep") else ()
         undone = tuple(name for name in ("drained", "no_forwarding") if olds.get(name))
-        changed = tuple(name for name in ("lost_rules", "edited") if olds.get(name) and not news.get("keep"))
+        changed = tuple(
+            name for name in ("lost_rules", "edited", "runtime_exposed") if olds.get(name) and not news.get("keep")
+        )
         closes = ("refuses_hosts",) if news.get("refuse_host_certificates") and _accepts_hosts(olds, news) else ()
-        return (*stopped, *undone, *renewal, *changed, *closes)
+        ahead = ("reconfigured",) if process.data(str(news["owner"])).reconfigured(str(news["host"])).exists() else ()
+        return (*stopped, *undone, *renewal, *changed, *closes, *ahead, *super().drift(olds, news))
 
     def foresee(self, olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
         was, will = (each.get("daemon") or {} for each in (olds, news))
@@ -116,6 +123,7 @@ class DockerEngineProvider(HostResource):
         if process.is_lost(str(props["owner"]), str(props["host"])):
             process.warn(f"{props['host']}: declared lost, so its Docker Engine is not removed")
             return
+        super().delete_remote(props)
         remove_engine(process.ctx(str(props["owner"])), spec_of(EngineSpec, props))
 
 

@@ -10,9 +10,11 @@ from pulumi.dynamic import Resource
 from metalswarm.cluster.diff import BEGUN
 from metalswarm.cluster.hooks import HookChange
 from metalswarm.errors import HostError, HostFault
+from metalswarm.features.plan import features_of
 from metalswarm.machine.plan import DeleteReason
 from metalswarm.machine.spec import generation_of
-from metalswarm.providers.resource import HostResource, incarnation_of, pinned_access
+from metalswarm.providers.features import FeatureResource
+from metalswarm.providers.resource import incarnation_of, pinned_access
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.codec import decode
 from metalswarm.settings.spec import HookSpec
@@ -20,22 +22,28 @@ from metalswarm.settings.spec import HookSpec
 __all__ = ["Hook"]
 
 
-class HookProvider(HostResource):
+class HookProvider(FeatureResource):
     inputs = HookSpec
 
     def identity(self, props: dict[str, Any]) -> str:
         return f"{props['parent_id']}/hook/{props['hook']}"
 
+    def carrier(self, props: dict[str, Any]) -> str:
+        return f"Hook.{props['hook']}"
+
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
         from metalswarm.rollout.hooks import ensure_hook
 
+        if features_of(self.carrier(props)):
+            self.change_features(before, props)
+            return {}
         ctx = process.ctx(str(props["owner"]))
         ensure_hook(ctx, pinned_access(props), str(props["hook"]), decode(HookSpec, props))
         return {}
 
     def outlasts_failure(self, props: dict[str, Any]) -> bool:
-        # Its deletion reactivates the host.
-        return bool(props["drain"])
+        # Its deletion reactivates the host, or takes back the part of a feature that was applied.
+        return bool(props["drain"] or features_of(self.carrier(props)))
 
     def foresee(self, olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
         old = decode(HookSpec, olds) if olds else None
@@ -68,6 +76,8 @@ class HookProvider(HostResource):
             return
         try:
             spec = decode(HookSpec, props)
+            if features_of(self.carrier(props)):
+                return self.change_features(props, {}) if self.keeps_host(props) else super().delete_remote(props)
             end_hook(ctx, pinned_access(props), name, spec, leaves=not self.keeps_host(props))
             if spec.drain and props.get(BEGUN) and self.keeps_host(props):
                 revert_hook(ctx, pinned_access(props))

@@ -8,12 +8,12 @@ from typing import Any
 import pulumi
 from pulumi.dynamic import DiffResult, Resource
 
-from metalswarm.errors import BmcError, PlanRefused
+from metalswarm.features.plan import DRIFTED
 from metalswarm.host.spec import ReadyResult, ReadySpec
 from metalswarm.machine.plan import OFF, SEEN_WRONG, wipes
 from metalswarm.machine.spec import MachineSpec, generation_of
-from metalswarm.providers.resource import HostResource, incarnation_of, pinned_access, spec_of
-from metalswarm.rollout.change import first_disruptions
+from metalswarm.providers.features import FeatureResource
+from metalswarm.providers.resource import incarnation_of, pinned_access, spec_of
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.spec import Moment, OnLeave
 
@@ -22,20 +22,18 @@ __all__ = ["HostReady"]
 _LOOK_AGAIN = "run `metalswarm status`, which looks at it again and names the cure"
 
 
-class HostReadyProvider(HostResource):
+class HostReadyProvider(FeatureResource):
     inputs = ReadySpec
     starts_with_host = True
     # `host_key` is an output of this resource and an input of the others only.
     quiet = ()
-    disruptive = frozenset({"bios", "network", "reboot", "upgrade"})
 
     def identity(self, props: dict[str, Any]) -> str:
         return f"{props['host']}/{incarnation_of(props)}/ready"
 
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
+
         from metalswarm.machine.lifecycle import begin_incarnation
-        from metalswarm.rollout.reboot import ensure_rebooted
-        from metalswarm.rollout.rolling import Layer, rolling
         from metalswarm.rollout.system import change_system
 
         owner = str(props["owner"])
@@ -51,23 +49,14 @@ class HostReadyProvider(HostResource):
         for line in report.warnings:
             process.warn(line)
         known = replace(access, host_key=report.host_key)
-        with rolling(ctx, access.host, known, Layer.SYSTEM) as disrupt:
-            change_system(ctx, known, spec, disrupt=disrupt)
-            ensure_rebooted(
-                ctx,
-                known,
-                spec.reboot,
-                begins="machine_id" not in before,
-                reached=str(before.get("reboot", "")),
-                disrupt=disrupt,
-                moments=_moments(before, props),
-            )
+        changes = self.features(before if "machine_id" in before else {}, props)
+        left = change_system(ctx, known, changes, process.warn, _moments(before, props))
         outputs = _outputs(report)
+        for change in changes:
+            outputs |= change.feature.outputs(change.old, change.new)
         # A refresh does not see it, so it stays as it was.
         how = report.identified_by or before.get("identified_by")
-        # The host remembers its last label too, and does not reboot when that label comes back.
-        rebooted = "" if spec.reboot else before.get("reboot") or before.get("rebooted")
-        return outputs | {name: value for name, value in (("identified_by", how), ("rebooted", rebooted)) if value}
+        return outputs | {name: value for name, value in (("identified_by", how), (DRIFTED, left)) if value}
 
     def diff(self, id_: str, olds: dict[str, Any], news: dict[str, Any]) -> DiffResult:
         # The engine calls this for every host before other hosts connect to it.
@@ -91,20 +80,13 @@ class HostReadyProvider(HostResource):
                 return {"condition": condition}
         # A host that is degraded or low on disk space keeps its outputs, so that the next update does not touch it.
         assert seen.report is not None
-        # Other values in place of the inputs are a difference that the next update corrects.
-        settings = {"settings": dict(seen.report.settings)} if seen.report.settings else {}
-        return {**_outputs(seen.report), **settings, **_bios(owner, spec)}
+        return _outputs(seen.report) | super().refresh(props)
 
     def drift(self, olds: dict[str, Any], news: dict[str, Any]) -> tuple[str, ...]:
         # An unreachable host is no drift: it may come back, and Power corrects its power state.
         condition = str(olds.get("condition", ""))
-        return ("condition",) if condition in SEEN_WRONG or condition.startswith("claimed by ") else ()
-
-    def foresee(self, olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
-        was = olds.get("settings") or {}
-        changed = {name: value for name, value in (news.get("settings") or {}).items() if was.get(name) != value}
-        found: dict[str, Any] = {"settings": tuple(f"{name} becomes {value}" for name, value in changed.items())}
-        return found if olds else found | {"disrupts": first_disruptions(news)}
+        wrong = condition in SEEN_WRONG or condition.startswith("claimed by ")
+        return (*(["condition"] if wrong else []), *super().drift(olds, news))
 
     def delete_remote(self, props: dict[str, Any]) -> None:
         from metalswarm.machine.lifecycle import end_incarnation
@@ -118,6 +100,7 @@ class HostReadyProvider(HostResource):
             assignment=str(props["assignment"]),
             new_assignment=wanted.assignment if wanted else None,
         )
+        super().delete_remote(props)
         end_incarnation(
             ctx,
             pinned_access(props),
@@ -156,17 +139,6 @@ def _moments(before: dict[str, Any], props: dict[str, Any]) -> tuple[Moment, ...
     if "machine_id" not in before:
         return ()
     return (Moment.READY, Moment.JOIN) if before.get("assignment") == props["assignment"] else (Moment.READY,)
-
-
-def _bios(owner: str, spec: ReadySpec) -> dict[str, Any]:
-    """Return the host's BIOS settings as outputs; none, with a warning, if they cannot be read."""
-    from metalswarm.rollout.bios import observe_bios
-
-    try:
-        return {"bios": observe_bios(process.ctx(owner), spec.host, spec.bios)} if spec.bios else {}
-    except (BmcError, PlanRefused) as error:
-        process.warn(f"{spec.host}: its BIOS settings were not checked: {error.brief}")
-        return {}
 
 
 def _known(outputs: dict[str, Any]) -> dict[str, Any]:

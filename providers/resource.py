@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import replace
-from typing import Any, ClassVar, Literal, TypeVar
+from typing import TYPE_CHECKING, Any, ClassVar, Literal, TypeVar
 
 from pulumi.dynamic import (
     CheckFailure,
@@ -24,7 +24,6 @@ from metalswarm.cluster.diff import BEGUN, compare, plain, wants_eviction
 from metalswarm.errors import SILENT, BmcFault, Cancelled, HostFault, MetalError, PlanRefused, SettingsError
 from metalswarm.machine.plan import OFF, DeleteReason, unseen
 from metalswarm.machine.unsaved import UnsavedChange
-from metalswarm.providers import waves
 from metalswarm.rollout.change import Change, Operation, disruptions, explained
 from metalswarm.runtime.provider.destroying import name_services
 from metalswarm.runtime.provider.process import process
@@ -33,6 +32,9 @@ from metalswarm.runtime.server.compared import keeps_inputs
 from metalswarm.runtime.server.unfinished import Unfinished
 from metalswarm.settings.access import Access
 from metalswarm.settings.codec import decode, defaults, encode
+
+if TYPE_CHECKING:
+    from metalswarm.context import Context
 
 __all__ = ["HostResource", "incarnation_of", "pinned_access", "spec_of"]
 
@@ -141,6 +143,10 @@ class HostResource(ResourceProvider):
         """
         return {}
 
+    def announce(self, change: Change, olds: dict[str, Any], news: dict[str, Any]) -> Change:
+        """Complete a change for the summary of the preview."""
+        return change
+
     def configure(self, req: ConfigureRequest) -> None:
         process.configure(req.config._props)
 
@@ -206,7 +212,7 @@ class HostResource(ResourceProvider):
         """Note a change of a host for the summary. A host on hold is not changed."""
         if "host" in spec and not spec.get("hold"):
             changed = Change(str(spec["host"]), self._kind(), operation, **what, **self.foresee(seen, spec))
-            process.preview.note_change(changed)
+            process.preview.note_change(self.announce(changed, seen, spec))
         elif "cluster" in spec and operation is Operation.UPDATE:
             process.preview.note_cluster_change(str(spec["cluster"]), self._kind(), what["keys"])
 
@@ -281,7 +287,7 @@ class HostResource(ResourceProvider):
             with self._operation("delete", seen):
                 self.end(id_, seen)
         except BaseException as error:
-            waves.note_failure(seen, error)
+            _note_failure(seen, error)
             if self._is_replaced(seen):
                 process.stalls.stuck(str(seen["host"]), self._kind(), note=note_path(str(seen["owner"])))
             raise
@@ -291,7 +297,7 @@ class HostResource(ResourceProvider):
 
         :param seen: its outputs, or its inputs if it has none yet.
         """
-        with self._changing("delete", id_, seen), waves.under_way(seen):
+        with self._changing("delete", id_, seen), _under_way(seen):
             self._take_down(seen)
 
     def _changing(
@@ -310,12 +316,15 @@ class HostResource(ResourceProvider):
         return {name: value for name, value in outputs.items() if name not in usual or value != usual[name]}
 
     def _make(self, spec: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
+        from metalswarm.rollout.reinstall import note_made
+
         try:
-            with waves.under_way(spec):
+            with _under_way(spec):
                 made = self._carry_out(spec, before)
-                waves.note_made(self._kind(), spec)
+                if ctx := _open_context(spec):
+                    note_made(ctx, self._kind(), spec)
         except BaseException as error:
-            waves.note_failure(spec, error)
+            _note_failure(spec, error)
             raise
         return made
 
@@ -338,7 +347,9 @@ class HostResource(ResourceProvider):
             process.warn(f"{seen['host']}: {ended}, nothing to remove")
         else:
             if self._is_replaced(seen) and not self.keeps_host(seen):
-                waves.await_replacement(self._kind(), seen)
+                from metalswarm.rollout.reinstall import await_replacement
+
+                await_replacement(process.ctx(str(seen["owner"])), self._kind(), seen, process.preview.reinstalled())
             self.delete_remote(seen)
 
     def _ended(self, seen: dict[str, Any]) -> str:
@@ -413,6 +424,23 @@ class HostResource(ResourceProvider):
             return ""
         facts = process.ctx(str(props["owner"])).fleet.facts(str(props["host"]))
         return (facts.hold or "") if facts else ""
+
+
+def _open_context(props: dict[str, Any]) -> Context | None:
+    return process.ctx(str(props["owner"])) if "owner" in props and process.is_open() else None
+
+
+def _under_way(props: dict[str, Any]) -> AbstractContextManager[None]:
+    """Register the operation while the block runs, because other hosts may wait for its result."""
+    ctx = _open_context(props)
+    return ctx.slots.under_way(str(props["host"])) if ctx and "host" in props else nullcontext()
+
+
+def _note_failure(props: dict[str, Any], error: BaseException) -> None:
+    from metalswarm.rollout.reinstall import note_failure
+
+    if ctx := _open_context(props):
+        note_failure(ctx, props, error)
 
 
 @contextmanager

@@ -2,16 +2,26 @@
 
 from __future__ import annotations
 
+import hashlib
+import json
 from collections.abc import Collection
 from dataclasses import dataclass
 
 from metalswarm.actions import Line, Verb, named
 from metalswarm.settings.spec import HookSpec, Moment
 
-__all__ = ["HookChange", "describe_end"]
+__all__ = ["RECORDS", "HookChange", "describe_end", "fingerprint"]
+
+RECORDS = "/var/lib/metalswarm/hooks"
+"""Folder on a host with the fingerprint of each hook that its system has run."""
 
 # A change of another input runs nothing. `begun` and `pending` mark a command that has not run yet.
 _RUNS = {"run", "update", "stdin", "begun", "pending"}
+
+
+def fingerprint(spec: HookSpec) -> str:
+    """Return a hash of everything whose change runs the hook again. Its deadline and `delete` are not part of it."""
+    return hashlib.sha256(json.dumps([spec.run, spec.update, spec.stdin]).encode()).hexdigest()[:12]
 
 
 def _describe(name: str, here: bool, when: str, verb: Verb) -> Line:

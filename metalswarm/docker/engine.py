@@ -14,7 +14,6 @@ from metalswarm.advice import on_host, restart_docker
 from metalswarm.context import Context
 from metalswarm.docker import spec as paths
 from metalswarm.docker.api import DockerApi, EngineSilent
-from metalswarm.docker.cleanup import ensure_cleanup
 from metalswarm.docker.config import (
     AUTHORITIES,
     TLS_DIRECTORY,
@@ -29,7 +28,7 @@ from metalswarm.docker.config import (
 )
 from metalswarm.docker.data import data_folder, read_data_folder
 from metalswarm.docker.networks import changes_networks, refuse_cut_off
-from metalswarm.docker.package import ensure_package, refuse_own_command, renew_runtime
+from metalswarm.docker.package import RUNTIME_RULE, ensure_package, refuse_own_command, renew_runtime
 from metalswarm.docker.packet_filter import find_lost_rules, restore_forwarding
 from metalswarm.docker.spec import RENEW_BEFORE_DAYS, TLS_PORT, EngineResult, EngineSpec
 from metalswarm.errors import SILENT, HostError, HostFault, PlanRefused
@@ -47,7 +46,7 @@ from metalswarm.host.service import (
 from metalswarm.machine.observe import is_off
 from metalswarm.pki.authority import BOTH, Authority, trusted, trusted_for_users
 from metalswarm.pki.certificates import CertificateResult, ensure_host_certificate, remove_host_certificate
-from metalswarm.rollout.state.disrupt import Disrupt, at_once
+from metalswarm.rollout.state.disrupt import Disrupt, Repair, at_once
 from metalswarm.settings.access import with_port
 from metalswarm.ssh.session import File, Ssh
 from metalswarm.wait import Deadline, Pending, wait_until
@@ -158,10 +157,7 @@ def _managed(ctx: Context, ssh: Ssh, spec: EngineSpec, disrupt: Disrupt) -> Engi
         package = ensure_package(ctx, ssh, spec, started=last, before=working.begin if working.serves else None)
         if last not in ("", package):
             _unmask(ctx, ssh)  # a package may mask its units when it is removed
-        made = _configured(ctx, ssh, spec, configuration, package, working)
-    if spec.keep_images or written is not None:
-        ensure_cleanup(ssh, spec.keep_images, deadline=ctx.run.deadline(ctx.fleet.deadlines.engine))
-    return made
+        return _configured(ctx, ssh, spec, configuration, package, working)
 
 
 def _unmask(ctx: Context, ssh: Ssh) -> bool:
@@ -228,13 +224,15 @@ def _configured(
     reasons = restart_reasons(before, now) or (("files were changed by hand",) if drifted else ())
     if not reasons and working.serves and find_lost_rules(ssh):
         reasons = ("its firewall rules were removed",)
+    repairs = bool(reasons) and not restart_reasons(before, now)
     closes = accepted and (bool(reasons) or spec.refuse_host_certificates or not working.serves)
     if closes:
         reasons = (*reasons, "it accepts the certificates of hosts")
     now = replace(now, refuses_hosts=closes or not accepted)
     if reasons:
         # Before the files are written: a restart during this wait must still use the old ones.
-        working.begin(f"engine restart: {', '.join(reasons)}")
+        why = f"engine restart: {', '.join(reasons)}"
+        working.begin(Repair(why) if repairs else why)
     if drifted and before is not None:
         ssh.remove(paths.STARTED)
     written = [File(paths.WRITTEN, configuration, 0o600), File(paths.DAEMON_JSON, configuration, 0o644)]
@@ -414,8 +412,7 @@ def remove_engine(ctx: Context, spec: EngineSpec) -> None:
     # The socket first, because it would start the service again.
     for unit in (paths.SOCKET, paths.UNIT):
         stop(ssh, unit, deadline=deadline)
-    ensure_cleanup(ssh, None, deadline=deadline)
-    ssh.remove(paths.STARTED, paths.DATA_RECORD)
+    ssh.remove(paths.STARTED, paths.DATA_RECORD, RUNTIME_RULE)
     if ssh.remove(f"/etc/systemd/system/{paths.DROP_IN}"):
         ssh.run(["systemctl", "daemon-reload"])
     found, written = map(as_text, ssh.read_all(paths.DAEMON_JSON, paths.WRITTEN))

@@ -73,10 +73,11 @@ def link_cards(document: Mapping[str, Any]) -> set[str]:
     return {mac for name, macs in configured_cards(document).items() if name for mac in macs}
 
 
-def kept_cards(spec: NetworkSpec, configured: Mapping[str, Sequence[str]], cards: Sequence[Nic]) -> list[str]:
+def kept_cards(spec: NetworkSpec, configured: Mapping[str, Sequence[str]], cards: Sequence[Nic] | None) -> list[str]:
     """Return what :func:`choose_cards` does if all configured cards can stay; otherwise nothing.
 
     :param configured: result of :func:`configured_cards`.
+    :param cards: None compares only their number.
     """
     wanted = {"": spec.nics, **{link.name: link.nics for link in spec.links}}
     if all(_still_fit(nics, configured.get(name, ()), cards) for name, nics in wanted.items()):
@@ -84,9 +85,11 @@ def kept_cards(spec: NetworkSpec, configured: Mapping[str, Sequence[str]], cards
     return []
 
 
-def _still_fit(nics: NicSpec | None, macs: Sequence[str], cards: Sequence[Nic]) -> bool:
+def _still_fit(nics: NicSpec | None, macs: Sequence[str], cards: Sequence[Nic] | None) -> bool:
     if nics is None:
         return len(macs) == 1
+    if cards is None:
+        return nics.count.fits(len(macs))
     # A card without a link has no speed to compare.
     fit = [
         card for card in cards if card.mac in macs and is_nic(nics if card.speed else replace(nics, speed=None), card)

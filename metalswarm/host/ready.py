@@ -17,7 +17,6 @@ from metalswarm.host.marker import Marker, MarkerState, read_marker, write_marke
 from metalswarm.host.package_managers import packages_of
 from metalswarm.host.packages import first_boot_ended
 from metalswarm.host.plan import BootState, Claim, boot_state, hardware, prove_new_incarnation, requirements
-from metalswarm.host.settings import change_settings, other_settings, read_settings
 from metalswarm.host.spec import ReadyResult, ReadySpec, ReadyStatus
 from metalswarm.settings.access import Access
 from metalswarm.ssh.session import Ssh
@@ -193,8 +192,6 @@ def make_ready(
         prove(report)
     if write_marker(ssh, marker):
         ctx.run.progress(f"{access.host}: claimed ({kind.value}), generation {marker.generation}")
-    for change in change_settings(ssh, spec.settings):
-        ctx.run.progress(f"{access.host}: changed {change}")
     # No error: a hook may open the ports before the cluster needs them.
     blocked = (*check_ports(ctx, ssh, both_ways=True), *plan.degraded(spec.host, facts))
     return replace(report, warnings=tuple(f"{found}\n  next: {found.next_step}" for found in blocked))
@@ -238,13 +235,7 @@ def observe_ready(
     if any(not each.tolerated for each in lacking):
         return ReadyStatus(None, "not as expected", cause, next_step)
     report = _report(ssh, facts, marker, requirements(spec) if spec else ())
-    if spec is None:
-        return ReadyStatus(report, "ready")
-    report = replace(report, settings=read_settings(ssh, spec.settings))
-    if lacking:
-        return ReadyStatus(report, condition, cause, next_step)
-    other = other_settings(spec.settings, report.settings)
-    return ReadyStatus(report, "other settings" if other else "ready", "; ".join(other))
+    return ReadyStatus(report, condition, cause, next_step) if lacking else ReadyStatus(report, "ready")
 
 
 def release_host(ctx: Context, access: Access, spec: ReadySpec, *, wipe: bool) -> bool:

@@ -28,6 +28,7 @@ class ReadySpec:
     :ivar upgrade: label; each new label upgrades the host's packages once.
     :ivar network: None leaves the host's network as it is.
     :ivar bios: settings by the vendor's names.
+    :ivar features: see :class:`HostSpec`.
     :ivar assignment: cluster or purpose of the host.
     :ivar on_leave: action when the host leaves its pool.
     :ivar generation, incarnation: from the id of the host's `BootDevice`, which decides on installs.
@@ -54,6 +55,7 @@ class ReadySpec:
     upgrade: str = ""
     network: NetworkSpec | None = None
     bios: Mapping[str, Any] = field(default_factory=dict)
+    features: Mapping[str, Any] = field(default_factory=dict)
 
     @classmethod
     def of(cls, fleet: Fleet, host: str) -> ReadySpec:
@@ -75,6 +77,7 @@ class ReadySpec:
             upgrade=wanted.upgrade,
             network=wanted.network,
             bios=wanted.bios,
+            features=wanted.features,
             assignment=wanted.assignment,
             on_leave=wanted.on_leave,
         )
@@ -92,7 +95,6 @@ class ReadyResult:
     :ivar hardware: result of :func:`metalswarm.host.plan.hardware`.
     :ivar met: requirements that the host meets, as text; empty if none were checked.
     :ivar identified_by: how the machine was known when the boot service installed it; empty if another server did.
-    :ivar settings: the host's values of the settings in the spec.
     :ivar warnings: problems that do not make the host less ready, with their next steps.
     :ivar reboot: why the host needs a reboot; empty if it needs none.
     """
@@ -113,7 +115,6 @@ class ReadyResult:
     hardware: Mapping[str, Any] = field(default_factory=dict)
     met: tuple[str, ...] = ()
     identified_by: str = ""
-    settings: Mapping[str, str] = field(default_factory=dict)
     warnings: tuple[str, ...] = ()
     reboot: str = ""
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 from fnmatch import fnmatchcase
@@ -11,11 +11,9 @@ from typing import Any
 from metalswarm.actions import Action, Line, Verb
 from metalswarm.cluster.hooks import HookChange
 from metalswarm.machine.plan import DiskLoss
-from metalswarm.settings.codec import decode
 from metalswarm.settings.installation import InstallSpec
-from metalswarm.settings.layout import NetworkSpec
 
-__all__ = ["Change", "Installed", "Operation", "disruptions", "explained", "first_disruptions", "joins_again"]
+__all__ = ["Change", "Installed", "Operation", "disruptions", "explained", "joins_again"]
 
 
 class Operation(StrEnum):
@@ -38,7 +36,7 @@ class Change:
     :ivar stays: generation of an installed system that the state does not know, and that stays; 0 for none.
     :ivar power: new power state, if it changes.
     :ivar first_power: wanted power state of a host whose present one is not known.
-    :ivar settings: what is set on the host.
+    :ivar settings: what is set on the host without an interruption.
     :ivar drift: those of `keys` that no setting changes.
     :ivar hook: only for `Hook`.
     """
@@ -52,7 +50,7 @@ class Change:
     disks: DiskLoss = DiskLoss.NONE
     power: str = ""
     first_power: str = ""
-    settings: tuple[str, ...] = ()
+    settings: tuple[Line, ...] = ()
     drift: tuple[str, ...] = ()
     hook: HookChange | None = None
     install: InstallSpec | None = None
@@ -110,8 +108,11 @@ def disruptions(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection
     engine += [text for key, text in _ENGINE if key in keys]
     if "engine_version" in old and _new_address(old, new) and not new.get("keep"):
         engine.append("certificate for its new address")
+    if "reconfigured" in keys:
+        engine.append("unless an unfinished update has left the wanted daemon.json")
     if engine:
-        found.append(Line(f"Docker Engine restarts ({'; '.join(engine)})", [Action(Verb.RESTART_ENGINE)]))
+        line = Line(f"Docker Engine restarts ({'; '.join(engine)})", [Action(Verb.RESTART_ENGINE)])
+        found.append(line.doubting(line.will if "reconfigured" in keys else ()))
     consul = ["new address"] if "access" in keys and "artifact" in old and _new_address(old, new) else []
     if "artifact" in keys:
         versions = dict.fromkeys(str((one.get("artifact") or {}).get("version", "none")) for one in (old, new))
@@ -122,39 +123,7 @@ def disruptions(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection
         but = ", unless the quorum needs it" if new["role"] == "manager" else ""
         text, again = f"the {new['role']} leaves its swarm and joins again{but} ({why})", (Verb.LEAVE, Verb.JOIN)
         found.append(Line(text, may=map(Action, again)) if "unless" in text else Line(text, map(Action, again)))
-    if "reboot" in keys and new["reboot"] not in ("", old.get("rebooted")):
-        found.append(Line(f"the host reboots ({new['reboot']})", [Action(Verb.REBOOT)]))
-    return (*_system_changes(old, new, keys), *found)
-
-
-def _system_changes(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection[str]) -> Iterator[Line]:
-    if "network" in keys and new.get("network"):
-        before = decode(NetworkSpec, old["network"]) if old.get("network") else None
-        after = decode(NetworkSpec, new["network"])
-        text = f"the network changes ({'; '.join([str(after), *after.changes(before)])}; rolled back unless it works)"
-        yield Line(text, may=[Action(Verb.CHANGE_NETWORK)])
-    if "upgrade" in keys and new.get("upgrade"):
-        text = f"packages are upgraded ({new['upgrade']}), with a reboot if needed"
-        yield Line(text, may=map(Action, (Verb.UPGRADE, Verb.REBOOT)))
-    was = old.get("bios") or {}
-    wanted = (new.get("bios") or {}).items() if "bios" in keys else ()
-    if values := [f"{name}: {_plain(value)}" for name, value in wanted if was.get(name) != value]:
-        text = f"the host reboots unless its BIOS has these settings already ({', '.join(values)})"
-        yield Line(text, may=map(Action, (Verb.CHANGE_BIOS, Verb.REBOOT)))
-
-
-def _plain(value: Any) -> Any:
-    """Return a whole number as it was written. The engine has made a float of it."""
-    return int(value) if isinstance(value, float) else value
-
-
-def first_disruptions(new: Mapping[str, Any]) -> tuple[Line, ...]:
-    """Describe what a new `HostReady` changes. An installation configures the network itself, except an earlier one."""
-    lines = tuple(_system_changes({}, new, ("upgrade", "bios")))
-    if not new.get("network"):
-        return lines
-    text = f"the network becomes {decode(NetworkSpec, new['network'])}, unless the host has it already"
-    return (Line(text, may=[Action(Verb.CHANGE_NETWORK)]), *lines)
+    return tuple(found)
 
 
 def explained(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection[str]) -> tuple[str, ...]:

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from metalswarm.actions import Action, Verb
+from metalswarm.cluster.hooks import RECORDS
 from metalswarm.context import Context
 from metalswarm.host.job import Job, run_job, run_local_job
 from metalswarm.machine.fencing import reach_leaver
@@ -17,10 +18,7 @@ from metalswarm.settings.access import Access
 from metalswarm.settings.spec import HookSpec, Moment
 from metalswarm.ssh.session import Ssh
 
-__all__ = ["due_hooks", "end_hook", "ensure_hook", "resume_hooks", "revert_hook", "run_drained"]
-
-
-_RECORDS = "/var/lib/metalswarm/hooks"
+__all__ = ["due_hooks", "end_hook", "ensure_hook", "resume_hooks", "revert_hook", "run_drained", "waiting_hooks"]
 
 
 def ensure_hook(ctx: Context, access: Access, name: str, spec: HookSpec) -> None:
@@ -57,9 +55,19 @@ def due_hooks(ctx: Context, access: Access, moments: Sequence[Moment]) -> list[s
     health = NodeHealth(ctx, access.host, access)
     if health.cluster and Moment.JOIN in moments and not (health.learn() and health.in_swarm):
         moments = [moment for moment in moments if moment is not Moment.JOIN]
-    records = _connect(ctx, access).read_all(*(f"{_RECORDS}/{name}" for name in hooks))
-    ran = {name: (record or b"").decode().strip() for name, record in zip(hooks, records, strict=True)}
-    return drained_hooks(hooks, ran, moments)
+    return drained_hooks(hooks, _read_records(ctx, access), moments)
+
+
+def waiting_hooks(ctx: Context, access: Access) -> set[str]:
+    """Return the hooks that the host has to run before its engine is changed."""
+    hooks, ran = ctx.fleet.hosts[access.host].hooks, _read_records(ctx, access)
+    return {name for name, spec in hooks.items() if spec.moment is Moment.READY and choose_command(spec, ran[name])}
+
+
+def _read_records(ctx: Context, access: Access) -> dict[str, str]:
+    hooks = ctx.fleet.hosts[access.host].hooks
+    records = _connect(ctx, access).read_all(*(f"{RECORDS}/{name}" for name in hooks)) if hooks else []
+    return {name: (record or b"").decode().strip() for name, record in zip(hooks, records, strict=True)}
 
 
 def run_drained(ctx: Context, access: Access, names: Sequence[str]) -> None:
@@ -95,7 +103,7 @@ def revert_hook(ctx: Context, access: Access) -> None:
 
 
 def _ensure(ctx: Context, access: Access, name: str, spec: HookSpec) -> None:
-    record = f"{_RECORDS}/{name}"
+    record = f"{RECORDS}/{name}"
     if command := choose_command(spec, (_connect(ctx, access).read(record) or b"").decode().strip()):
         ctx.run.record(Action(Verb.RUN_HOOK, access.host, name))
         _run(ctx, access, name, spec, command)
@@ -114,7 +122,7 @@ def end_hook(ctx: Context, access: Access, name: str, spec: HookSpec, *, leaves:
     if spec.moment is Moment.LEAVE and not leaves:
         return
     ssh = reach_leaver(ctx, access, instead=f"hook {name} does not run on it") if leaves else _connect(ctx, access)
-    record = f"{_RECORDS}/{name}"
+    record = f"{RECORDS}/{name}"
     if ssh and spec.moment is not Moment.LEAVE and ssh.read(record) is None:
         ctx.run.progress(f"{access.host}: hook {name} was already undone")
         return

@@ -2,19 +2,13 @@
 
 from __future__ import annotations
 
-import hashlib
-import json
 from collections.abc import Collection, Mapping
 
+from metalswarm.cluster.hooks import fingerprint
 from metalswarm.rollout.state.trials import Edit, Layer
 from metalswarm.settings.spec import Fleet, HookSpec, Moment
 
 __all__ = ["choose_command", "drained_hooks", "edits_of", "fingerprint"]
-
-
-def fingerprint(spec: HookSpec) -> str:
-    """Return a hash of everything whose change runs the hook again. Its deadline and `delete` are not part of it."""
-    return hashlib.sha256(json.dumps([spec.run, spec.update, spec.stdin]).encode()).hexdigest()[:12]
 
 
 def choose_command(spec: HookSpec, ran: str) -> str:
@@ -55,6 +49,4 @@ def edits_of(fleet: Fleet, host: str, layer: Layer, why: str = "") -> tuple[Edit
         Layer.HOOK: hooks,
         Layer.ENGINE: spec.daemon,
     }
-    # The operation that reboots a host also runs its hooks.
-    layers = (layer, Layer.HOOK) if layer is Layer.SYSTEM and hooks else (layer,)
-    return tuple(Edit(one, repr((why, own.get(one)))) for one in layers)
+    return (Edit(layer, repr((why, own.get(layer)))),)

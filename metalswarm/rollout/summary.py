@@ -38,8 +38,8 @@ _EFFECTS = {
     "servers": "list of Consul servers",
     "identity": "keys and certificates",
     "cpus": "required CPUs",
-    "keep_images": "daily removal of unused images",
     "no_forwarding": "IP forwarding is switched on again",
+    "runtime_exposed": "containerd and runc are excluded from unattended-upgrades",
 }
 # The state keeps a hook with `drain` whose command has failed, but there is nothing to undo.
 _IF_SUCCEEDED = ", if it has ever succeeded"
@@ -51,7 +51,7 @@ _WITH_ENGINE = ("DockerEngine", "SwarmNode", "ManagerNode")
 IMPLIED = frozenset(
     {"admin", "assignment", "authority", "begun", "cluster", "consul", "datacenter", "engine", "generation"}
     | {"membership", "parent_id", "pending", "power", "registered", "rejoin", "role", "server", "servers"}
-    | {"settings", "state"}
+    | {"state"}
 )
 """Inputs and outputs that change because a host joins, leaves, or changes its role or power, which other lines say."""
 
@@ -346,12 +346,12 @@ class _Summary:
             yield Line(f"{untouched} other {'host is' if untouched == 1 else 'hosts are'} not touched")
 
     def _settings(self) -> Iterator[Line]:
-        found: dict[str, list[str]] = {}
+        found: dict[Line, list[str]] = {}
         for change in self._changes:
             for setting in change.settings:
                 found.setdefault(setting, []).append(change.host)
         for setting, hosts in sorted(found.items()):
-            yield Line(f"{setting}: {names_in_short(self._name(hosts))}")
+            yield setting.about(hosts, f"{setting}: {names_in_short(self._name(hosts))}")
 
     def _updates(self, *, but: Collection[str]) -> dict[tuple[str, ...], list[str]]:
         """Return the hosts by the changed inputs and drifted outputs that no other line names."""

@@ -1,54 +1,99 @@
-"""Rolling changes of a host's system: network, package upgrade and BIOS settings, with one drain and one reboot."""
+"""The update of a host's system: all its features get one drain and one reboot.
+
+Hooks with `drain` and a new daemon.json belong to later resources. If they are due, they use the same drain.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
+
 from metalswarm.context import Context
-from metalswarm.docker.package import renew_runtime
-from metalswarm.features.network.trial import change_network, plan_network
-from metalswarm.host.facts import observe_facts
-from metalswarm.host.spec import ReadySpec
-from metalswarm.host.upgrade import is_upgraded, note_upgraded, upgrade_packages
-from metalswarm.rollout.bios import await_bios, plan_bios, request_bios
-from metalswarm.rollout.reboot import reboot_host
-from metalswarm.rollout.state.disrupt import Disrupt
+from metalswarm.docker.reconfigure import can_reconfigure, reconfigure
+from metalswarm.docker.spec import EngineSpec
+from metalswarm.features.contract import Step
+from metalswarm.features.host import change_features
+from metalswarm.features.plan import Changes
+from metalswarm.rollout.comeback import finish
+from metalswarm.rollout.hooks import due_hooks, resume_hooks, run_drained, waiting_hooks
+from metalswarm.rollout.node import RolledNode
+from metalswarm.rollout.plan import edits_of
+from metalswarm.rollout.rolling import roll
+from metalswarm.rollout.state.trials import Edit, Layer
 from metalswarm.settings.access import Access
-from metalswarm.ssh.session import Ssh
+from metalswarm.settings.spec import Moment
+from metalswarm.settings.tuning import HOOK as TUNING
 
-__all__ = ["change_system"]
 
+def change_system(
+    ctx: Context, access: Access, changes: Changes, warn: Callable[[str], None], moments: Sequence[Moment] = ()
+) -> list[str]:
+    """Give a host its features. Return those that differ and are left to the next update, whose preview names them.
 
-def change_system(ctx: Context, access: Access, spec: ReadySpec, *, disrupt: Disrupt) -> None:
-    """Make the changes that the host does not have yet. Everything that can refuse is checked before the drain.
-
-    :param disrupt: entered before the first change.
+    :param moments: of hooks, which the host has passed.
     """
-    if not (spec.network or spec.upgrade or spec.bios):
-        return
+    host, node = access.host, RolledNode(ctx, access.host, access, Layer.SYSTEM)
+    planned = change_features(ctx, access, changes, warn)
+    due = [step for step, plan in planned if plan.differences and step.change.expected]
+    left = {
+        step.change.feature.name: plan.differences for step, plan in planned if plan.differences and step not in due
+    }
+    for lines in left.values():
+        warn(
+            f"{host}: {'; '.join(lines)}. It is not drained for this, because the preview could not announce it\n"
+            "  next: run `pulumi up` again"
+        )
+    steps: dict[str, Step] = {step.why: step for step in due}
+    edits = [Edit(Layer.SYSTEM, repr([(step.why, step.change.feature.edit(step.spec)) for step in due]))]
 
-    def connect() -> Ssh:
-        return ctx.ssh.connect(access, deadline=ctx.run.deadline(ctx.fleet.deadlines.ssh))
+    resumed = resume_hooks(ctx, access) if moments else []
+    hooks = due_hooks(ctx, access, moments) if moments and (due or resumed) else []
+    if hooks:
+        steps[f"hook {', '.join(hooks)}"] = _Hooks(ctx, access, hooks, "".join(plan.after_hooks for _, plan in planned))
+        edits += edits_of(ctx.fleet, host, Layer.HOOK)
+    if Moment.JOIN in moments and (engine := _Engine(ctx, access)).is_due(hooks, drained=bool(due)):
+        steps["daemon.json"] = engine
+        edits += edits_of(ctx.fleet, host, Layer.ENGINE)
 
-    network = plan_network(ctx, connect(), spec.network) if spec.network else None
-    upgrade = spec.upgrade and not is_upgraded(connect(), spec.upgrade)
-    bios = spec.bios and plan_bios(ctx, connect(), spec.bios)
-    due = {f"network: {spec.network}": network, f"upgrade for {spec.upgrade}": upgrade, "BIOS settings": bios}
-    if not any(due.values()):
-        return
-    with disrupt(", ".join(why for why, is_due in due.items() if is_due)):
-        if network:
-            change_network(ctx, access, network)
-        why = ""
-        if upgrade:
-            upgrade_packages(ctx, connect(), spec.upgrade)
-            why = observe_facts(connect()).reboot
-        if bios:
-            request_bios(ctx, connect(), spec.bios)
-            why = "its BIOS settings change"
-        if why:
-            ctx.run.progress(f"{access.host}: rebooting, because {why}")
-            reboot_host(ctx, access)
-        if upgrade:
-            renew_runtime(connect(), ctx.run.deadline(ctx.fleet.deadlines.engine))
-            note_upgraded(connect(), spec.upgrade)
-        if bios:
-            await_bios(ctx, connect(), spec.bios)
+    if steps:
+        with roll(node, ", ".join(steps), [*steps.values()], edits):
+            pass
+    for line in (line for step in due for line in step.warnings):
+        warn(f"{host}: {line}")
+    finish(node)
+    return [*left]
+
+
+class _Hooks(Step):
+    def __init__(self, ctx: Context, access: Access, names: Sequence[str], reboot: str) -> None:
+        super().__init__(ctx, access)
+        self._names, self._reboot = names, reboot
+
+    def apply(self) -> str:
+        run_drained(self.ctx, self.access, self._names)
+        return self._reboot
+
+
+class _Engine(Step):
+    def __init__(self, ctx: Context, access: Access) -> None:
+        super().__init__(ctx, access)
+        self._spec = EngineSpec.of(ctx.fleet, self.host)
+        self._mark = ctx.fleet.data(ctx.folder).reconfigured(self.host)
+
+    def is_due(self, hooks: Sequence[str], *, drained: bool) -> bool:
+        """Return True if the engine gets its daemon.json now. It may need hooks that would run before its resource.
+
+        :param hooks: those that run in this drain.
+        """
+        # The health check of this operation would fail again before the engine's resource could revert the edit.
+        repairs = self._mark.exists()
+        if not (self.ctx.fleet.hosts[self.host].purpose.has_docker and (drained or repairs)):
+            return False
+        if not can_reconfigure(self.ssh, self._spec):
+            return False
+        return repairs or waiting_hooks(self.ctx, self.access) <= {*hooks, TUNING}
+
+    def apply(self) -> str:
+        self._mark.parent.mkdir(parents=True, exist_ok=True)
+        self._mark.touch()
+        reconfigure(self.ctx, self.ssh, self._spec)
+        return ""

@@ -100,7 +100,6 @@ def describe_due(last: Fleet, now: Fleet, built: Built) -> Iterator[Line]:
 # What an operation on a resource may do if the host is not as the state says.
 _REPAIRS: Mapping[str, tuple[str, tuple[Verb, ...]]] = {
     "Power": ("the power may be switched", (Verb.POWER_ON, Verb.POWER_OFF)),
-    "HostReady": ("the host may reboot", (Verb.DRAIN, Verb.REBOOT)),
     "Hook": ("hooks may run or be undone", (Verb.DRAIN, Verb.RUN_HOOK, Verb.END_HOOK)),
     "DockerEngine": ("Docker Engine may restart", (Verb.DRAIN, Verb.RESTART_ENGINE, Verb.STOP_ENGINE)),
     "ConsulMember": ("the Consul agent may restart", (Verb.DRAIN, Verb.RESTART_CONSUL)),
@@ -112,7 +111,7 @@ def describe_repairs(last: Fleet, now: Fleet, changes: Collection[Change], built
     """Describe the repair of hosts whose last operation did not finish or was put off, or that have drifted."""
     unfinished = {(one.kind, one.host) for one in built.killed if not ((facts := now.facts(one.host)) and facts.hold)}
     unfinished |= {(change.resource, change.host) for change in changes if {BEGUN, "pending"} & {*change.keys}}
-    # A reboot runs the hooks that are due.
+    # The drain for its features runs the hooks that are due.
     unfinished |= {("Hook", host) for kind, host in unfinished if kind == "HostReady"}
     drifted = {(change.resource, change.host) for change in changes if "membership" in change.drift} - unfinished
     resumed = {(kind, host) for kind, host in unfinished if host in last.hosts and last.hosts[host].hold}
@@ -136,8 +135,6 @@ def describe_repairs(last: Fleet, now: Fleet, changes: Collection[Change], built
 def _may_act(kind: str, host: str, last: Fleet, now: Fleet, built: Built) -> bool:
     specs = [spec for fleet in (last, now) if (spec := fleet.hosts.get(host))]
     killed = [one for one in built.killed if one.host == host]
-    if kind == "HostReady":
-        return any(spec.reboot for spec in specs)
     if kind == "Hook":
         stored = (*built.of("Hook"), *killed)
         return any(spec.hooks for spec in specs) or any(one.host == host and one.kind == kind for one in stored)

@@ -50,6 +50,10 @@ class DataFolder:
         """Folder of the host records."""
         return self.path / "ledger" / self._name
 
+    def reconfigured(self, host: str) -> Path:
+        """Return the file that exists while a host may have a newer daemon.json than its `DockerEngine` has stored."""
+        return self.records / "reconfigured" / host
+
     @property
     def journal(self) -> Path:
         """File with the changes of an update, kept until the engine has saved its state."""

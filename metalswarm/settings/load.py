@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 from metalswarm.errors import SettingsError
 from metalswarm.settings.boot import resolve_boot, resolve_install, resolve_systems, with_boot_files
 from metalswarm.settings.checks import check, purpose_of
+from metalswarm.settings.features import feature_values
 from metalswarm.settings.hooks import resolve_hooks
 from metalswarm.settings.inventory import Inventory, read_inventory
 from metalswarm.settings.link_warnings import network_warnings
@@ -146,6 +147,7 @@ def _hosts(
             for name, value in each.model_dump(exclude_none=True).items()
         },
         "daemon": tuning.daemon if tuning else {},
+        "features": intent.features | feature_values(intent.clusters.get(pool.cluster or "")) | feature_values(pool),
     }
     for name in pool.hosts:
         facts, own = inventory.facts[name], _intent(name, intent)

@@ -12,6 +12,7 @@ from pydantic import BaseModel, TypeAdapter, ValidationError
 
 from metalswarm.settings.artifact import Artifact, Download
 from metalswarm.settings.boot_model import BootModel, SystemModel
+from metalswarm.settings.features import CONFIGS, feature_values
 from metalswarm.settings.fields import Name
 from metalswarm.settings.hooks import HookModel
 from metalswarm.settings.host_settings import HostSettingsModel
@@ -134,6 +135,7 @@ class Intent:
     registries: dict[str, str]
     settings: HostSettingsModel | None
     folder: str
+    features: dict[str, Any]
     hosts: dict[str, HostIntent | None]
     clusters: dict[str, ClusterModel | None]
     pools: dict[str, PoolModel | None]
@@ -189,7 +191,7 @@ def read_intent(document: Mapping[str, Any], problems: Problems) -> Intent:
     named = problems.read(FleetModel, {"inventory": document.get("inventory") or []}, ())
     consul = document.get("consul")
     plain = {"registries": document.get("registries") or {}}
-    plain |= {key: document[key] for key in ("folder",) if key in document}
+    plain |= {key: document[key] for key in ("folder", *(known & CONFIGS.keys())) if key in document}
     simple = problems.read(FleetModel, plain, ()) or FleetModel()
     return Intent(
         inventory=named.inventory if named else None,
@@ -206,6 +208,7 @@ def read_intent(document: Mapping[str, Any], problems: Problems) -> Intent:
         registries=simple.registries,
         settings=read_section(HostSettingsModel, document, ("settings",), problems),
         folder=simple.folder,
+        features=feature_values(simple),
         hosts=read_entries(HostIntent, document, "hosts", problems),
         clusters=read_entries(ClusterModel, document, "clusters", problems, partly=True),
         pools=read_entries(PoolModel, document, "pools", problems),

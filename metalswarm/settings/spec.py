@@ -345,6 +345,7 @@ class HostSpec(HostFacts):
     :ivar network: None leaves the host's network as it is.
     :ivar upgrade: any text; a change upgrades the host's packages once. Empty for none.
     :ivar bios: settings by the vendor's names.
+    :ivar features: values of the host features that have no field of their own, by name.
     """
 
     generation: int
@@ -374,6 +375,7 @@ class HostSpec(HostFacts):
     network: NetworkSpec | None = field(default=None, kw_only=True)
     upgrade: str = field(default="", kw_only=True)
     bios: Mapping[str, Any] = field(default_factory=dict, kw_only=True)
+    features: Mapping[str, Any] = field(default_factory=dict, kw_only=True)
 
     @property
     def assignment(self) -> str:

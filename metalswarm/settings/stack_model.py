@@ -14,6 +14,7 @@ from metalswarm.settings.artifact import Download, Sha256, Version, check_downlo
 from metalswarm.settings.boot_model import BootModel, SystemModel
 from metalswarm.settings.data_folder import USUAL_FOLDER
 from metalswarm.settings.docker import DockerStack, StackName
+from metalswarm.settings.features import ClusterFeatures, PoolFeatures, StackFeatures
 from metalswarm.settings.fields import (
     Address,
     Cidr,
@@ -389,7 +390,7 @@ class ManagerModel(Model):
         return self
 
 
-class ClusterModel(Model):
+class ClusterModel(ClusterFeatures):
     id: Name | None = Field(default=None, description="a renamed cluster's first name; default: the cluster's name")
     managers: list[Name]
     consul: ConsulModel = ConsulModel()
@@ -404,7 +405,7 @@ class ClusterModel(Model):
     workloads: WorkloadsModel = WorkloadsModel()
 
 
-class PoolModel(Model):
+class PoolModel(PoolFeatures):
     purpose: Purpose | None = Field(default=None, description="default: swarm if cluster is set")
     cluster: Name | None = None
     hosts: list[Name]
@@ -453,7 +454,7 @@ def _inventory_file(value: Any) -> str | Mapping[str, Any]:
 InventoryFile = Annotated[str | Mapping[str, Any], PlainValidator(_inventory_file), Rules(schema={"type": "string"})]
 
 
-class FleetModel(Model):
+class FleetModel(StackFeatures):
     """The wanted state of a stack: the value of `metalswarm:fleet`, and the format of included files."""
 
     inventory: list[InventoryFile] = Field(default=[], description="inventory files, relative to the project's folder")

@@ -23,6 +23,7 @@ from metalswarm.netboot.task import Event
 from metalswarm.settings.access import Access, BmcAddress
 from metalswarm.settings.spec import EngineRule, HostSpec, PowerState
 from metalswarm.ssh.session import Ssh
+from metalswarm.status.features import with_features
 from metalswarm.status.hardware import BmcVisit, visit_bmc
 from metalswarm.status.next_step import Presence
 from metalswarm.swarm.addresses import read_move
@@ -97,6 +98,8 @@ def ask_host(ctx: Context, host: HostSpec) -> HostAnswers:
         ready = observe_ready(ctx, access, owner=ctx.fleet.owner, spec=wanted)
         if not ready.asked:
             return replace(power.result(), ready=replace(ready, condition="not asked"))
+        if ready.report:
+            ready = with_features(ctx, access, ready, bmc_answers=lambda: bool(power.result().power.value))
         if ready.condition in SILENT and host.install:
             ready = _installation(ctx, host.access) or ready
         engine = None if ready.condition in SILENT else try_ask(lambda: observe_engine(ctx, access))

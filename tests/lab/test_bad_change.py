@@ -22,7 +22,6 @@ from tests.lab.two_pools import (
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
 COVERS = (
     "metalswarm/rollout",
-    "metalswarm/rollout/state/trials.py",
     "metalswarm/docker/probe.py",
     "metalswarm/swarm/services.py",
 )

@@ -21,7 +21,7 @@ from tests.lab.two_pools import (
 )
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("metalswarm/rollout", "providers/waves.py", "metalswarm/runtime/provider/destroying.py")
+COVERS = ("metalswarm/rollout", "metalswarm/runtime/provider/destroying.py")
 
 
 @pytest.fixture(scope="module")

@@ -15,6 +15,9 @@ from lab.api import Lab
 from lab.bmc.client import PowerAct
 from metalswarm.context import Context
 from metalswarm.errors import Cancelled, HostError, HostFault
+from metalswarm.features.contract import FeatureChange
+from metalswarm.features.host import Findings, change_features, observe_features
+from metalswarm.features.timezone.plan import FEATURE
 from metalswarm.host import service
 from metalswarm.host.archive import lacking_tools
 from metalswarm.host.artifact import digest_of, fetch_artifact
@@ -22,6 +25,7 @@ from metalswarm.host.facts import observe_facts
 from metalswarm.host.job import Job, JobState, observe_job, run_job
 from metalswarm.host.marker import MARKER_PATH
 from metalswarm.host.package_managers import packages_of
+from metalswarm.host.packages import unstoppable
 from metalswarm.host.ready import ReadySpec, make_ready, observe_ready, prove_new_incarnation, release_host
 from metalswarm.rollout.hooks import end_hook, ensure_hook
 from metalswarm.settings.access import Access
@@ -31,6 +35,7 @@ from metalswarm.settings.spec import Artifact, Deadlines, DockerSpec, Fleet, Hoo
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Pending, Run, wait_until
 from tests.lab.labs import small_lab
+from tests.waiting import wait_for
 
 pytestmark = pytest.mark.lab
 COVERS = ("metalswarm/host", "metalswarm/rollout/hooks.py", "providers/host_ready.py")
@@ -106,20 +111,20 @@ def test_a_booting_host_becomes_ready_and_is_claimed_once(ctx: Context, access: 
 def test_a_host_gets_its_settings_again_after_a_manual_change(
     ctx: Context, access: Access, ssh: Ssh, lines: list[str]
 ) -> None:
-    spec = replace(SPEC, settings={"timezone": "Europe/Berlin"})
+    berlin, berlyn = ([FeatureChange(FEATURE, None, {"timezone": f"Europe/{city}"})] for city in ("Berlin", "Berlyn"))
     clock = time.time() - time.monotonic()
-    make_ready(ctx, access, spec)
+    change_features(ctx, access, berlin, pytest.fail)
     assert time.time() - time.monotonic() == pytest.approx(clock, abs=60), "the clock is that of this machine too"
     assert ssh.run(["date", "+%Z"]).stdout.strip() in ("CET", "CEST")
-    assert observe_ready(ctx, access, owner=SPEC.owner, spec=spec).ready
+    assert observe_features(ctx, access, berlin) == Findings()
     ssh.run(["timedatectl", "set-timezone", "UTC"])
-    seen = observe_ready(ctx, access, owner=SPEC.owner, spec=spec)
-    assert (seen.condition, seen.cause) == ("other settings", "timezone: UTC; wanted: Europe/Berlin")
+    seen = observe_features(ctx, access, berlin)
+    assert seen == Findings({"timezone": "timezone: UTC; wanted: Europe/Berlin"})
     lines.clear()
-    make_ready(ctx, access, spec)
+    change_features(ctx, access, berlin, pytest.fail)
     assert [line for line in lines if "changed" in line] == ["n1: changed timezone: UTC; wanted: Europe/Berlin"]
     with pytest.raises(HostError, match="its timezone cannot be changed to Europe/Berlyn") as error:
-        make_ready(ctx, access, replace(SPEC, settings={"timezone": "Europe/Berlyn"}))
+        change_features(ctx, access, berlyn, pytest.fail)
     assert "correct `settings.timezone`" in str(error.value)
 
 
@@ -293,6 +298,37 @@ def test_a_run_that_dies_leaves_it_to_the_next_one_and_a_cancelled_one_ends_it(
         run_job(other, access, LONG)
     assert count(ssh) == 1, "found, not begun again"
     assert observe_job(ssh, LONG.unit).state is JobState.ABSENT
+
+
+@pytest.mark.parametrize("cancelled", [True, False])
+def test_an_upgrade_outlasts_ctrl_c_and_its_deadline_and_the_next_run_waits(
+    lab: Lab, access: Access, ssh: Ssh, cancelled: bool
+) -> None:
+    ssh.script(f"rm -f {COUNT} /run/gate; mkfifo /run/gate")
+    first = Job("patch", f"cat /run/gate\necho first >>{COUNT}", 900 if cancelled else 1, stoppable=False)
+    cancel, opened = threading.Event(), threading.Event()
+    run = Run(cancel=cancel, progress=lambda line: cancel.set() if cancelled and "(running)" in line else None)
+    with open_context(lab, run) as other, pytest.raises(Cancelled if cancelled else HostError):
+        run_job(other, access, first)
+
+    def open_gate(line: str) -> None:
+        if "of an earlier run" in line and not opened.is_set():
+            opened.set()
+            ssh.script("echo >/run/gate")
+
+    with open_context(lab, Run(progress=open_gate)) as other:
+        run_job(other, access, Job("patch", f"echo second >>{COUNT}", 60, stoppable=False))
+    assert ssh.read(COUNT) == b"first\nsecond\n"
+
+
+def test_ctrl_c_does_not_end_the_installation_of_a_package(ssh: Ssh) -> None:
+    ssh.script(f"rm -f {COUNT} /run/gate; mkfifo /run/gate")
+    script = unstoppable(f"echo begun >{COUNT}; cat /run/gate; echo ended >{COUNT}")
+    # A timeout ends the remote processes in the same way as Ctrl-C.
+    with pytest.raises(HostError, match="did not end in time"):
+        ssh.script(script, timeout=3)
+    ssh.script("echo >/run/gate", timeout=10)
+    wait_for("the script has ended", lambda: ssh.read(COUNT) == b"ended\n")
 
 
 def test_a_package_is_installed_pinned_and_not_started(ctx: Context, ssh: Ssh) -> None:

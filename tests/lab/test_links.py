@@ -15,10 +15,14 @@ import pytest
 
 from lab.mirror import ensure_packages
 from lab.process import output, put_link
+from metalswarm.context import Context
 from metalswarm.errors import HostError, PlanRefused
-from metalswarm.features.network.trial import change_network, plan_network
+from metalswarm.features.contract import FeatureChange
+from metalswarm.features.host import observe_features
+from metalswarm.features.network.plan import FEATURE
 from metalswarm.host.facts import observe_facts
 from metalswarm.host.network_plan import choose_cards, network_document
+from metalswarm.rollout.system import change_system
 from metalswarm.settings.boot_model import BootModel
 from metalswarm.settings.layout import NetworkSpec
 from metalswarm.settings.links import resolve_network
@@ -30,10 +34,8 @@ from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.full]
 COVERS = (
-    "metalswarm/features/network/trial.py",
+    "metalswarm/features/network",
     "metalswarm/host/network_plan.py",
-    "metalswarm/features/network/trial.sh",
-    "metalswarm/features/network/uplink.py",
     "metalswarm/settings/links.py",
 )
 
@@ -105,12 +107,22 @@ def wanted(rack: Rack, host: str, network: dict[str, Any], **boot: Any) -> Netwo
     return resolve_network(HostNetworkModel.model_validate(network), rack.access(host), [service])
 
 
+def differs(rack: Rack, host: str, spec: NetworkSpec) -> bool:
+    found = observe_features(rack.ctx, rack.access(host), [FeatureChange(FEATURE, spec, spec)])
+    assert not found.unread
+    return bool(found.drifted)
+
+
 def change(rack: Rack, host: str, network: dict[str, Any], **boot: Any) -> None:
     spec = wanted(rack, host, network, **boot)
-    planned = plan_network(rack.ctx, rack.ssh(host), spec)
-    assert planned
-    change_network(rack.ctx, rack.access(host), planned)
-    assert plan_network(rack.ctx, rack.ssh(host), spec) is None
+    assert differs(rack, host, spec)
+    # Each change is a run of its own, which no earlier failure stops.
+    with Context.open(rack.ctx.fleet, rack.ctx.credentials, rack.ctx.run, pins=rack.ctx._pins) as ctx:
+        try:
+            change_system(ctx, rack.access(host), [FeatureChange(FEATURE, None, spec)], pytest.fail)
+        finally:
+            rack.ctx.ssh.forget(host)
+    assert not differs(rack, host, spec)
 
 
 def shown(rack: Rack, host: str, command: str) -> str:
@@ -135,7 +147,7 @@ def test_the_document_of_an_installation_configures_the_second_card(rack: Rack) 
         ssh.write(FILE, from_cloud_init(rack, network_document(spec, macs)), mode=0o600)
         ssh.script("netplan generate; systemctl restart systemd-networkd systemd-resolved")
         wait_for(f"{host} resolves names", lambda host=host: resolves(rack, host), interval=1)
-        assert plan_network(rack.ctx, ssh, spec) is None
+        assert not differs(rack, host, spec)
     assert "10.96.0.11/24" in shown(rack, "n1", "ip -4 address show eth1")
 
 
@@ -171,6 +183,7 @@ def test_a_mistyped_gateway_or_dns_server_is_rolled_back(rack: Rack, boot: str, 
     with pytest.raises(HostError, match="the host has rolled it back") as failed:
         change(rack, "n2", {}, **{boot: [typo] if boot == "dns" else typo})
     assert seen.format(typo) in failed.value.seen
+    assert failed.value.untouched
     assert shown(rack, "n2", f"cat {FILE}") == before
     wait_for("n2 resolves names again", lambda: resolves(rack, "n2"), interval=1)
 
@@ -189,10 +202,16 @@ def test_a_running_host_gets_a_second_card_with_its_own_address_and_the_gateway(
 
 def test_a_working_gateway_is_not_removed(rack: Rack) -> None:
     with pytest.raises(PlanRefused, match="it would lose its gateway"):
-        plan_network(rack.ctx, rack.ssh("n2"), wanted(rack, "n2", {}, gateway=None))
+        change(rack, "n2", {}, gateway=None)
 
 
 def test_a_removed_link_leaves_neither_address_nor_route(rack: Rack) -> None:
     change(rack, "n2", {})
     assert shown(rack, "n2", "ip -4 address show eth1; ip -4 route show dev eth1") == ""
     wait_for("n2 resolves names", lambda: resolves(rack, "n2"), interval=1)
+
+
+def test_a_file_that_was_edited_by_hand_is_drift_and_is_changed_back(rack: Rack) -> None:
+    before = shown(rack, "n2", f"cat {FILE}; sed -i s/1500/1400/ {FILE}")
+    change(rack, "n2", {})
+    assert shown(rack, "n2", f"cat {FILE}") == before

@@ -18,7 +18,7 @@ from tests.lab.labs import small_lab
 from tests.lab.stack import IMAGE, LabStack, busybox_image, replicated_service
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("metalswarm/rollout", "metalswarm/docker", "providers/waves.py", "providers/docker_engine.py")
+COVERS = ("metalswarm/rollout", "metalswarm/docker", "providers/docker_engine.py")
 
 MANAGERS, WORKERS = {"n1", "n2", "n3"}, {"n4", "n5"}
 

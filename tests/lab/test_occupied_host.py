@@ -9,13 +9,16 @@ from lab.process import made_once, put_link
 from lab.sources import machine_source
 from metalswarm.docker.probe import start_container
 from metalswarm.errors import PlanRefused
+from metalswarm.features.contract import FeatureChange
+from metalswarm.features.host import change_features
+from metalswarm.features.images.plan import FEATURE
 from tests.lab.fleets import Rack, advised, reinstall
 from tests.lab.labs import small_lab
 from tests.unit.compose.test_as_docker import REFUSED_BY_DOCKER
 from tests.unit.compose.test_checks import WEB
 
 pytestmark = pytest.mark.lab
-COVERS = ("metalswarm/docker/package.py", "metalswarm/docker/cleanup.py", "metalswarm/host/packages.py")
+COVERS = ("metalswarm/docker/package.py", "metalswarm/features/images", "metalswarm/host/packages.py")
 
 TESTING = ("docker.io", "docker-cli", "containerd", "runc", "tini-static")
 # Docker's own packages are in no Debian archive. These have their names and relations, and Debian's content.
@@ -123,6 +126,7 @@ def test_old_images_are_removed_unless_no_registry_has_them(rack):
     registry = f"{rack.lab.spec.mirror_address}:{rack.lab.spec.mirror_port}"
     settings = {"daemon": {"insecure-registries": [registry]}}
     rack.engine("n1", keep_images=1, **settings)
+    change_features(rack.ctx, rack.access("n1"), [FeatureChange(FEATURE, None, 1)], pytest.fail)
     ssh = rack.ssh("n1")
     rack.docker("n1", "pull", f"{registry}/library/busybox:latest")
     make = 'echo $1 >/tmp/v; tar -C /tmp -cf - v | docker import - "$2"'
@@ -134,6 +138,7 @@ def test_old_images_are_removed_unless_no_registry_has_them(rack):
     left = rack.docker("n1", "image", "ls", "--format", "{{.Repository}}:{{.Tag}}").split()
     assert sorted(left) == sorted(["shop:1", "shop:live", newer])
     assert rack.engine("n1", **settings).restarted == ()
+    change_features(rack.ctx, rack.access("n1"), [FeatureChange(FEATURE, 1, None)], pytest.fail)
     assert ssh.run(["systemctl", "is-active", "metalswarm-images.timer"], check=False).rc
 
 

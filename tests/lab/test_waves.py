@@ -10,16 +10,19 @@ from dataclasses import dataclass, field, replace
 import pytest
 
 from lab.api import Lab
+from metalswarm.actions import Action, Verb
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent
 from metalswarm.docker.config import observe_engine
 from metalswarm.docker.engine import ensure_engine
 from metalswarm.errors import Cancelled, MetalError
+from metalswarm.features.contract import FeatureChange
+from metalswarm.features.reboot.plan import FEATURE
 from metalswarm.host.reboot import read_boot_id
-from metalswarm.rollout.reboot import ensure_rebooted
 from metalswarm.rollout.rolling import Layer, rolling
 from metalswarm.rollout.state.disrupt import DRAINED_NOTE
 from metalswarm.rollout.state.slots import WaveStopped
+from metalswarm.rollout.system import change_system
 from metalswarm.swarm.join import ensure_node
 from metalswarm.swarm.state import observe_view
 from metalswarm.wait import Run
@@ -214,8 +217,10 @@ def test_a_label_reboots_once_also_when_a_run_was_cut_short(rack: Rack) -> None:
 
     def reboot(ctx: Context, name: str, label: str) -> bool:
         access = replace(rack.access(name), host_key=rack.ssh(name).host_key)
-        with rolling(ctx, name, access, Layer.SYSTEM) as disrupt:
-            return ensure_rebooted(ctx, access, label, begins=False, reached="", disrupt=disrupt)
+        done: list[Action] = []
+        ctx = ctx.with_run(replace(ctx.run, record=done.append))
+        change_system(ctx, access, [FeatureChange(FEATURE, None, label)], pytest.fail)
+        return Action(Verb.REBOOT, name) in done
 
     cancel = threading.Event()
 

@@ -26,7 +26,7 @@ from tests.lab.stack import IMAGE, PORT, SEED, LabStack, busybox_image, replicat
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("providers/waves.py", "metalswarm/rollout", "metalswarm/cluster")
+COVERS = ("metalswarm/rollout", "metalswarm/cluster")
 
 WORKERS = ["n2", "n3"]
 BOOT = "cat /proc/sys/kernel/random/boot_id"

@@ -10,11 +10,10 @@ from importlib.resources import files
 from ipaddress import ip_address, ip_interface
 from typing import Any
 
-import yaml
-
 from metalswarm.actions import Action, Verb
 from metalswarm.context import Context
 from metalswarm.errors import SILENT, HostError, HostFault, PlanRefused
+from metalswarm.features.network.plan import FILE, Seen
 from metalswarm.features.network.uplink import answering, lost_uplink, refuse_removal
 from metalswarm.host.facts import observe_facts
 from metalswarm.host.firewall import was_ready
@@ -23,8 +22,6 @@ from metalswarm.host.network_plan import (
     choose_cards,
     configured_cards,
     further_addresses,
-    is_same,
-    kept_cards,
     link_cards,
     network_document,
     objection,
@@ -35,9 +32,8 @@ from metalswarm.settings.layout import BOND, NetworkSpec
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Pending, wait_until
 
-__all__ = ["NetworkChange", "change_network", "plan_network"]
+__all__ = ["NetworkChange", "change_network", "prepare_network"]
 
-_FILE = "/etc/netplan/50-cloud-init.yaml"
 _TRIAL = "/run/metalswarm-network.sh"
 _STATE = f"[ ! -e {_TRIAL} ] || exec sh {_TRIAL} state; echo none"
 _ADVERTISED = "! systemctl -q is-active docker || docker info --format '{{.Swarm.NodeAddr}}'"
@@ -67,27 +63,19 @@ class NetworkChange:
         return list(dict.fromkeys(names))
 
 
-def plan_network(ctx: Context, ssh: Ssh, wanted: NetworkSpec) -> NetworkChange | None:
-    """Compare a host's configuration with the wanted one. None if they are the same.
+def prepare_network(ctx: Context, ssh: Ssh, wanted: NetworkSpec, seen: Seen) -> NetworkChange:
+    """Choose the cards for a configuration, and check that the host can try it.
 
     :raises PlanRefused: the host has another kind of configuration, or its cards do not match.
     """
-    host = ssh.access.host
-    old = (yaml.safe_load(ssh.read(_FILE) or b"") or {}).get("network") or {}
-    configured, cards = configured_cards(old), observe_facts(ssh).nics
-    macs = configured.get("")
-    if kept := kept_cards(wanted, configured, cards):
-        new = network_document(wanted, kept)
-        if is_same(new, old):
-            return None
-    else:
-        new = {}
-    others = ssh.script(f"ls /etc/netplan/*.yaml 2>/dev/null | grep -vxF {_FILE} || true").stdout.split()
+    host, old, cards = ssh.access.host, seen.document, seen.cards or ()
+    macs, new = configured_cards(old).get(""), seen.with_same_cards(wanted)
+    others = ssh.script(f"ls /etc/netplan/*.yaml 2>/dev/null | grep -vxF {FILE} || true").stdout.split()
     if others or not macs:
         raise PlanRefused(
             "its network was not configured by Metalswarm's installation, so it is not changed",
             host=host,
-            seen=f"netplan also reads {', '.join(others)}" if others else f"{_FILE} names no card by its MAC",
+            seen=f"netplan also reads {', '.join(others)}" if others else f"{FILE} names no card by its MAC",
             next_step=f"remove `network` from the pool of {host} in the stack file; or increase its `generation`, "
             "which reinstalls it and erases its disks",
         )
@@ -138,7 +126,11 @@ def change_network(ctx: Context, access: Access, change: NetworkChange) -> None:
     """
     host, limits = access.host, ctx.fleet.deadlines
     _await_no_trial(ctx, access)
-    peers = _find_peers(ctx, host)
+    try:
+        peers = _find_peers(ctx, host)
+    except PlanRefused as error:
+        error.untouched = True
+        raise
     ssh = ctx.ssh.connect(access, deadline=ctx.run.deadline(limits.ssh))
     routed, uplink = _routed(ctx, ssh, peers), answering(ssh, change.old)
     ssh.write(_TRIAL, files(__package__).joinpath("trial.sh").read_text(), mode=0o600)
@@ -180,8 +172,10 @@ def change_network(ctx: Context, access: Access, change: NetworkChange) -> None:
             "its new network is confirmed", confirm, deadline=deadline, fail=refusal, interval=2, host=host
         ):
             raise refusal("", "the trial has ended")
-    except HostError:
+    except HostError as error:
         _await_no_trial(ctx, access)
+        # The answer to `keep` may have been lost.
+        error.untouched = error.fault is HostFault.NOT_READY
         raise
     packets = ", ".join(f"{target.size} bytes to {target.address}" for target in tested)
     how = f"SSH and packets of {packets}" if packets else "SSH only, because no peer shares a network with it"

@@ -27,10 +27,12 @@ class Edit:
     """A change that several hosts may get.
 
     :ivar content: differs between hosts that get different settings, so that each variant has a trial of its own.
+    :ivar checks: what the host's health check covers. A host without containers proves nothing for one with them.
     """
 
     layer: Layer
     content: str = ""
+    checks: str = ""
 
 
 class Trials:
@@ -86,6 +88,12 @@ class Trials:
                     self._proven.add(edit)
                 if self._folder:
                     (self._folder / f"{host}.{layer}").unlink(missing_ok=True)
+
+    def end_with_run(self, host: str, layers: Collection[Layer]) -> None:
+        """Let a host hold up the others only in this run: its edits have failed, and left it as it was."""
+        if self._folder:
+            for layer in layers:
+                (self._folder / f"{host}.{layer}").unlink(missing_ok=True)
 
     def is_unchecked(self, host: str, layer: Layer) -> bool:
         with self._lock:

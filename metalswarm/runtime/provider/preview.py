@@ -66,11 +66,14 @@ class Preview:
             self._stacks[cluster] = StacksUpdate(last, now, tuple(notes))
 
     def note_change(self, change: Change) -> None:
-        """Note the change of a resource. For a replacement, the engine also asks for a new one, which is no news."""
+        """Note the change of a resource. For a replacement, the engine also asks for a new one."""
         with self._lock:
             key = (change.host, change.resource, change.hook.name if change.hook else "")
             if change.operation is not Operation.CREATE or key not in self._changes:
                 self._changes[key] = change
+            elif self._changes[key].operation is Operation.REPLACE:
+                # The engine may have asked about the replacement with the old inputs.
+                self._changes[key] = replace(self._changes[key], disrupts=change.disrupts, settings=change.settings)
 
     def note_deployed(
         self, cluster: str, drifted: Collection[str], tried: Collection[str] | None, *, logins: bool

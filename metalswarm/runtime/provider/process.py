@@ -49,10 +49,7 @@ class _Contact:
 
 
 class ProviderProcess:
-    """Everything that the operations of one run share.
-
-    :ivar reinstalling: hosts that hold a rollout slot. The engine runs one operation at a time for each host.
-    """
+    """Everything that the operations of one run share."""
 
     def __init__(self, session: Session) -> None:
         self.session = session
@@ -61,7 +58,6 @@ class ProviderProcess:
         self.presence = Presence(session)
         self.stalls = Stalls()
         self.update_log = UpdateLog(lambda text: session.secrecy.masked(text))
-        self.reinstalling: set[str] = set()
         self._lock = threading.Lock()
         self._loading = threading.Lock()
         self._preparing = threading.Lock()
@@ -407,9 +403,10 @@ class ProviderProcess:
     def is_destroy(self) -> bool:
         """Return True if the engine has neither checked nor read a resource before the end of the program.
 
-        It only does so in `pulumi destroy`, and does not tell a provider about that command.
+        It does so in `pulumi destroy`, and in other commands if `--target` selects none of Metalswarm's resources.
         """
-        return not (self._reads or self.has_registered())
+        cli = cli_process.find_cli()
+        return not (self._reads or self.has_registered()) and (cli is None or cli.is_destroy)
 
     def prepare_once(self, owner: str, prepare: Callable[[str], None]) -> None:
         """Call a function once for a stack. Other operations wait for it, and fail with it."""

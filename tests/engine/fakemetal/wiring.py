@@ -10,11 +10,13 @@ import metalswarm.consul.join
 import metalswarm.consul.leave
 import metalswarm.deployment.deploy
 import metalswarm.docker.engine
+import metalswarm.features.host
 import metalswarm.machine.boot
 import metalswarm.machine.lifecycle
 import metalswarm.machine.power
-import metalswarm.rollout.reboot
+import metalswarm.rollout.reinstall
 import metalswarm.rollout.rolling
+import metalswarm.rollout.system
 import metalswarm.stackengine.node
 import metalswarm.stackengine.ring
 import metalswarm.swarm.contents
@@ -54,9 +56,11 @@ for module, names in {
         setattr(module, name, getattr(cluster, name))
 # Nothing runs on this metal, so nothing is drained or rebooted.
 metalswarm.rollout.rolling.rolling = lambda ctx, host, access, layer: nullcontext(at_once)
-metalswarm.rollout.reboot.ensure_rebooted = lambda *given, **named: None
-metalswarm.rollout.rolling.ReachableManagers.open = lambda self, swarm: nullcontext(None)
-metalswarm.swarm.drain.refuse_needed_host = lambda ctx, name, host: None
+metalswarm.rollout.system.change_system = metalswarm.features.host.change_features = lambda *given: []
+metalswarm.features.host.remove_features = lambda *given: None
+metalswarm.features.host.observe_features = lambda *given: metalswarm.features.host.Findings()
+metalswarm.rollout.reinstall.ReachableManagers.open = lambda self, swarm: nullcontext(None)
+metalswarm.swarm.drain.refuse_needed_host = lambda ctx, name, host, wanted: None
 metalswarm.volumes.guard.before_erase = create_autospec(metalswarm.volumes.guard.before_erase)
 metalswarm.volumes.update.ClusterVolumes = create_autospec(metalswarm.volumes.update.ClusterVolumes)
 metalswarm.swarm.contents.observe_contents = cluster.observe_contents

@@ -12,9 +12,10 @@ from unittest.mock import MagicMock, create_autospec
 
 import pytest
 
+from metalswarm.features.host import change_features
 from metalswarm.machine.lifecycle import find_end
-from metalswarm.rollout.reboot import ensure_rebooted
 from metalswarm.rollout.state.disrupt import at_once
+from metalswarm.rollout.system import change_system
 from metalswarm.runtime.command import cli_process
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.credentials import Credentials
@@ -55,7 +56,8 @@ def begin(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, told: Told) -> Callab
 
     # The waves have tests of their own; here every act may disrupt its host at once.
     monkeypatch.setattr("metalswarm.rollout.rolling.rolling", lambda ctx, host, access, layer: nullcontext(at_once))
-    monkeypatch.setattr("metalswarm.rollout.reboot.ensure_rebooted", create_autospec(ensure_rebooted))
+    monkeypatch.setattr("metalswarm.rollout.system.change_system", create_autospec(change_system, return_value=[]))
+    monkeypatch.setattr("metalswarm.features.host.change_features", create_autospec(change_features))
     monkeypatch.setattr("metalswarm.machine.lifecycle.find_end", create_autospec(find_end, return_value=""))
     monkeypatch.setattr("metalswarm.machine.observe.is_off", lambda ctx, bmc: False)
     monkeypatch.setattr("metalswarm.volumes.update.ClusterVolumes", create_autospec(ClusterVolumes))

@@ -10,11 +10,11 @@ from metalswarm.cluster.fleet_plan import last_resource
 from metalswarm.components.inputs import host_inputs
 from metalswarm.errors import Cancelled, HostError, HostFault
 from metalswarm.host.spec import ReadySpec
-from metalswarm.providers import waves
 from metalswarm.providers.host_ready import HostReadyProvider
 from metalswarm.providers.manager_node import ManagerNodeProvider
 from metalswarm.providers.resource import HostResource
 from metalswarm.providers.swarm_node import SwarmNodeProvider
+from metalswarm.rollout.reinstall import note_failure
 from metalswarm.runtime.provider.process import process
 from metalswarm.stackengine.spec import ManagerNodeSpec
 from tests.unit.providers.wire import arriving
@@ -45,7 +45,7 @@ class ManagerNodeLike(Taken):
 @pytest.fixture
 def taken(monkeypatch, fleet):
     """A process in which the program has asked for n1 and n2, and no swarm is dialled."""
-    monkeypatch.setattr("metalswarm.rollout.rolling.ReachableManagers.open", lambda self, swarm: nothing())
+    monkeypatch.setattr("metalswarm.rollout.reinstall.ReachableManagers.open", lambda self, swarm: nothing())
     for host in ("n1", "n2"):
         process.remember("host", host)
     return process.ctx(OWNER).slots
@@ -133,15 +133,19 @@ def test_a_failure_stops_the_waves_that_the_host_is_in(taken, link, monkeypatch)
 
 def test_a_failed_barrier_stops_the_chains_of_its_cluster(taken) -> None:
     Taken().delete("x", props("n1"))
-    waves.note_failure({"owner": OWNER, "cluster": "green"}, HostError("no leader", fault=HostFault.TIMEOUT))
+    note_failure(
+        process.ctx(OWNER), {"owner": OWNER, "cluster": "green"}, HostError("no leader", fault=HostFault.TIMEOUT)
+    )
     assert not taken.has_stopped("n1")
-    waves.note_failure({"owner": OWNER, "cluster": "blue"}, HostError("no leader", fault=HostFault.TIMEOUT))
+    note_failure(
+        process.ctx(OWNER), {"owner": OWNER, "cluster": "blue"}, HostError("no leader", fault=HostFault.TIMEOUT)
+    )
     assert taken.has_stopped("n1")
 
 
 def test_an_interrupt_is_nobodys_failure(taken) -> None:
     Taken().delete("x", props("n1"))
-    waves.note_failure(props("n1"), Cancelled("cancelled"))
+    note_failure(process.ctx(OWNER), props("n1"), Cancelled("cancelled"))
     assert not taken.failures()
 
 

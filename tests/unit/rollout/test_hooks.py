@@ -60,7 +60,7 @@ def test_a_run_after_a_killed_one_does_not_repeat_the_last_command(tmp_path, mon
         subprocess.run(["/bin/sh", "-ec", job.script], check=True)
         raise KeyboardInterrupt
 
-    monkeypatch.setattr(hooks, "_RECORDS", str(tmp_path))
+    monkeypatch.setattr(hooks, "RECORDS", str(tmp_path))
     monkeypatch.setattr(hooks, "_connect", lambda ctx, access: Disk())
     monkeypatch.setattr(hooks, "run_job", run_and_die)
     agent = HookSpec(Moment.READY, "install", delete=f"echo removed >>{log}")

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from metalswarm.context import Context
-from metalswarm.rollout.rolling import await_host
+from metalswarm.rollout.reinstall import await_host
 from metalswarm.rollout.slots import await_slot, away_hosts
 from metalswarm.rollout.state.slots import Neighbours, WaveStopped, slot_of
 from metalswarm.settings.credentials import Credentials

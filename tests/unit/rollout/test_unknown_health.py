@@ -8,7 +8,8 @@ import pytest
 from metalswarm.context import Context
 from metalswarm.docker.api import EngineSilent
 from metalswarm.errors import ClusterError
-from metalswarm.rollout import health, rolling
+from metalswarm.rollout import health, node, rolling
+from metalswarm.rollout.quorum import Quorum
 from metalswarm.rollout.state.trials import Layer
 from metalswarm.settings.credentials import Credentials
 from metalswarm.wait import Pending, Run
@@ -21,23 +22,23 @@ def ctx(tmp_path, monkeypatch) -> Context:
     monkeypatch.setattr(health.NodeHealth, "ssh", MagicMock())
     monkeypatch.setattr(health, "observe_unit", lambda *_: SimpleNamespace(up=True))
     monkeypatch.setattr(health, "DockerApi", MagicMock(side_effect=EngineSilent("no answer")))
-    monkeypatch.setattr(rolling, "_HUNG_SECONDS", 0)
+    monkeypatch.setattr(node, "_HUNG_SECONDS", 0)
     return Context.open(small_fleet(tmp_path, three_managers()), Credentials.from_config({}, {}), Run())
 
 
 def test_a_host_whose_engine_hangs_is_not_rebooted_undrained(ctx) -> None:
-    disruption = rolling._Disruption(ctx, "n4", ctx.access("n4"), Layer.SYSTEM)
-    with pytest.raises(ClusterError, match="cannot be drained") as refused, disruption.disrupt("reboot"):
+    host = node.RolledNode(ctx, "n4", ctx.access("n4"), Layer.SYSTEM)
+    with pytest.raises(ClusterError, match="cannot be drained") as refused, rolling.roll(host, "reboot"):
         pytest.fail("rebooted")
     assert "systemctl restart docker" in refused.value.next_step
 
 
 def test_an_engine_that_hangs_may_be_restarted(ctx) -> None:
-    assert rolling._Disruption(ctx, "n4", ctx.access("n4"), Layer.ENGINE)._learn() is False
+    assert node.RolledNode(ctx, "n4", ctx.access("n4"), Layer.ENGINE).learn() is False
 
 
 def test_a_consul_server_waits_while_the_voters_are_unknown_also_without_an_engine(ctx, monkeypatch) -> None:
     monkeypatch.setattr(health, "find_leader", MagicMock())
     monkeypatch.setattr(health.NodeHealth, "_ask_consul", lambda *_: Pending("timeout"))
-    found = rolling._Disruption(ctx, "n1", ctx.access("n1"), Layer.SYSTEM)._look()
+    found = Quorum(node.RolledNode(ctx, "n1", ctx.access("n1"), Layer.SYSTEM)).look()
     assert found == Pending("Consul's voters are unknown: timeout")

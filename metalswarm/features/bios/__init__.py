@@ -1,0 +1,1 @@
+"""The feature `bios`: BIOS settings, through Redfish."""

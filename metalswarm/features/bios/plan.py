@@ -1,0 +1,48 @@
+"""Decisions about BIOS settings."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from metalswarm.actions import Action, Line, Verb
+from metalswarm.features.contract import Feature, Plan
+from metalswarm.settings.spec import Fleet
+
+Values = Mapping[str, Any]
+
+
+@dataclass(frozen=True)
+class Seen:
+    """A host's BIOS.
+
+    :ivar differing: a line for each wanted value that is not current.
+    :ivar staged: the values that an unfinished update has made pending.
+    """
+
+    differing: tuple[str, ...]
+    staged: Values
+
+
+class Bios(Feature[Values, Seen]):
+    name = key = "bios"
+    drains = needs_bmc = True
+
+    def spec(self, fleet: Fleet, host: str) -> Values | None:
+        return fleet.hosts[host].bios or None
+
+    def describe(self, old: Values | None, new: Values | None, *, first: bool) -> Line | None:
+        if values := [f"{name}: {value}" for name, value in (new or {}).items() if (old or {}).get(name) != value]:
+            text = f"the host reboots unless its BIOS has these settings already ({', '.join(values)})"
+            return Line(text, may=map(Action, (Verb.CHANGE_BIOS, Verb.REBOOT)))
+        return Line("BIOS settings that are no longer managed keep their current values")
+
+    def plan(self, spec: Values | None, seen: Seen) -> Plan:
+        still_due = seen.staged == spec and seen.differing
+        return Plan(
+            tuple(f"BIOS setting {line}" for line in seen.differing), tidies=bool(seen.staged and not still_due)
+        )
+
+
+FEATURE = Bios()

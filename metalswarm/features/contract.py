@@ -1,0 +1,157 @@
+"""The contract of a host feature.
+
+A feature's package has `plan.py` with a :class:`Feature` named `FEATURE`, and `host.py` with a subclass of
+:class:`OnHost` named `Host`. Previews load only the first. `config.py` adds its key to the configuration; see
+:mod:`metalswarm.settings.features`.
+"""
+
+from __future__ import annotations
+
+import json
+from abc import ABC, abstractmethod
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar
+
+from metalswarm.actions import Line
+from metalswarm.settings.access import Access
+from metalswarm.settings.codec import encode
+from metalswarm.settings.spec import Fleet
+
+if TYPE_CHECKING:
+    from metalswarm.context import Context
+    from metalswarm.ssh.session import Ssh
+
+Spec = TypeVar("Spec")
+Seen = TypeVar("Seen")
+
+
+@dataclass(frozen=True)
+class Plan:
+    """What a host needs.
+
+    :ivar differences: between the host and the spec, for `status` and a refresh. With any, the feature is applied.
+    :ivar tidies: the host is as wanted, but an earlier update has left something to tidy up.
+    :ivar after_hooks: why the host reboots again if hooks run; empty if it does not.
+    """
+
+    differences: tuple[str, ...] = ()
+    tidies: bool = False
+    after_hooks: str = ""
+
+
+class Feature(ABC, Generic[Spec, Seen]):
+    """The decisions of a feature, without I/O. A spec of None means that the feature is not configured.
+
+    :cvar name: of its package.
+    :cvar resource: type of the resource that stores its spec; for a hook, `Hook.<name>`.
+    :cvar key: the input of that resource.
+    :cvar drains: a change needs a drain. Only features of `HostReady` can ask for one.
+    :cvar removable: it is taken off a host that no longer has it in its configuration. Otherwise it stays as it is.
+    :cvar needs_bmc: it is read through the BMC.
+    """
+
+    name: ClassVar[str]
+    resource: ClassVar[str] = "HostReady"
+    key: ClassVar[str] = "features"
+    drains: ClassVar[bool] = False
+    removable: ClassVar[bool] = False
+    needs_bmc: ClassVar[bool] = False
+
+    def spec(self, fleet: Fleet, host: str) -> Spec | None:
+        """Return what the configuration wants for a host."""
+        return self.stored({"features": fleet.hosts[host].features})
+
+    def stored(self, props: Mapping[str, Any]) -> Spec | None:
+        """Return the spec in the inputs or outputs of the resource."""
+        value: Spec | None = props.get(self.key, {}).get(self.name) if self.key == "features" else props.get(self.key)
+        return value or None
+
+    def outputs(self, old: Spec | None, new: Spec | None) -> dict[str, Any]:
+        """Return what the state keeps besides the input."""
+        return {}
+
+    def edit(self, spec: Spec) -> str:
+        """Return the values that hosts must share, so that one of them can try a change for the others."""
+        return json.dumps(encode(spec), sort_keys=True)
+
+    @abstractmethod
+    def describe(self, old: Spec | None, new: Spec | None, *, first: bool) -> Line | None:
+        """Return the line of the preview, with the actions that an update may record.
+
+        :param old: also None if it is not known what the host has.
+        :param first: the host is new to the stack, or gets a new system.
+        """
+
+    @abstractmethod
+    def plan(self, spec: Spec | None, seen: Seen) -> Plan:
+        """Compare a host with a spec."""
+
+
+@dataclass(frozen=True)
+class FeatureChange(Generic[Spec, Seen]):
+    """A feature of one host, in the state and in the configuration.
+
+    :ivar first: see :meth:`Feature.describe`.
+    :ivar doubt: why the host may differ from `old`; empty without a reason.
+    """
+
+    feature: Feature[Spec, Seen]
+    old: Spec | None
+    new: Spec | None
+    first: bool = False
+    doubt: str = ""
+
+    @property
+    def expected(self) -> bool:
+        """The state shows that the host may need a change, so the preview has announced it."""
+        return self.old != self.new or bool(self.doubt)
+
+
+class Step(ABC):
+    """A change of a host. The rollout calls these methods in their order; each can run again after a crash."""
+
+    def __init__(self, ctx: Context, access: Access) -> None:
+        self.ctx, self.access, self.host = ctx, access, access.host
+
+    @property
+    def ssh(self) -> Ssh:
+        """A connection, also after a reboot."""
+        return self.ctx.ssh.connect(self.access, deadline=self.ctx.run.deadline(self.ctx.fleet.deadlines.ssh))
+
+    def prepare(self) -> None:  # noqa: B027
+        """Do everything that can fail while the host still serves: check, refuse, download."""
+
+    @abstractmethod
+    def apply(self) -> str:
+        """Change the host, and return why it must reboot; empty if it need not.
+
+        An error that leaves the host as it was has `untouched` set.
+        """
+
+    def verify(self) -> None:  # noqa: B027
+        """Prove the change, after the reboot if there is one."""
+
+
+class OnHost(Step, Generic[Spec, Seen]):
+    """A feature on one host. :meth:`apply` removes a removable feature whose spec is None.
+
+    :ivar warnings: for the operator, about a change that has worked.
+    """
+
+    def __init__(self, ctx: Context, access: Access, change: FeatureChange[Spec, Seen]) -> None:
+        super().__init__(ctx, access)
+        self.change, self.spec = change, change.new
+        self.warnings: Sequence[str] = ()
+
+    @property
+    def why(self) -> str:
+        """The reason for a drain, for messages."""
+        return self.change.feature.name
+
+    @abstractmethod
+    def observe(self) -> Seen:
+        """Read the host, and change nothing."""
+
+    def tidy(self) -> None:
+        """See :attr:`Plan.tidies`. The host is not drained for it."""

@@ -1,0 +1,82 @@
+"""All features of a host: read them, and make the changes that need no drain."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from importlib import import_module
+from typing import Any
+
+from metalswarm.context import Context
+from metalswarm.errors import BmcError, HostError, PlanRefused
+from metalswarm.features import NAMES
+from metalswarm.features.contract import OnHost, Plan
+from metalswarm.features.plan import Changes
+from metalswarm.settings.access import Access
+from metalswarm.wait import LOOK_SECONDS
+
+_HOSTS: dict[str, type[OnHost[Any, Any]]] = {name: import_module(f"{__package__}.{name}.host").Host for name in NAMES}
+
+Planned = list[tuple[OnHost[Any, Any], Plan]]
+
+
+@dataclass
+class Findings:
+    """The features of a host that are not known to be as wanted, by name.
+
+    :ivar drifted: their differences.
+    :ivar unread: why they could not be read.
+    """
+
+    drifted: dict[str, str] = field(default_factory=dict)
+    unread: dict[str, str] = field(default_factory=dict)
+
+
+def observe_features(ctx: Context, access: Access, changes: Changes) -> Findings:
+    """Compare a host with its configured features, and change nothing."""
+    found = Findings()
+    for change in changes:
+        name = change.feature.name
+        try:
+            if change.new is not None and (lines := _plan(_HOSTS[name](ctx, access, change)).differences):
+                found.drifted[name] = "; ".join(lines)
+        except (BmcError, HostError, PlanRefused) as error:
+            found.unread[name] = error.brief
+    return found
+
+
+def change_features(ctx: Context, access: Access, changes: Changes, warn: Callable[[str], None]) -> Planned:
+    """Make the changes that need no drain. Return the features that drain, with their plans."""
+    concerned = [one for one in changes if one.new is not None or one.expected or one.feature.removable]
+    steps = [_HOSTS[change.feature.name](ctx, access, change) for change in concerned]
+    planned = [(step, _plan(step)) for step in steps]
+    for step, plan in planned:
+        if plan.tidies:
+            step.tidy()
+        if plan.differences and not step.change.feature.drains:
+            step.prepare()
+            step.apply()
+            step.verify()
+            ctx.run.progress(f"{access.host}: changed {'; '.join(plan.differences)}")
+            for line in step.warnings:
+                warn(f"{access.host}: {line}")
+    return [(step, plan) for step, plan in planned if step.change.feature.drains]
+
+
+def remove_features(ctx: Context, access: Access, changes: Changes, warn: Callable[[str], None]) -> None:
+    """Take the removable features off a host that leaves. Its resource decides what happens if it does not answer."""
+    changes = [change for change in changes if change.feature.removable and change.expected]
+    facts = ctx.fleet.facts(access.host)
+    if not changes or ctx.fencing.known(access.host) or (facts and facts.lost):
+        return
+    try:
+        ctx.ssh.connect(access, deadline=ctx.run.deadline(LOOK_SECONDS), auth_grace=0)
+    except HostError as error:
+        names = ", ".join(change.feature.name for change in changes)
+        ctx.run.progress(f"{access.host}: not removed: {names} ({error.brief})")
+        return
+    change_features(ctx, access, changes, warn)
+
+
+def _plan(step: OnHost[Any, Any]) -> Plan:
+    return step.change.feature.plan(step.spec, step.observe())

@@ -1,0 +1,51 @@
+"""Decisions about the removal of old images. The spec is the number of tags to keep of each repository."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from metalswarm.actions import Line
+from metalswarm.features.contract import Feature, Plan
+from metalswarm.settings.spec import EngineRule, Fleet
+
+
+@dataclass(frozen=True)
+class Seen:
+    """A host's timer.
+
+    :ivar present: any of its files exists.
+    :ivar intact: all files are as wanted, and the timer is enabled and runs.
+    """
+
+    present: bool
+    intact: bool
+
+
+class Images(Feature[int, Seen]):
+    name = "images"
+    resource = "DockerEngine"
+    key = "keep_images"
+    removable = True
+
+    def spec(self, fleet: Fleet, host: str) -> int | None:
+        wanted = fleet.hosts[host]
+        return fleet.docker.keep_images if wanted.purpose.has_docker and wanted.engine is not EngineRule.KEEP else None
+
+    def stored(self, props: Mapping[str, Any]) -> int | None:
+        return None if props.get("keep") else super().stored(props)
+
+    def describe(self, old: int | None, new: int | None, *, first: bool) -> Line | None:
+        if new is None:
+            return Line("the daily removal of unused images ends")
+        return Line(f"unused images are removed daily (keep_images: {new})")
+
+    def plan(self, spec: int | None, seen: Seen) -> Plan:
+        if spec is None:
+            return Plan(("image removal: its timer exists; wanted: none",) if seen.present else ())
+        state = "is stopped or has other files" if seen.present else "is missing"
+        return Plan(() if seen.intact else (f"image removal: its timer {state}",))
+
+
+FEATURE = Images()

@@ -1,0 +1,68 @@
+"""Decisions about the network of a running host. `host/network_plan.py` has those that the installer shares."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass
+from ipaddress import ip_interface
+from typing import Any
+
+from metalswarm.actions import Action, Line, Verb
+from metalswarm.features.contract import Feature, Plan
+from metalswarm.host.hardware import Nic
+from metalswarm.host.network_plan import configured_cards, is_same, kept_cards, network_document
+from metalswarm.settings.codec import decode
+from metalswarm.settings.layout import NetworkSpec
+from metalswarm.settings.spec import Fleet
+
+FILE = "/etc/netplan/50-cloud-init.yaml"
+
+
+@dataclass(frozen=True)
+class Seen:
+    """A host's netplan document, which is empty if it is missing or damaged.
+
+    :ivar cards: None unless the spec changes. A card that fails is no drift, because no update could repair it.
+    """
+
+    document: Mapping[str, Any]
+    cards: tuple[Nic, ...] | None = None
+
+    def with_same_cards(self, spec: NetworkSpec) -> dict[str, Any]:
+        """Return the document for a spec if the configured cards can stay; otherwise an empty one."""
+        kept = kept_cards(spec, configured_cards(self.document), self.cards)
+        return network_document(spec, kept) if kept else {}
+
+
+class Network(Feature[NetworkSpec, Seen]):
+    name = key = "network"
+    drains = True
+
+    def spec(self, fleet: Fleet, host: str) -> NetworkSpec | None:
+        return fleet.hosts[host].network
+
+    def stored(self, props: Mapping[str, Any]) -> NetworkSpec | None:
+        return decode(NetworkSpec, props["network"]) if props.get("network") else None
+
+    def edit(self, spec: NetworkSpec) -> str:
+        def shared(part: dict[str, Any]) -> dict[str, Any]:
+            return part | {"address": str(ip_interface(part["address"]).network)} if part.get("address") else part
+
+        return repr(json.loads(super().edit(spec), object_hook=shared))
+
+    def describe(self, old: NetworkSpec | None, new: NetworkSpec | None, *, first: bool) -> Line | None:
+        if new is None:
+            return Line("the network is no longer managed and stays as it is")
+        text = f"the network changes ({'; '.join([str(new), *new.changes(old)])}; rolled back unless it works)"
+        # An installation configures the network itself, except an earlier one.
+        installed = f"the network becomes {new}, unless the host has it already"
+        return Line(installed if first else text, may=[Action(Verb.CHANGE_NETWORK)])
+
+    def plan(self, spec: NetworkSpec | None, seen: Seen) -> Plan:
+        if spec is None or (seen.document and is_same(seen.with_same_cards(spec), seen.document)):
+            return Plan()
+        return Plan((f"network: {FILE} differs; wanted: {spec}",))
+
+
+FEATURE = Network()

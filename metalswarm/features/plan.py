@@ -1,0 +1,66 @@
+"""What the state and the configuration say about all features of a host. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from importlib import import_module
+from typing import Any
+
+from metalswarm.actions import Line
+from metalswarm.cluster.diff import BEGUN
+from metalswarm.features import NAMES
+from metalswarm.features.contract import Feature, FeatureChange
+from metalswarm.settings.spec import Fleet
+
+FEATURES: tuple[Feature[Any, Any], ...] = tuple(import_module(f"{__package__}.{name}.plan").FEATURE for name in NAMES)
+
+Changes = list[FeatureChange[Any, Any]]
+
+# Outputs with names of features. They hold no values, which may be secrets.
+DRIFTED = "drifted"
+"""The features in which the host was found to differ from the state."""
+TRIED = "tried"
+"""The features that a failed update may have changed."""
+
+_UNFINISHED = "the last update did not finish"
+
+
+def features_of(resource: str) -> list[Feature[Any, Any]]:
+    return [feature for feature in FEATURES if feature.resource == resource]
+
+
+def compare_features(
+    resource: str, olds: Mapping[str, Any], news: Mapping[str, Any], killed: Mapping[str, Any] | None = None
+) -> Changes:
+    """Return the features of a resource with their old and new specs.
+
+    :param olds: its outputs; empty for a new one.
+    :param news: its inputs; empty for its removal.
+    :param killed: its inputs in a killed update, which the state does not show.
+    """
+    olds = {} if olds.get("pending") else olds
+    found: Changes = []
+    for feature in features_of(resource):
+        name, old, new = feature.name, feature.stored(olds), feature.stored(news)
+        # States up to release 0.3 do not say which features a failed update has tried.
+        failed = name in olds[TRIED] if TRIED in olds else bool(olds.get(BEGUN) and (old or new))
+        cut_short = killed is not None and (name in killed.get(TRIED, ()) or feature.stored(killed) != old)
+        drifted = "the host differs from the configuration" if name in olds.get(DRIFTED, ()) else ""
+        found.append(FeatureChange(feature, old, new, not olds, _UNFINISHED if failed or cut_short else drifted))
+    return found
+
+
+def configured(fleet: Fleet, host: str) -> Changes:
+    """Return the features of a host as an update with this configuration leaves them."""
+    specs = ((feature, feature.spec(fleet, host)) for feature in FEATURES)
+    return [FeatureChange(feature, spec, spec) for feature, spec in specs]
+
+
+def describe_features(changes: Changes) -> Iterator[tuple[Feature[Any, Any], Line]]:
+    """Yield the lines of the preview."""
+    for change in changes:
+        feature, same = change.feature, change.old == change.new
+        line = feature.describe(None if same else change.old, change.new, first=change.first)
+        if line and change.expected:
+            text = f"{line}, because {change.doubt}" if same else line
+            yield feature, Line(text, may=line.will | line.may) if change.doubt else line

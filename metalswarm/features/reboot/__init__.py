@@ -1,0 +1,1 @@
+"""The feature `reboot`: one reboot for each new label."""

@@ -1,0 +1,51 @@
+"""Decisions about reboot labels."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from metalswarm.actions import Action, Line, Verb
+from metalswarm.features.contract import Feature, Plan
+from metalswarm.settings.spec import Fleet
+
+
+@dataclass(frozen=True)
+class Seen:
+    """How far a host has got with the wanted label.
+
+    :ivar noted: its note says that it has rebooted.
+    :ivar proven: an update with this label has finished.
+    """
+
+    rebooted: bool = True
+    noted: bool = True
+    proven: bool = True
+
+
+class Reboot(Feature[str, Seen]):
+    name = key = "reboot"
+    drains = True
+
+    def spec(self, fleet: Fleet, host: str) -> str | None:
+        return fleet.hosts[host].reboot or None
+
+    def stored(self, props: Mapping[str, Any]) -> str | None:
+        return props.get("reboot") or props.get("rebooted") or None
+
+    def outputs(self, old: str | None, new: str | None) -> dict[str, Any]:
+        # The host remembers its last label too, and does not reboot when that label comes back.
+        return {"rebooted": old} if old and not new else {}
+
+    def describe(self, old: str | None, new: str | None, *, first: bool) -> Line | None:
+        return Line(f"the host reboots ({new})", [Action(Verb.REBOOT)]) if new and not first else None
+
+    def plan(self, spec: str | None, seen: Seen) -> Plan:
+        if not seen.rebooted:
+            return Plan((f"reboot: {spec} is not finished",))
+        # A hook that was corrected after a failed health check needs the reboot again.
+        return Plan(tidies=not seen.noted, after_hooks="" if seen.proven else f"its reboot label is {spec}")
+
+
+FEATURE = Reboot()

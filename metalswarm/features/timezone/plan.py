@@ -1,0 +1,32 @@
+"""Decisions about the values in `settings`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from metalswarm.actions import Line
+from metalswarm.features.contract import Feature, Plan
+from metalswarm.settings.spec import Fleet
+
+Values = Mapping[str, str]
+
+
+class Timezone(Feature[Values, Values]):
+    name = "timezone"
+    key = "settings"
+
+    def spec(self, fleet: Fleet, host: str) -> Values | None:
+        return fleet.hosts[host].settings or None
+
+    def describe(self, old: Values | None, new: Values | None, *, first: bool) -> Line | None:
+        old, new = old or {}, new or {}
+        changed = [f"{name} becomes {value}" for name, value in new.items() if old.get(name) != value]
+        changed += [f"{name} is no longer managed and stays as it is" for name in old if name not in new]
+        return Line(", ".join(changed))
+
+    def plan(self, spec: Values | None, seen: Values) -> Plan:
+        wanted = (spec or {}).items()
+        return Plan(tuple(f"{name}: {seen[name]}; wanted: {value}" for name, value in wanted if seen[name] != value))
+
+
+FEATURE = Timezone()

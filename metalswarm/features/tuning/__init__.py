@@ -1,0 +1,1 @@
+"""The feature `tuning`: kernel settings of a profile. The state stores them as the hook `tuning`."""

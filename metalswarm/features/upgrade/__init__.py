@@ -1,0 +1,1 @@
+"""The feature `upgrade`: one upgrade of all packages for each new label."""
