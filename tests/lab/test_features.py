@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from tests.lab.advice import STATUS
 from tests.lab.labs import small_lab
 from tests.lab.test_bad_change import AGENT, NO_LOG_SERVER
 from tests.lab.test_waves_stack import BOOT
@@ -13,6 +12,7 @@ from tests.lab.two_pools import out_of_service, set_services, two_pools
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
 COVERS = ("metalswarm/features", "metalswarm/rollout", "metalswarm/docker/reconfigure.py", "providers/features.py")
 
+STATUS = ("status", "--stack", "dev")
 KEY = "net.ipv4.tcp_slow_start_after_idle"
 SHOW = (
     f"sysctl -n {KEY}; timedatectl show -P Timezone; systemctl is-active metalswarm-images.timer; "

@@ -1,0 +1,157 @@
+"""A host in a directory. Scripts run in a real shell; systemd, apt, netplan and the BMC are imitated.
+
+The lab runs the same features on real systems: `test_features.py`, `test_links.py` and `test_patches.py`.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import subprocess
+from contextlib import nullcontext
+from types import SimpleNamespace
+
+from metalswarm.actions import Action, Verb
+from metalswarm.context import Context
+from metalswarm.docker.spec import EngineStatus
+from metalswarm.errors import HostError, HostFault
+from metalswarm.features.network.plan import FILE
+from metalswarm.host.spec import ReadyResult, ReadyStatus
+from metalswarm.rollout.state.slots import Neighbours
+from metalswarm.ssh.session import Completed
+
+SWAPPINESS, ZONE, TIMER = "/proc/sys/vm/swappiness", "/etc/timezone", "/etc/timer-runs"
+_BOOT = "/proc/sys/kernel/random/boot_id"
+_PROGRAMS = f"""
+timedatectl() {{ if [ "$1" = show ]; then cat {ZONE}; else echo "$2" >{ZONE}; fi; }}
+ip() {{ echo []; }}
+systemctl() {{ [ "$1" != -q ]; }}
+"""
+_REPORT = ReadyResult("ssh-ed25519 AAAA", "m1", "debian-13", "debian", "6.12", "x86_64", 2, 1024, None, None, 1, "g1")
+
+
+class Machine:
+    """The host, which is also its own SSH session.
+
+    :ivar fails: name of the imitated operation that fails once.
+    """
+
+    def __init__(self, root):
+        self.root, self.fails = root, ""
+        self.bios, self.pending, self.events = {"BootMode": "Uefi", "AssetTag": ""}, {}, []
+        card = {"lan0": {"match": {"macaddress": "52:54:00:00:00:02"}}}
+        files = {SWAPPINESS: "60\n", ZONE: "UTC\n", _BOOT: "0", FILE: json.dumps({"network": {"ethernets": card}})}
+        for path, text in {**files, "/etc/sysctl.d/README": ""}.items():
+            self.write(path, text)
+
+    def snapshot(self):
+        files = {str(path.relative_to(self.root)): path.read_text() for path in self.root.rglob("*") if path.is_file()}
+        return files | {"bios": dict(self.bios), "pending": dict(self.pending)}
+
+    def connect(self, access, **_):
+        self.access = access
+        return self
+
+    def read(self, path):
+        file = self.root / path[1:]
+        return file.read_bytes() if file.exists() else None
+
+    def read_all(self, *paths):
+        return [*map(self.read, paths)]
+
+    def write(self, path, content, **_):
+        (self.root / path[1:]).parent.mkdir(parents=True, exist_ok=True)
+        (self.root / path[1:]).write_text(content)
+
+    def write_all(self, files):
+        for file in files:
+            self.write(file.path, file.content)
+        return {file.path for file in files}
+
+    def remove(self, *paths):
+        for path in paths:
+            (self.root / path[1:]).unlink(missing_ok=True)
+
+    def run(self, argv, **named):
+        return self.script('"$@"', *argv, **named)
+
+    def script(self, text, *arguments, check=True):
+        words = ("sh", "-ec", _PROGRAMS + text, "sh", *arguments)
+        argv = [re.sub(r"(?<![\w.])/(?=(proc|sys|etc|var)/)", f"{self.root}/", word) for word in words]
+        done = subprocess.run(argv, capture_output=True, text=True, check=check)
+        return Completed(done.returncode, done.stdout, done.stderr)
+
+    def _does(self, what):
+        if self.fails == what:
+            self.fails = ""
+            raise HostError(f"{what} failed", fault=HostFault.COMMAND)
+        self.events.append(what)
+
+    def _reboot(self, *_, **__):
+        self._does("reboot")
+        self.bios, self.pending = self.bios | self.pending, {}
+        self.write(_BOOT, str(int(self.read(_BOOT)) + 1))
+
+    def _stage(self, ctx, bmc, wanted, *, write=True):
+        if write:
+            self.pending = {name: value for name, value in (self.pending | wanted).items() if self.bios[name] != value}
+
+    def _upgrade(self, ctx, ssh, label):
+        self._does("upgrade")
+        ctx.run.record(Action(Verb.UPGRADE, ssh.access.host))
+        return "a new kernel is installed"
+
+    def _change_network(self, ctx, access, change):
+        self._does("network")
+        ctx.run.record(Action(Verb.CHANGE_NETWORK, access.host))
+        self.write(FILE, json.dumps({"network": change.new}))
+
+    def _drain(self, node, why):
+        self._does("drain")
+
+    def install(self, monkeypatch):
+        """Connect the product to this host."""
+
+        def learn(health):
+            health.node = "id"
+            return SimpleNamespace()
+
+        engine = SimpleNamespace(version="20.10.24", endpoint="", certificate="", not_after="", accepts_hosts=False)
+        monkeypatch.setattr(Context, "ssh", self)
+        for path, function in {
+            "features.bios.host.read_bios": lambda ctx, bmc, wanted: {name: self.bios[name] for name in wanted},
+            "features.bios.host.stage_bios": self._stage,
+            "features.images.host.ensure_active": lambda *_, **__: self.write(TIMER, "yes"),
+            "features.images.host.observe_unit": lambda *_: SimpleNamespace(up=self.read(TIMER), enabled=True),
+            "features.images.host.remove_unit": lambda ssh, *units, **_: self.remove(
+                TIMER, *(f"/etc/systemd/system/{unit}" for unit in units)
+            ),
+            "features.network.host.change_network": self._change_network,
+            "features.tuning.host.run_job": lambda ctx, access, job: self.script(job.script),
+            "features.upgrade.host.download_packages": lambda *_: self._does("download"),
+            "features.upgrade.host.upgrade_packages": self._upgrade,
+            "rollout.health.NodeHealth.learn": learn,
+            "rollout.rolling.drain": self._drain,
+            "rollout.rolling.undrain": lambda node: self._does("undrain"),
+            "rollout.rolling.reboot": self._reboot,
+            "rollout.comeback.await_container": lambda *_: self._does("check"),
+            "rollout.reinstall.note_made": lambda *_: self.fails == "end" and self._does("end"),
+        }.items():
+            monkeypatch.setattr(f"metalswarm.{path}", function)
+        for path, result in {
+            "docker.config.observe_engine": EngineStatus(True, True),
+            "docker.engine.ensure_engine": engine,
+            "docker.engine.remove_engine": None,
+            "features.network.host.observe_facts": SimpleNamespace(nics=()),
+            "features.network.trial.refuse_removal": None,
+            "features.upgrade.host.left_over": ["docker.io was kept back"],
+            "host.ready.observe_ready": ReadyStatus(_REPORT, "ready"),
+            "machine.lifecycle.begin_incarnation": _REPORT,
+            "machine.lifecycle.end_incarnation": None,
+            "rollout.health.NodeHealth.await_back": None,
+            "rollout.quorum.Quorum.look": Neighbours(),
+            "rollout.rolling.prepare_drain": None,
+            "rollout.rolling.renew_expired": None,
+            "rollout.rolling.showing_console": nullcontext(),
+        }.items():
+            monkeypatch.setattr(f"metalswarm.{path}", lambda *_, result=result, **__: result)
