@@ -15,8 +15,6 @@ from pathlib import Path, PurePath
 from typing import Any
 
 import pulumi
-from pulumi.runtime import settings as sdk
-from pulumi.runtime.mocks import MockMonitor
 
 from metalswarm.cluster.parallel import needed_operations
 from metalswarm.components.fleet import SWARM, BuiltFleet, Waits, build_fleet
@@ -26,6 +24,13 @@ from metalswarm.errors import MetalError, PlanRefused, SettingsError
 from metalswarm.providers.swarm_ready import SwarmReady
 from metalswarm.runtime.command.selected import for_stack
 from metalswarm.runtime.program.exiting import exit_cleanly, refuse_early_exit
+from metalswarm.runtime.program.internals import (
+    end_after_error,
+    is_mocked,
+    is_protected,
+    parallel_operations,
+    run_values,
+)
 from metalswarm.runtime.program.sdk import trim
 from metalswarm.runtime.program.settle import drop_pending
 from metalswarm.runtime.server import SETTINGS
@@ -69,8 +74,7 @@ class Component(pulumi.ComponentResource):
             )
         super().__init__(SWARM if kind is Kind.SWARM else f"{COMPONENT_TYPE}{kind}", name, None, opts)
         opts = opts or pulumi.ResourceOptions()
-        # The SDK has added the protection of a parent.
-        self._given: Declared = Declared(kind, name, arguments, bool(self._protect))
+        self._given: Declared = Declared(kind, name, arguments, is_protected(self))
         self._below: set[Component] = {each for one in below for each in (one, *one._below)}
         self._depends_on = _without(opts.depends_on, self._below)
         self._outputs: dict[str, pulumi.Output[Any]] = {}
@@ -120,12 +124,12 @@ class _Collection:
     :ivar secrecy: the secrets among the settings; known before `built`.
     """
 
-    def __init__(self, stack: pulumi.ComponentResource) -> None:
+    def __init__(self) -> None:
         self.components: list[Component] = []
         self.closed = False
         self.secrecy = Secrecy()
         self.built: asyncio.Future[BuiltFleet] = asyncio.get_event_loop().create_future()
-        self._mocked = isinstance(sdk.get_monitor(), MockMonitor)
+        self._mocked = is_mocked()
         if not self._mocked:
             trim(os.environ)
             exit_cleanly()
@@ -141,22 +145,7 @@ class _Collection:
             # A unit test has no last line. The event loop first runs when the test waits for an output.
             self._task = asyncio.ensure_future(self._in_unit_test())
         else:
-            self._end_after_error(stack)
-
-    def _end_after_error(self, stack: pulumi.ComponentResource) -> None:
-        register_outputs = stack.register_outputs
-
-        def end(outputs: Any) -> None:
-            """End the program, whose error the SDK shows when nothing is pending."""
-            if self.closed:
-                register_outputs(outputs)
-                return
-            # An error before the last line: nothing will resolve the outputs of the components.
-            drop_pending()
-            for task in asyncio.all_tasks() - {asyncio.current_task()}:
-                task.cancel()
-
-        stack.register_outputs = end  # type: ignore[method-assign]
+            end_after_error(lambda: self.closed)
 
     async def _after_last_line(self) -> None:
         try:
@@ -185,7 +174,7 @@ class _Collection:
                 self.secrecy |= await one._secrecy()
             document = _document(declared)
             fleet, secrets = read_settings(document, self.secrecy)
-            _check_parallel(fleet, waits, sdk.SETTINGS.parallel)
+            _check_parallel(fleet, waits, parallel_operations())
             if self._mocked:
                 # No provider runs that could take the settings or report on hosts.
                 self.built.set_result(await build_fleet(fleet, secrets, options, waits, self.secrecy))
@@ -200,16 +189,16 @@ class _Collection:
 
 
 def _open_collection() -> _Collection:
-    """Return the collection of this run. The stack holds it, because one process can run several programs."""
-    stack = sdk.get_root_resource()
-    if not isinstance(stack, pulumi.ComponentResource):
+    """Return the collection of this run."""
+    values = run_values()
+    if values is None:
         raise pulumi.RunError(
             "Metalswarm's components need a running Pulumi program\n"
             "  next: run `pulumi preview`. In a unit test, call `pulumi.runtime.set_mocks` first"
         )
-    collection: _Collection | None = vars(stack).get("_metalswarm")
+    collection: _Collection | None = values.get("collection")
     if collection is None or collection.closed:
-        collection = vars(stack)["_metalswarm"] = _Collection(stack)
+        collection = values["collection"] = _Collection()
     return collection
 
 

@@ -12,12 +12,12 @@ import pulumi
 
 from metalswarm.cluster.fleet_plan import FleetPlan
 from metalswarm.cluster.quorum import abandons_data
-from metalswarm.components.emptied import hosts_registered
 from metalswarm.compose.names import secret_name
 from metalswarm.compose.normal_form import has_docker, normalise_here
 from metalswarm.compose.prepare import prepare_stacks
 from metalswarm.deployment.values import digest_logins, read_values
 from metalswarm.errors import SettingsError
+from metalswarm.runtime.program.emptied import hosts_registered
 from metalswarm.settings.codec import encode
 from metalswarm.settings.credentials import Credentials, secret_names
 from metalswarm.settings.spec import ClusterSpec, Fleet

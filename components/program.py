@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import Any
 
 import pulumi
-from pulumi.runtime.settings import SETTINGS
 
 from metalswarm.cluster.parallel import advice
 from metalswarm.components.fleet import BuiltFleet, Waits, build_fleet
@@ -23,6 +22,7 @@ from metalswarm.runtime.command.selected import for_stack
 from metalswarm.runtime.program.contents import update_contents
 from metalswarm.runtime.program.destroying import describe_destroy
 from metalswarm.runtime.program.exiting import exit_cleanly, refuse_early_exit
+from metalswarm.runtime.program.internals import parallel_operations
 from metalswarm.runtime.program.sdk import trim
 from metalswarm.runtime.program.settle import settle
 from metalswarm.runtime.provider.unsaved import warnings
@@ -75,7 +75,7 @@ def read_settings(document: Any, secrecy: Secrecy | None = None) -> tuple[Fleet,
         fleet = load_fleet(document, root=Path.cwd(), owner=owner)
         secrets = read_secrets(fleet)
         envrc = Path(".envrc").read_text(encoding="utf-8") if Path(".envrc").is_file() else ""
-        for line in (*advice(fleet, os.environ, SETTINGS.parallel, envrc), *warnings(fleet)):
+        for line in (*advice(fleet, os.environ, parallel_operations(), envrc), *warnings(fleet)):
             pulumi.log.warn(for_stack(secrecy.masked(line), pulumi.get_stack()))
     except MetalError as error:
         raise pulumi.RunError(for_stack(secrecy.masked(str(error)), pulumi.get_stack())) from None

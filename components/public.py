@@ -13,7 +13,6 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import TYPE_CHECKING, Any, TypeVar, Unpack
 
 import pulumi
-from pulumi.runtime.config import CONFIG, get_config_env
 
 from metalswarm.components.collection import Component
 from metalswarm.components.fleet import BuiltFleet, Waits
@@ -22,6 +21,7 @@ from metalswarm.components.swarm import SwarmComponent
 from metalswarm.consul.spec import HTTPS_PORT
 from metalswarm.docker.spec import TLS_PORT
 from metalswarm.errors import SettingsError
+from metalswarm.runtime.program.internals import whole_config
 from metalswarm.settings.access import with_port
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.in_components import Declared, Kind
@@ -210,7 +210,7 @@ class StackEngine(Component):
         declared = await super()._declared()
         if "key" not in declared.arguments:
             return declared
-        credentials = Credentials.from_config({**get_config_env(), **CONFIG.get()}, project=pulumi.get_project())
+        credentials = Credentials.from_config(whole_config(), project=pulumi.get_project())
         source = credentials.source_of_manager_key(str(declared.arguments["key"]))
         if source is None:
             raise SettingsError(

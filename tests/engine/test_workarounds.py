@@ -105,11 +105,11 @@ def test_a_failed_dependency_ends_the_program_with_a_traceback(stack: Project) -
 
 
 def test_no_request_tells_a_provider_the_command_the_organisation_or_the_state() -> None:
-    """command/, provider/stack_state.py, and `leaving` and `is_destroy` in provider/process.py."""
+    """command/, provider/stack_state.py, provider/partial.py, and `leaving` and `is_destroy` in provider/process.py."""
     requests = (provider_pb2.ProviderHandshakeRequest, provider_pb2.ConfigureRequest, provider_pb2.DeleteRequest)
     names = " ".join(field.name for request in requests for field in request.DESCRIPTOR.fields)
     assert "engine_address" in names
-    for word in ("command", "operation", "reason", "destroy", "organization", "stack", "deployment"):
+    for word in ("command", "operation", "reason", "destroy", "organization", "stack", "deployment", "targets"):
         assert word not in names
 
 
@@ -129,3 +129,21 @@ def test_a_program_cannot_read_the_stored_outputs_of_its_components() -> None:
     """program/contents.py and program/destroying.py."""
     public = {name for name in vars(pulumi.ComponentResource) if name[0] != "_"}
     assert public == {"register_outputs"}
+
+
+def test_a_preview_asks_no_provider_about_the_resources_of_an_emptied_program(stack: Project) -> None:
+    """program/emptied.py, which also needs this private function of the SDK."""
+    stack.write("import pulumi\n")
+    stack.environment["UNDELETABLE"] = "top"
+    assert stack.preview().expect().changes["delete"] == 3
+    assert not list(stack.folder.glob("deleted-*"))
+    assert inspect.iscoroutinefunction(pulumi.runtime.stack._wait_for_shutdown)
+
+
+def test_the_sdk_keeps_protection_parallelism_and_the_list_of_settings_private() -> None:
+    """program/internals.py."""
+    public = [name for one in (pulumi.Resource, pulumi.Config) for name in dir(one) if name[0] != "_"]
+    names = " ".join((*pulumi.__all__, *pulumi.runtime.__all__, *public)).lower()
+    assert "get_config" in names
+    for word in ("protect", "parallel", "get_all", "is_mock"):
+        assert word not in names
