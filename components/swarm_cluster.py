@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from functools import cached_property
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pulumi
 
@@ -45,7 +45,7 @@ class SwarmCluster(pulumi.ComponentResource):
         opts: pulumi.ResourceOptions | None = None,
     ) -> None:
         super().__init__("metalswarm:index:SwarmCluster", cluster.id, None, opts)
-        self._cluster, self._fleet = cluster, fleet
+        self._cluster, self._fleet, self._engines = cluster, fleet, engines
         raised = swarm_rotation(cluster)
         self.formed = SwarmFormed(
             cluster.id,
@@ -101,7 +101,21 @@ class SwarmCluster(pulumi.ComponentResource):
     @property
     def access(self) -> Output[ApiAccess]:
         """Address and client certificate of the Docker API."""
-        return docker_access(self._cluster, self._fleet, self.formed)
+        access = docker_access(self._cluster, self._fleet, self.formed)
+        if self._cluster.identity.ca > 1 and pulumi.runtime.is_dry_run():
+            return access.apply(self._unless_rotated)
+        return access
+
+    async def _unless_rotated(self, access: ApiAccess) -> Any:
+        """Hide the access from a preview while a manager may have the old CA, because the plugin would connect.
+
+        This must not become a dependency: Pulumi could then replace the user's resources together with a manager.
+        """
+        for name in self._cluster.managers:
+            # A new CA updates both resources, so a preview does not know their outputs.
+            if not (await self._engines[name].engine_version.is_known() or await self.nodes[name].node_id.is_known()):
+                return pulumi.UNKNOWN
+        return access
 
     @property
     def node_ids(self) -> dict[str, Output[str]]:

@@ -38,6 +38,7 @@ from metalswarm.cluster.fleet_plan import (
 )
 from metalswarm.cluster.quorum import Judgement
 from metalswarm.compat.plan import read_plan
+from metalswarm.errors import PlanRefused
 from metalswarm.policy import REINSTALLS
 from metalswarm.providers.resource import HostResource
 from metalswarm.rollout.disks import reinstalled_hosts
@@ -118,6 +119,7 @@ class FleetPlanProvider(HostResource):
             return {"contents": {}, "observed": {}}
         check_stacks(ctx, old.fleet.clusters, Path.cwd())
         _look_again(ctx, before, old.fleet, new.fleet)
+        _refuse_held_rotation(ctx, old.fleet)
         for cluster in sorted(old.fleet.clusters.keys() & ctx.fleet.clusters.keys()):
             ClusterVolumes(ctx, cluster, Path.cwd(), process.warn).check(
                 old.fleet.clusters[cluster].hosts, reinstalled_hosts(old, new), old.stacks.get(cluster, ())
@@ -196,6 +198,30 @@ def _look_again(ctx: Context, before: dict[str, Any], old: Fleet, new: Fleet) ->
         elif has_swarm(new.owner, name):
             refuse_unseen(cluster, new)
             process.warn(f"{cluster.name}: its managers are lost, so its services were not compared with the preview")
+
+
+def _refuse_held_rotation(ctx: Context, old: Fleet) -> None:
+    """Refuse a new CA while a member on hold runs. It gets no new certificate, so Consul would shut it out.
+
+    :raises PlanRefused: one runs, or no manager can tell.
+    """
+    from metalswarm.swarm.managers import ReachableManagers
+
+    for id_, cluster in ctx.fleet.clusters.items():
+        before = old.clusters.get(id_)
+        held = [one.name for one in ctx.fleet.members(id_) if one.hold and not one.given_up]
+        if not (held and before and cluster.identity.ca > before.identity.ca):
+            continue
+        managers = ReachableManagers(ctx, id_, peers=before.managers)
+        with managers.open(None) as found:
+            running = [name for name in held if not found or any(one.ready for one in found[1].incarnations_of(name))]
+        if names := ", ".join(running):
+            raise PlanRefused(
+                f"{cluster.name}: a new CA would cut off {names} from Consul: hosts on hold get no new certificates",
+                seen=f"on hold and running: {names}" if found else f"no manager tells which hosts run: {managers.seen}",
+                next_step=f"set `clusters.{cluster.name}.identity.ca: {before.identity.ca}` in the stack file until "
+                f"the hold ends. To rotate the CA now, end the hold of {names}, or power off {names}",
+            )
 
 
 class FleetPlan(Resource, module="metalswarm", name="FleetPlan"):

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from metalswarm.settings.spec import ClusterSpec, Identity
     from metalswarm.swarm.spec import NodeSpec
 
-__all__ = ["cluster_is_destroyed", "last_is_given_up", "leave_swarm"]
+__all__ = ["await_successors", "cluster_is_destroyed", "last_is_given_up", "leave_swarm"]
 
 
 def cluster_is_destroyed(ctx: Context, props: dict[str, Any]) -> bool:
@@ -33,6 +33,23 @@ def last_is_given_up(ctx: Context, props: dict[str, Any], voters: Callable[[Clus
     host, wanted = str(props["host"]), ctx.fleet.clusters.get(str(props["cluster"]))
     replaced = process.leaving(host) is DeleteReason.REPLACED
     return wanted is not None and replaced and abandons_data(wanted.override, voters(wanted), host)
+
+
+def await_successors(props: dict[str, Any]) -> None:
+    """Let a manager that is reinstalled as a worker wait for the new managers, before it takes its rollout slot.
+
+    It cannot leave without them, and they may need that slot first, for example to restart Docker.
+    """
+    from metalswarm.swarm.gates import await_new_managers
+
+    host = str(props["host"])
+    if process.leaving(host) is not DeleteReason.REPLACED or props.get("pending"):
+        return
+    ctx = process.ctx(str(props["owner"]))
+    spec = ctx.fleet.hosts.get(host)
+    stays = spec is not None and spec.assignment == props.get("cluster", props.get("assignment"))
+    if spec and spec.cluster and stays and not (spec.is_manager or spec.hold or ctx.slots.holds(host)):
+        await_new_managers(ctx, spec.cluster, host)
 
 
 def leave_swarm(

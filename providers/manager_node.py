@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 import pulumi
 from pulumi.dynamic import Resource
 
-from metalswarm.providers.leaving import cluster_is_destroyed, last_is_given_up
+from metalswarm.providers.leaving import await_successors, cluster_is_destroyed, last_is_given_up
 from metalswarm.providers.resource import HostResource, spec_of
 from metalswarm.runtime.provider.process import process
 from metalswarm.stackengine.spec import ManagerNodeSpec
@@ -41,16 +42,22 @@ class ManagerNodeProvider(HostResource):
     def drift(self, olds: dict[str, Any], news: dict[str, Any]) -> tuple[str, ...]:
         return ("registered",) if olds.get("registered") is False else ()
 
+    def end(self, id_: str, seen: dict[str, Any]) -> None:
+        await_successors(seen)
+        super().end(id_, seen)
+
     def delete_remote(self, props: dict[str, Any]) -> None:
         from metalswarm.stackengine.node import remove_manager_node
         from metalswarm.swarm.drain import refuse_needed_host
+        from metalswarm.volumes.update import ClusterVolumes
 
         ctx = process.ctx(str(props["owner"]))
         destroyed = cluster_is_destroyed(ctx, props)
         abandoned = last_is_given_up(ctx, props, lambda cluster: cluster.container_managers)
         if not destroyed:
             # This resource is deleted first, so a refusal here leaves the host unchanged.
-            refuse_needed_host(ctx, str(props["cluster"]), str(props["host"]))
+            wanted = ClusterVolumes(ctx, str(props["cluster"]), Path.cwd(), process.warn).wanted_constraints
+            refuse_needed_host(ctx, str(props["cluster"]), str(props["host"]), wanted)
         remove_manager_node(ctx, spec_of(ManagerNodeSpec, props), destroying_cluster=destroyed or abandoned)
 
 

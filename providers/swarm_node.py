@@ -11,7 +11,7 @@ from typing import Any
 import pulumi
 from pulumi.dynamic import DiffResult, Resource
 
-from metalswarm.providers.leaving import leave_swarm
+from metalswarm.providers.leaving import await_successors, leave_swarm
 from metalswarm.providers.resource import HostResource, spec_of
 from metalswarm.rollout.change import joins_again
 from metalswarm.runtime.provider.process import process
@@ -81,6 +81,10 @@ class SwarmNodeProvider(HostResource):
 
     def drift(self, olds: dict[str, Any], news: dict[str, Any]) -> tuple[str, ...]:
         return ("membership",) if olds.get("membership") not in (None, MEMBER) else ()
+
+    def end(self, id_: str, seen: dict[str, Any]) -> None:
+        await_successors(seen)
+        super().end(id_, seen)
 
     def delete_remote(self, props: dict[str, Any]) -> None:
         spec = spec_of(NodeSpec, props)

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import select
 import sys
+from collections.abc import Mapping
 from enum import StrEnum
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
@@ -55,6 +56,7 @@ def power(
     the server of another stack.
     """
     from metalswarm.cli.one_bmc import bmc_of
+    from metalswarm.power.guard import find_outages
 
     for option, given, needed in (("--hard", hard, Action.OFF), ("--clear", clear, Action.IDENTIFY)):
         if given and action is not needed:
@@ -69,23 +71,31 @@ def power(
         if action is Action.STATUS or action.value == now.value:
             typer.echo(f"{host}: power is {now}{'' if action is Action.STATUS else ' already'}")
             return
+        state = {} if force else _read_state(ctx, stack)
         if not force:
-            _refuse_harm(ctx, address, action, stack, hard=hard)
+            _refuse_harm(ctx, address, action, state, hard=hard)
+        if now.value == Action.ON.value:
+            for line in find_outages(ctx, host, state):
+                typer.echo(f"{host}: {line}", err=True)
         if not yes:
             _confirm((_HARD_QUESTION if hard else _QUESTIONS[action]).format(host=host), ctx.run)
         _switch(ctx, address, action, hard=hard)
     typer.echo(f"{host}: power is {'off' if action is Action.OFF else 'on'}")
 
 
-def _refuse_harm(ctx: Context, address: BmcAddress, action: Action, stack: str | None, *, hard: bool) -> None:
-    from metalswarm.power.guard import find_objection
+def _read_state(ctx: Context, stack: str | None) -> Mapping[str, Any]:
     from metalswarm.project.stack import Stack
 
     try:
-        state = Stack(stack).state()
+        return Stack(stack).state()
     except SettingsError as error:
         ctx.run.progress(f"the stack's state cannot be read: {error.problems[0]}")
-        state = {}
+        return {}
+
+
+def _refuse_harm(ctx: Context, address: BmcAddress, action: Action, state: Mapping[str, Any], *, hard: bool) -> None:
+    from metalswarm.power.guard import find_objection
+
     stops, starts = action is not Action.ON, action is not Action.OFF
     if objection := find_objection(ctx, address, state, stops=stops, starts=starts):
         forced = f"metalswarm power {address.host} {action}{' --hard' if hard else ''} --force"

@@ -16,6 +16,7 @@ from metalswarm.consul.register import (
     render_service_body,
     render_token_header,
 )
+from metalswarm.consul.removed import CHECK_SCRIPT, CHECK_UNIT, render_check_script, render_check_unit
 from metalswarm.consul.rotate import Reached, ensure_certificate
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.context import Context
@@ -209,10 +210,12 @@ def install(
         File(paths.SERVICE_BODY, render_service_body(spec), 0o640, paths.OWNER),
         File(paths.TOKEN_HEADER, render_token_header(spec, secrets), 0o600, f"{paths.USER}:{paths.USER}"),
         File(paths.ENTRY_SCRIPT, render_entry_script(spec), 0o755),
+        File(CHECK_SCRIPT, render_check_script(spec), 0o755),
     ]
     unit = render_unit()
     units = {paths.UNIT: unit, paths.ENTRY_UNIT: render_entry_unit(), paths.ENTRY_TIMER: render_entry_timer()}
-    ensure_units(ssh, units, files, enabled=[paths.UNIT, paths.ENTRY_TIMER])
+    units[CHECK_UNIT] = render_check_unit()
+    ensure_units(ssh, units, files, enabled=[paths.UNIT, paths.ENTRY_TIMER, CHECK_UNIT])
     steady = render_config(spec, secrets, expect=None)
     birth = render_config(spec, secrets, expect=expect) if spec.server else steady
     edition = edition_of(steady, unit + spec.artifact.version)

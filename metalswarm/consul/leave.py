@@ -14,6 +14,7 @@ from metalswarm.consul.api import ConsulApi, ConsulRefused, ConsulSilent, open_a
 from metalswarm.consul.connect import dialable_servers, leader_api
 from metalswarm.consul.node_list import remove_entry
 from metalswarm.consul.plan import candidates, decide_removal
+from metalswarm.consul.removed import CHECK_UNIT
 from metalswarm.consul.rotate import retire_management
 from metalswarm.consul.secrets import remove_tokens
 from metalswarm.consul.spec import MemberSpec
@@ -211,7 +212,7 @@ def await_gone(spec: MemberSpec, api: ConsulApi, *, dead: bool, deadline: Deadli
 def _clear(ctx: Context, ssh: Ssh) -> None:
     """Delete units, configuration, secrets and data. The binary and the user stay."""
     deadline = ctx.run.deadline(ctx.fleet.deadlines.consul)
-    remove_unit(ssh, paths.ENTRY_TIMER, paths.ENTRY_UNIT, paths.UNIT, deadline=deadline)
+    remove_unit(ssh, CHECK_UNIT, paths.ENTRY_TIMER, paths.ENTRY_UNIT, paths.UNIT, deadline=deadline)
     remove_host_certificate(ssh, paths.TLS_FOLDER)
     ssh.remove(paths.CONFIG, paths.SERVICE)
     ssh.script(_CLEAR, paths.DATA, paths.OWN_FOLDER, paths.CONFIG_FOLDER)

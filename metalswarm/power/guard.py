@@ -9,12 +9,12 @@ from metalswarm.bmc.interface import Power
 from metalswarm.context import Context
 from metalswarm.errors import HostError
 from metalswarm.machine.identity import other_machine
-from metalswarm.power.observe import observe_groups, observe_system
+from metalswarm.power.observe import observe_groups, observe_outages, observe_system
 from metalswarm.power.plan import System, owner_objection, quorum_objection
 from metalswarm.settings.access import BmcAddress
 from metalswarm.status.last_update import applied_fleet, resource_outputs
 
-__all__ = ["find_objection"]
+__all__ = ["find_objection", "find_outages"]
 
 
 def find_objection(ctx: Context, address: BmcAddress, state: Mapping[str, Any], *, stops: bool, starts: bool) -> str:
@@ -45,3 +45,11 @@ def find_objection(ctx: Context, address: BmcAddress, state: Mapping[str, Any], 
     fleets = [fleet for fleet in (applied_fleet(state), ctx.fleet) if fleet]
     objections = (quorum_objection(host, system, group) for group in observe_groups(ctx, fleets, host, system))
     return next(filter(None, objections), "")
+
+
+def find_outages(ctx: Context, host: str, state: Mapping[str, Any]) -> list[str]:
+    """Describe the services that stop with a server.
+
+    :param state: as in :func:`find_objection`.
+    """
+    return observe_outages(ctx, [fleet for fleet in (applied_fleet(state), ctx.fleet) if fleet], host)

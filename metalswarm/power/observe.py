@@ -10,15 +10,16 @@ from metalswarm.consul.connect import find_leader, member_api, reachable_hosts
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.consul.state import read_voters
 from metalswarm.context import Context
-from metalswarm.errors import SILENT, ClusterError, HostError, HostFault
+from metalswarm.errors import SILENT, ClusterError, HostError, HostFault, SettingsError
 from metalswarm.host.marker import MARKER_PATH, MarkerState, parse_marker
-from metalswarm.power.plan import Group, System
+from metalswarm.power.plan import Group, System, describe_outages
 from metalswarm.settings.spec import ClusterSpec, Fleet
 from metalswarm.ssh.session import ABSENT, READ
+from metalswarm.swarm.listing import read_candidates, read_services, read_tasks
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.wait import LOOK_SECONDS, Pending
 
-__all__ = ["observe_groups", "observe_system"]
+__all__ = ["observe_groups", "observe_outages", "observe_system"]
 
 _SSH_SECONDS = 8.0
 # Managers come first, so these are enough to tell a hung host from a broken network.
@@ -59,6 +60,28 @@ def observe_groups(ctx: Context, fleets: Sequence[Fleet], host: str, system: Sys
             group = _servers(ctx, cluster, MemberSpec.of(fleet, host), system)
             yield _with_reach(ctx, cluster, host, system, group)
             break
+
+
+def observe_outages(ctx: Context, fleets: Sequence[Fleet], host: str) -> list[str]:
+    """Describe the services that stop with the host, or why they are unknown. Empty for a host in no cluster.
+
+    :param fleets: as in :func:`observe_groups`.
+    """
+    cluster = next((one for fleet in fleets for one in fleet.clusters.values() if host in one.hosts), None)
+    if cluster is None:
+        return []
+    try:
+        access = ctx.access(host) if host in cluster.managers else None
+        # Only the managers, because each silent worker would delay an emergency.
+        managers = ReachableManagers(ctx, "", host=host, access=access, peers=cluster.managers)
+        with managers.open(None) as found:
+            if found is None:
+                return [f"its services are unknown: no manager of {cluster.name} answers ({managers.seen})"]
+            services, nodes = read_services(found[0]), read_candidates(found[0])
+            tasks = read_tasks(found[0], [one.id for one in services]) if services else ()
+    except (HostError, ClusterError, SettingsError) as error:
+        return [f"its services are unknown: {error.brief}"]
+    return list(describe_outages(host, services, tasks, nodes)) or [f"{cluster.name} has no running task on it"]
 
 
 def _managers(ctx: Context, cluster: ClusterSpec, host: str, system: System) -> Group:

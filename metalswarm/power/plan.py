@@ -1,12 +1,14 @@
-"""Reasons against switching a server by hand. No I/O."""
+"""Reasons against switching a server by hand, and the services that it takes down. No I/O."""
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from metalswarm.cluster.quorum import majority
+from metalswarm.swarm.placement import NodeCandidate, Service, Task, fits
 
-__all__ = ["Group", "System", "owner_objection", "quorum_objection"]
+__all__ = ["Group", "System", "describe_outages", "owner_objection", "quorum_objection"]
 
 
 @dataclass(frozen=True)
@@ -67,3 +69,23 @@ def quorum_objection(host: str, system: System, group: Group) -> str:
     if host in group.healthy and left < needed:
         return f"the {group.title} would lose their quorum: {left} of {len(group.voters)} would remain, {needed} needed"
     return ""
+
+
+def describe_outages(
+    host: str, services: Iterable[Service], tasks: Collection[Task], nodes: Sequence[NodeCandidate]
+) -> Iterator[str]:
+    """Yield a line for each service that runs on the host."""
+    own = {node.id for node in nodes if node.host == host}
+    others = [node for node in nodes if node.open and node.id not in own]
+    has_manager = any(node.role == "manager" and node.id not in own for node in nodes)
+    for service in sorted(services, key=lambda one: one.name):
+        running = [task for task in tasks if task.service == service.id and task.state == task.wanted == "running"]
+        here = sum(task.node in own for task in running)
+        if not here:
+            continue
+        if here < len(running):
+            yield f"{service.name} loses {here} of {len(running)} running tasks"
+        elif service.replicas and has_manager and any(fits(service, node) for node in others):
+            yield f"{service.name} GOES DOWN until Swarm starts it on another host"
+        else:
+            yield f"{service.name} GOES DOWN until {host} is back"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from typing import Any
 
 from metalswarm.advice import on_host, restart_docker
@@ -19,6 +20,7 @@ from metalswarm.swarm.listing import read_candidates, read_services, read_tasks,
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.nodes import change
 from metalswarm.swarm.placement import (
+    Service,
     Stuck,
     cause_of,
     left_on,
@@ -42,6 +44,7 @@ __all__ = [
     "await_whole",
     "drain",
     "drain_replaced",
+    "needed_services",
     "read_replicas",
     "refuse_needed",
     "refuse_needed_host",
@@ -178,20 +181,37 @@ def returns(ctx: Context, cluster: str, host: str) -> bool:
     return wanted is not None and wanted.cluster == cluster
 
 
-def refuse_needed(ctx: Context, cluster: str, host: str, manager: DockerApi, node: str) -> None:
-    """Refuse to remove a node for good if a service can run on no other node.
+Constraints = Callable[[], Mapping[str, tuple[str, ...]]]
+"""Returns the constraints that this update gives services, by name. Called only if needed, because it reads files."""
+
+
+def needed_services(
+    ctx: Context, cluster: str, host: str, manager: DockerApi, node: str, wanted: Constraints = dict
+) -> tuple[Service, ...]:
+    """Return the services that can run on no other node, if the host leaves for good.
 
     :param node: ID of the host's node.
+    """
+    spec = ctx.fleet.clusters.get(cluster)
+    if spec is None or returns(ctx, cluster, host):
+        return ()
+    # Other hosts that were removed from the settings leave too. Nodes that were joined by hand stay.
+    leaving = [one.host for one in read_candidates(manager) if HOST_LABEL in one.labels and one.host not in spec.hosts]
+    candidates = read_candidates(manager, leaving=leaving)
+    pinned = only_here(read_services(manager), candidates, node)
+    edited = [replace(one, constraints=wanted().get(one.name, one.constraints)) for one in pinned]
+    return only_here(edited, candidates, node)
+
+
+def refuse_needed(
+    ctx: Context, cluster: str, host: str, manager: DockerApi, node: str, wanted: Constraints = dict
+) -> None:
+    """Refuse to remove a node that has :func:`needed_services`.
+
     :raises PlanRefused: with the services and their constraints.
     """
     spec = ctx.fleet.clusters.get(cluster)
-    if spec is None or NEEDED in spec.override or returns(ctx, cluster, host):
-        return
-    candidates = read_candidates(manager)
-    # Other hosts that were removed from the settings leave too. Nodes that were joined by hand stay.
-    leaving = [one.host for one in candidates if HOST_LABEL in one.labels and one.host not in spec.hosts]
-    bound = only_here(read_services(manager), read_candidates(manager, leaving=leaving), node)
-    if bound:
+    if spec and NEEDED not in spec.override and (bound := needed_services(ctx, cluster, host, manager, node, wanted)):
         needs = [f"{one.name} ({one.replicas} replicas; {', '.join(one.constraints) or 'any node'})" for one in bound]
         names = ", ".join(one.name for one in bound)
         raise PlanRefused(
@@ -203,7 +223,7 @@ def refuse_needed(ctx: Context, cluster: str, host: str, manager: DockerApi, nod
         )
 
 
-def refuse_needed_host(ctx: Context, cluster: str, host: str) -> None:
+def refuse_needed_host(ctx: Context, cluster: str, host: str, wanted: Constraints = dict) -> None:
     """Call :func:`refuse_needed` before anything on the host is stopped.
 
     Skip the check if no manager answers or the node is not ready. The removal from the swarm handles these cases.
@@ -217,7 +237,7 @@ def refuse_needed_host(ctx: Context, cluster: str, host: str) -> None:
         manager, view = found
         for node in view.incarnations_of(host):
             if node.ready:
-                refuse_needed(ctx, cluster, host, manager, node.id)
+                refuse_needed(ctx, cluster, host, manager, node.id, wanted)
 
 
 def take_work(ctx: Context, spec: NodeSpec, manager: DockerApi, node: str, *, deadline: Deadline) -> None:

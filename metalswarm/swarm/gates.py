@@ -14,7 +14,7 @@ from metalswarm.swarm.plan import Role
 from metalswarm.swarm.state import View
 from metalswarm.wait import Pending, wait_until
 
-__all__ = ["FormedResult", "before_demotion", "missing_managers", "wait_formed"]
+__all__ = ["FormedResult", "await_new_managers", "before_demotion", "missing_managers", "wait_formed"]
 
 
 def missing_managers(ctx: Context, cluster: str, view: View, *, but: str) -> tuple[str, ...]:
@@ -51,6 +51,39 @@ def before_demotion(ctx: Context, cluster: str, view: View, *, host: str, node: 
         # A manager learns of its demotion from the leader. Then it must get a worker certificate within 30 s.
         return "not yet connected to the current leader"
     return None
+
+
+def await_new_managers(ctx: Context, cluster: str, host: str) -> None:
+    """If the host is a manager, wait until all wanted ones are ready. Its demotion checks that again.
+
+    :raises ClusterError: one of them has failed, or is not ready in time.
+    """
+    access = None if _is_out(ctx, host) else ctx.access(host)
+    managers = ReachableManagers(ctx, cluster, host=host, access=access)
+    failures = FailedHosts(f"the new group of managers of {cluster}", ctx.slots, ctx.run.clock)
+    is_manager = False
+
+    def probe() -> bool | Pending:
+        nonlocal is_manager
+        with managers.open(None) as found:
+            if found is None:
+                return Pending(managers.seen) if is_manager else True
+        view = found[1]
+        is_manager = any(node.role is Role.MANAGER for node in view.incarnations_of(host))
+        if is_manager and (reason := before_demotion(ctx, cluster, view, host=host, node=None, asked="")):
+            failures.among(missing_managers(ctx, cluster, view, but=host))
+            return Pending(reason)
+        return True
+
+    wait_until(
+        f"the new managers of {cluster} are ready",
+        probe,
+        # They may be the last hosts of a rollout.
+        deadline=ctx.run.deadline(timeout(ctx, cluster) * len(ctx.fleet.hosts)),
+        next_step="run `metalswarm status`, which has the cure for the managers",
+        interval=2,
+        host=host,
+    )
 
 
 def _refuse_unmade(ctx: Context, cluster: str, view: View, missing: tuple[str, ...], *, host: str) -> None:

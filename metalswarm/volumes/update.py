@@ -10,8 +10,10 @@ from pathlib import Path
 from metalswarm.compose.stacks import stack_names
 from metalswarm.compose.volumes import Consumer
 from metalswarm.context import Context
+from metalswarm.docker.api import DockerApi
 from metalswarm.locks import timeout
 from metalswarm.settings.spec import Moment
+from metalswarm.swarm.drain import needed_services
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.placement import cause_of
 from metalswarm.swarm.record import open_record
@@ -130,6 +132,7 @@ class ClusterVolumes:
         """Move all volumes from a host that is about to leave the swarm, and name the data that stays."""
         self._use(swarm, host)
         with self._placed(host, leaving=host):
+            self._unpin(host)
             self._notes.vacated.update(node.id for node in self._record.look().nodes if node.host == host)
             if host in self._notes.erased:
                 self._notes.cleared.add(host)
@@ -193,6 +196,21 @@ class ClusterVolumes:
         if new := [what for what in known.unbound if what not in known.warned]:
             name = self._ctx.fleet.clusters[self._cluster].name
             self._warn("\n  ".join((f"{name}: this data stays behind when its task moves to another host:", *new)))
+
+    def wanted_constraints(self) -> dict[str, tuple[str, ...]]:
+        """Return the constraints in the Compose files, by service."""
+        return {one.name: one.constraints for one in self._wanted()}
+
+    def _unpin(self, host: str) -> None:
+        """Give the services that need a leaving host their new placement. Their deployment may come later."""
+        nodes = [node.id for node in self._record.look().nodes if node.host == host]
+
+        def pinned(api: DockerApi) -> list[str]:
+            return [one.name for node in nodes for one in needed_services(self._ctx, self._cluster, host, api, node)]
+
+        for name in self._record.ask(pinned):
+            if (wanted := self.wanted_constraints().get(name)) is not None:
+                self._record.constrain(name, own=wanted)
 
     def _update_placement(self, host: str) -> None:
         """Give the services that stay on a host their new placement, if the host would no longer meet the old one.

@@ -61,8 +61,18 @@ class Manager(ThreadingHTTPServer):
 
     def __init__(self, folder: Path, seed: bytes) -> None:
         self.asked: list[str] = []
+        self.fleet: dict = {}
         super().__init__(("127.0.0.1", 0), _Answer)
-        authority, key = Authority.of(seed, "blue"), ec.generate_private_key(ec.SECP256R1())
+        self._folder, self._seed = folder, seed
+        self.use_authority(1)
+
+    def get_request(self) -> tuple[ssl.SSLSocket, object]:
+        connection, address = super().get_request()
+        return self._tls.wrap_socket(connection, server_side=True), address
+
+    def use_authority(self, number: int) -> None:
+        folder = self._folder
+        authority, key = Authority.of(self._seed, "blue", number), ec.generate_private_key(ec.SECP256R1())
         request = x509.CertificateSigningRequestBuilder().subject_name(x509.Name([])).sign(key, hashes.SHA256())
         certificate = authority.sign(
             request.public_bytes(serialization.Encoding.PEM).decode(),
@@ -78,7 +88,7 @@ class Manager(ThreadingHTTPServer):
         trusted = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cadata=authority.certificate)
         trusted.verify_mode = ssl.CERT_REQUIRED
         trusted.load_cert_chain(folder / "server.pem")
-        self.socket = trusted.wrap_socket(self.socket, server_side=True)
+        self._tls = trusted
 
 
 class _Answer(BaseHTTPRequestHandler):
@@ -120,6 +130,7 @@ def manager(stack: Project, tmp_path: Path) -> Iterator[Manager]:
     fleet["clusters"]["blue"]["swarm"]["port"] = served.server_port
     fleet["pools"] = {"core": fleet["pools"]["core"]}
     stack.config({"metalswarm:fleet": json.dumps(fleet)})
+    served.fleet = fleet
     threading.Thread(target=served.serve_forever, daemon=True).start()
     yield served
     served.shutdown()
@@ -144,6 +155,13 @@ def test_a_program_adds_a_service_with_the_clusters_own_provider(stack: Project,
     stack.write(more)
     renewed = stack.up().expect()
     assert [step for step in renewed.steps() if step[0] != "same"] == [("update", stored["urn"])]
+
+    manager.fleet["clusters"]["blue"]["identity"] = {"ca": 2}
+    stack.config({"metalswarm:fleet": json.dumps(manager.fleet)})
+    assert set(stack.preview().expect().changes) == {"same", "update"}, "the manager still has the old CA"
+    manager.use_authority(2)
+    assert set(stack.up().expect().changes) == {"same", "update"}
+    assert set(stack.preview().expect().changes) == {"same"}
 
     stack.write(program)
     manager.asked.clear()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from lab.bmc.client import PowerAct
+from metalswarm.consul.removed import CHECK_UNIT
 from tests.engine.project import Outcome
 from tests.lab import snapshot
 from tests.lab.cluster_state import RUNNING
@@ -64,6 +65,13 @@ def test_a_dead_manager_on_hold_is_evicted_and_comes_back_as_new(stack: LabStack
 
     stack.lab.host("n2").plug()
     assert not stack.lab.host("n2").power_is_on(), "the update after the hold switches it on"
+    stack.lab.host("n2").power(PowerAct.ON)
+    stack.lab.host("n2").wait_for_ssh()
+    stack.ssh("n2", f"systemctl start {CHECK_UNIT}")  # waits for the job of the boot
+    assert stack.ssh("n2", "systemctl show -P ExecMainStartTimestampMonotonic consul") == "0", "its agent never ran"
+    assert everywhere(stack) == members("n1 n3", "n4 n5"), "its old disk does not bring it back"
+    stack.lab.host("n2").power(PowerAct.OFF)
+    wait_for("n2 is off", lambda: not stack.lab.host("n2").power_is_on())
     del stack.fleet["hosts"]["n2"]
     assert stack.touched(stack.up().expect()) == {"n2", "dev"}
     wait_for("n2 everywhere, once", lambda: everywhere(stack) == members("n1 n2 n3", "n4 n5"))

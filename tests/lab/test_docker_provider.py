@@ -59,6 +59,12 @@ def test_a_program_adds_a_service_of_its_own(lab: Lab, pulumi_bin: Path, tmp_pat
     assert set(stack.up().expect().changes) == {"same"}
     assert "PRIVATE KEY" not in stack.project.state_text()
 
+    (service,) = stack.docker("/services")
+    cluster["identity"] = {"ca": 2}
+    assert set(stack.preview().expect().changes) == {"same", "update"}
+    stack.up().expect()
+    assert [one["ID"] for one in stack.docker("/services")] == [service["ID"]]
+
     stack.project.write(program)
     stack.up().expect()
     assert stack.docker("/services") == []

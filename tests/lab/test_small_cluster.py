@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 
 from metalswarm.docker.spec import FLEET
-from tests.lab.stack import LabStack, marker, warnings
+from tests.lab.database import DB, IDLE, Database, placed
+from tests.lab.stack import LabStack, busybox_image, marker, warnings
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
@@ -189,3 +190,37 @@ def test_a_cluster_is_deleted_on_purpose_after_a_backup(stack: LabStack) -> None
     assert len(files) == 2
     assert all(file.stat().st_size > 1000 for file in files)
     assert stack.ssh("n1", "systemctl is-active docker consul", check=False).split() == ["inactive", "inactive"]
+
+
+@pytest.mark.job("unpinning")
+def test_a_service_is_unpinned_and_its_host_leaves_with_stackengine(stack: LabStack, tmp_path: Path) -> None:
+    db, image = Database(stack), busybox_image(tmp_path)
+    for host in ("n1", "n2", "n3"):
+        stack.load_image(host, image)
+    stack.fleet["clusters"]["blue"]["stacks"] = {}
+    pinned = placed("node.hostname == n2")
+    db.write({**pinned, "idle": {**IDLE, "deploy": pinned["db"]["deploy"]}})
+    stack.up().expect()
+    asked = stack.metalswarm("power", "--stack", "dev", "n2", "off")  # ends at its question
+    assert "n2: shop_db GOES DOWN until n2 is back" in asked.stderr
+
+    db.write({"db": DB, "idle": IDLE})
+    stack.move("n2", "spare")
+    with db.keeping_rows():
+        stack.up().expect()
+    assert db.host() == "n3"
+    assert db.host("shop_idle") in ("n1", "n3")
+    assert sorted(node["name"] for node in stack.stackengine("/api/nodes")) == ["n1", "n3"]
+
+
+@pytest.mark.job("successor")
+def test_a_manager_is_replaced_and_reinstalled_while_docker_restarts(stack: LabStack) -> None:
+    cluster, before = stack.fleet["clusters"]["blue"], stack.ssh("n1", "cat /etc/machine-id")
+    cluster["managers"] = cluster["manager"]["nodes"] = ["n2"]
+    stack.move("n2", "core")  # both need the one rollout slot of this pool
+    stack.fleet["hosts"] = {"n1": {"generation": 2}}
+    stack.fleet["docker"].setdefault("daemon", {})["max-download-attempts"] = 7
+    stack.up().expect()
+    roles = {name: node["role"] for name, node in stack.swarm_nodes("n2").items()}
+    assert roles == {"n1": "worker", "n2": "manager", "n3": "worker"}
+    assert stack.ssh("n1", "cat /etc/machine-id") != before

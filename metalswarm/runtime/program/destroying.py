@@ -10,9 +10,12 @@ import pulumi
 from metalswarm.cluster.diff import plain
 from metalswarm.cluster.dissolving import SwarmContents, latest_contents
 from metalswarm.compat.plan import read_plan
+from metalswarm.errors import PlanRefused
 from metalswarm.machine.unsaved import read_unsaved
 from metalswarm.rollout.destroying import summarise_destroy
+from metalswarm.runtime.command.selected import for_stack
 from metalswarm.runtime.program.contents import read_contents
+from metalswarm.runtime.provider.partial import check_destroy
 from metalswarm.runtime.server import DESTROY
 from metalswarm.settings.codec import decode
 from metalswarm.settings.spec import DestroyRule, Fleet, OnLeave
@@ -35,6 +38,15 @@ async def describe_destroy(fleet: Fleet, built: BuiltFleet) -> bool:
         return False
     if fleet.limits.destroy is DestroyRule.REFUSE:
         return True  # the first deletion is refused
+    try:
+        parts = check_destroy(fleet.owner)
+    except PlanRefused as error:
+        raise pulumi.RunError(for_stack(str(error), pulumi.get_stack())) from None
+    if parts:
+        for id_ in sorted({one.cluster for one in parts if one.kind == "SwarmNode" and one.selected}):
+            name = fleet.clusters[id_].name if id_ in fleet.clusters else id_
+            pulumi.log.info(f"{name}: WILL BE DELETED with its services, secrets and configs")
+        return True
     outputs = {name: await _known(getattr(built.plan, name)) for name in _OUTPUTS}
     found = plain(outputs)
     plan = read_plan(found, fleet)

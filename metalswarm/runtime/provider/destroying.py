@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from metalswarm.rollout.destroying import describe_deletion
+from metalswarm.runtime.provider.partial import check_destroy
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.codec import encode
 
@@ -27,6 +28,7 @@ def _prepare(owner: str) -> None:
     from metalswarm.swarm.contents import observe_contents
 
     ctx = process.ctx(owner)
+    kept = {one.cluster for one in check_destroy(owner) if one.kind == "SwarmNode" and not one.selected}
     living = observe_contents(ctx)
     for cluster, spec in ctx.fleet.clusters.items():
         if cluster in living:
@@ -35,7 +37,8 @@ def _prepare(owner: str) -> None:
         elif spec.backup.automatic:
             process.warn(f"{spec.name}: no backup: none of its managers answers")
     for cluster, found in living.items():
-        process.warn(f"{ctx.fleet.clusters[cluster].name}: {describe_deletion(found)}")
+        if cluster not in kept:
+            process.warn(f"{ctx.fleet.clusters[cluster].name}: {describe_deletion(found)}")
 
 
 def look_at_clusters(owner: str) -> dict[str, Any]:

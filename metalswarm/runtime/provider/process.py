@@ -400,13 +400,14 @@ class ProviderProcess:
         """Note that the engine reads resources in this run."""
         self._reads = True
 
-    def is_destroy(self) -> bool:
-        """Return True if the engine has neither checked nor read a resource before the end of the program.
+    def is_idle(self) -> bool:
+        """Return True if the engine has neither checked nor read a resource. The configuration may be missing then."""
+        return not (self._reads or self.has_registered())
 
-        It does so in `pulumi destroy`, and in other commands if `--target` selects none of Metalswarm's resources.
-        """
+    def is_destroy(self) -> bool:
+        """Return True in `pulumi destroy`. Other commands are idle too if `--target` selects none of our resources."""
         cli = cli_process.find_cli()
-        return not (self._reads or self.has_registered()) and (cli is None or cli.is_destroy)
+        return self.is_idle() and (cli is None or cli.is_destroy)
 
     def prepare_once(self, owner: str, prepare: Callable[[str], None]) -> None:
         """Call a function once for a stack. Other operations wait for it, and fail with it."""

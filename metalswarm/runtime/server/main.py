@@ -61,7 +61,7 @@ def _is_destroy(_: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _contents(given: Mapping[str, Any]) -> dict[str, Any]:
-    return look_at_clusters(str(given["owner"]))
+    return {} if process.is_idle() else look_at_clusters(str(given["owner"]))
 
 
 def _load(given: Mapping[str, Any]) -> dict[str, Any]:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from metalswarm.power.plan import Group, System, owner_objection, quorum_objection
+from metalswarm.power.plan import Group, System, describe_outages, owner_objection, quorum_objection
+from metalswarm.swarm.placement import NodeCandidate, Service, Task
 
 RUNS, HUNG, NO_JUMP = System(), System(unread="silent", silent=True), System(unread="its jump host is down")
 
@@ -58,3 +59,17 @@ def test_without_a_leader_only_a_hung_host_is_switched(system: System, reachable
 )
 def test_a_server_that_may_have_another_owner_is_refused(system: System, in_state: bool, refused: bool) -> None:
     assert bool(owner_objection(system, owner="shop/prod", in_state=in_state)) is refused
+
+
+@pytest.mark.parametrize(("manager", "until"), [("b", "Swarm starts it on another host"), ("a", "a is back")])
+def test_the_services_of_a_host_are_named_with_their_outage(manager: str, until: str) -> None:
+    nodes = [NodeCandidate(name, name, name, "manager" if name == manager else "worker", True) for name in "ab"]
+    places = {"api": "a", "db": "a", "other": "b", "web": "abb"}
+    services = [Service(name, name, len(on), ("node.hostname == a",) * (name == "db")) for name, on in places.items()]
+    tasks = [Task("", name, 1, node, "running", "running", "") for name, on in places.items() for node in on]
+    tasks.append(Task("", "api", 1, "b", "shutdown", "shutdown", ""))
+    assert list(describe_outages("a", services, tasks, nodes)) == [
+        f"api GOES DOWN until {until}",
+        "db GOES DOWN until a is back",
+        "web loses 1 of 3 running tasks",
+    ]

@@ -69,5 +69,5 @@ def test_the_first_link_to_go_asks_whether_services_need_the_node(act, inputs, b
     PROVIDER.check({}, {**inputs, "host": "n9"})
     with pytest.raises(PlanRefused):
         PROVIDER.delete("x", born)
-    assert refuse.call_args.args[1:] == ("blue", "n2")
+    assert refuse.call_args.args[1:3] == ("blue", "n2")
     remove.assert_not_called()

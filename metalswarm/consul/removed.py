@@ -1,0 +1,58 @@
+"""The check at boot that keeps a removed host out of Consul.
+
+A host that was removed while it was off still has the gossip key, and a former server would even vote again. Its tokens
+were deleted, so it asks for one of them. Without an answer the agent starts, as all must after a power failure.
+"""
+
+from __future__ import annotations
+
+import shlex
+
+from metalswarm.consul import spec as paths
+from metalswarm.consul.api import UNKNOWN_TOKEN
+from metalswarm.consul.spec import MemberSpec
+from metalswarm.settings.access import with_port
+
+__all__ = ["CHECK_SCRIPT", "CHECK_UNIT", "render_check_script", "render_check_unit"]
+
+CHECK_UNIT = "metalswarm-consul-member.service"
+CHECK_SCRIPT = f"{paths.OWN_FOLDER}/check-member"
+
+
+def render_check_script(spec: MemberSpec) -> str:
+    """Return the script that cancels the agent's start. Only Consul's leader answers a consistent read."""
+    servers = [with_port(one, paths.HTTPS_PORT) for name, one in sorted(spec.servers.items()) if name != spec.host]
+    return f"""\
+#!/bin/sh
+for server in {shlex.join(servers)}; do
+  case $(curl --silent --show-error --globoff --noproxy '*' --max-time 2 --cacert {paths.TLS_FOLDER}/ca.pem \\
+    --header @{paths.TOKEN_HEADER} "https://$server/v1/acl/token/self?consistent") in
+  *'"AccessorID"'*) exit 0 ;;
+  *'{UNKNOWN_TOKEN}'*)
+    echo "Consul is not started: $server reports that this host was removed from its cluster"
+    exec systemctl stop --no-block {paths.UNIT} ;;
+  esac
+done
+echo "no other Consul server has answered; starting the agent"
+"""
+
+
+def render_check_unit() -> str:
+    """Return the unit. The agent does not require it, so an update can start the agent of a host that returns."""
+    return f"""\
+[Unit]
+Description=Check that this host is still a member of its Consul cluster
+Wants=network-online.target
+After=network-online.target
+Before={paths.UNIT}
+ConditionFileNotEmpty={paths.CONFIG}
+
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart={CHECK_SCRIPT}
+TimeoutStartSec=30
+
+[Install]
+WantedBy=multi-user.target
+"""
