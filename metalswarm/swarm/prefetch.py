@@ -37,10 +37,11 @@ class _Memory:
     """Results of this run, each with the time at which it expires.
 
     :ivar present: by image and node ID, because a reinstalled host has a new node.
-    :ivar refused: failed pulls, by image.
+    :ivar pulled, refused: successful and failed pulls, by image.
     """
 
     present: dict[tuple[str, str], float] = field(default_factory=dict)
+    pulled: dict[str, float] = field(default_factory=dict)
     refused: dict[str, float] = field(default_factory=dict)
 
     def close(self) -> None:
@@ -137,20 +138,21 @@ class _Supply:
         self._image = str(entry["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"])
         self._name, _, self._digest = self._image.partition("@")
         self._memory = ctx.shared(_Memory)
-        self._pulled = False
 
     def to(self, nodes: Sequence[NodeCandidate]) -> None:
         """Supply the nodes in their order, until a pull shows that the others can get the image from the registry."""
         unknown = {node.host: node for node in nodes if not self._is_on(node)}
-        left, size, silent = [*unknown], _FIRST, dict[str, MetalError]()
-        while left and (not self._pulled or self._is_refused()):
-            failures = on_engines(self._ctx, left[:size], lambda host, ssh, api: self._give(unknown[host], ssh, api))
-            left, size = left[size:], AT_ONCE
+        silent: dict[str, MetalError] = {}
+        for batch in (nodes[:_FIRST], *(nodes[at : at + AT_ONCE] for at in range(_FIRST, len(nodes), AT_ONCE))):
+            hosts = {node.host for node in batch} & unknown.keys()
+            failures = on_engines(self._ctx, sorted(hosts), lambda host, ssh, api: self._give(unknown[host], ssh, api))
             for host, error in sorted(failures.items()):
                 if isinstance(error, ImageMissing):
                     raise error
                 if not self._ctx.slots.holds(host):  # else this update has drained and restarted it meanwhile
                     silent[host] = error
+            if self._memory.pulled.get(self._image, 0.0) > self._ctx.run.clock() and not self._is_refused():
+                break
         for host, error in silent.items():
             what = f"could not check that {host} has the image {self._name} of service {self._service}"
             # Swarm moves on to another node if this one is dead, or rejects the task.
@@ -194,7 +196,7 @@ class _Supply:
             run.progress(f"{api.host}: cannot pull {self._name}: {answer}")
             self._memory.refused[self._image] = run.clock() + _MEMORY_SECONDS
         else:
-            self._pulled = True
+            self._memory.pulled[self._image] = run.clock() + _MEMORY_SECONDS
         return answer
 
     def _pull(self, api: DockerApi) -> str:

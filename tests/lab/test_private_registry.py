@@ -18,7 +18,7 @@ from tests.lab.stack import LabStack, busybox_image
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
-COVERS = ("metalswarm/deployment/command.py", "metalswarm/deployment/images.py")
+COVERS = ("metalswarm/deployment/command.py", "metalswarm/deployment/images.py", "metalswarm/swarm/prefetch.py")
 
 PASSWORD = "tests-only-geheim"
 
@@ -91,4 +91,19 @@ def test_every_host_gets_an_image_that_needs_a_login(lab: Lab, registry: str, pu
     assert stack.ssh("n1", "ls /dev/shm") == ""
     assert PASSWORD not in stack.project.state_text() + "".join(stack.said)
     assert set(stack.up().expect().changes) == {"same"}
+
+    # A drain: the other host pulls with the login, before Swarm gives it the task.
+    second = f"{registry}/shop/api:1"
+    stack.ssh("n2", f"docker commit --pause=false $(docker ps --quiet) {second}")
+    stack.ssh("n2", f"echo {PASSWORD} | docker login --username ops --password-stdin {registry}")
+    stack.ssh("n2", f"docker push --quiet {second} && docker logout {registry}")
+    create = "docker service create --quiet --name api --no-resolve-image --stop-grace-period 1s"
+    stack.ssh("n1", f"{create} --constraint node.role==worker {second} /bin/busybox sleep 1d")
+    stack.ssh("n1", "docker service update --detach --constraint-rm node.role==worker api")
+    stack.fleet["pools"]["all"]["hosts"].remove("n2")
+    stack.up().expect()
+    # Swarm has no login for this service, and a copy would have no digest.
+    assert "@sha256:" in stack.ssh("n1", f"docker image inspect --format '{{{{.RepoDigests}}}}' {second}")
+    assert stack.ssh("n1", "docker ps --quiet --filter name=api")
+    assert PASSWORD not in stack.project.state_text() + "".join(stack.said)
     stack.destroy().expect()

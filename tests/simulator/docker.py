@@ -62,6 +62,8 @@ def _local(world: World, host: Host, method: str, path: str, params: dict[str, A
         case "POST", "containers", id_, "stop":
             if id_ in host.containers:
                 world.stop(host, host.containers[id_])
+        case "GET", "images", name, "json":
+            return _found({"Id": name} if name in host.images else None)
         case "GET", "volumes":
             return {"Volumes": [_volume(host, name) for name in host.volumes]}
         case "GET", "volumes", name:

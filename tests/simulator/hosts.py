@@ -58,6 +58,8 @@ class Host:
     :ivar unplugged: it has no power supply, so its BMC is silent too.
     :ivar broken: error with which every container fails to start.
     :ivar breaks: value of `broken` after its next boot.
+    :ivar faults: `sources` (of packages) are unreachable, an `upgrade` fails before its first change, `logins` of other
+        hosts are refused, `saves` of images fail.
     :ivar volumes: directories by volume and name.
     :ivar engine: Docker Engine is installed and enabled.
     :ivar running: Docker Engine runs.
@@ -76,6 +78,8 @@ class Host:
     unplugged: bool = False
     broken: str = ""
     breaks: str = ""
+    faults: set[str] = field(default_factory=set)
+    downloaded: str = ""
     capacity: int = 1024 * MIB
     files: dict[str, bytes] = field(default_factory=dict)
     volumes: dict[str, dict[str, Directory]] = field(default_factory=dict)

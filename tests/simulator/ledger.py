@@ -10,8 +10,10 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from metalswarm.actions import Action, Verb
+from metalswarm.compose.volumes import VOLUME_LABEL
+from metalswarm.rollout.state.disrupt import DRAINED_NOTE
 from tests.simulator.hosts import DATA, Container, Host
-from tests.simulator.swarm import replicas_of
+from tests.simulator.swarm import Node, replicas_of
 
 if TYPE_CHECKING:
     from tests.simulator.world import World
@@ -33,6 +35,14 @@ class Violation:
         return f"{self.kind}: {self.detail}"
 
 
+@dataclass(frozen=True)
+class Eviction:
+    """A container that has to stop, with the IDs of the other nodes that were in service at that moment."""
+
+    container: Container
+    others: Collection[str]
+
+
 @dataclass
 class Command:
     """A command of the product while it runs, and until the world has come to rest after it.
@@ -42,6 +52,10 @@ class Command:
     :ivar disturbed: a host or the registry has failed meanwhile, which may interrupt and move services.
     :ivar serving: services that have run since it began.
     :ivar idle: the settings of the other services when it began.
+    :ivar forced: hosts with `on_stuck: force`.
+    :ivar drained: hosts that were in service until its rollout drained them.
+    :ivar changed: hosts that it has upgraded or restarted.
+    :ivar evicted: by service, the last container that a drain or a move has stopped, until another one starts.
     """
 
     abandon: Collection[str] = ()
@@ -51,6 +65,10 @@ class Command:
     serving: set[str] = field(default_factory=set)
     idle: dict[str, dict] = field(default_factory=dict)
     has_quorum: bool = False
+    forced: Collection[str] = ()
+    drained: set[str] = field(default_factory=set)
+    changed: set[str] = field(default_factory=set)
+    evicted: dict[str, Eviction] = field(default_factory=dict)
 
     def says(self, words: re.Pattern[str], *names: str) -> bool:
         return any(words.search(line) and {*names} <= {*re.findall(r"[\w-]+", line)} for line in self.lines)
@@ -132,6 +150,8 @@ class Ledger:
 
     def check_start(self, host: Host, container: Container) -> None:
         """Judge a container that starts. What Swarm does by itself to an unbound service is no fault of a command."""
+        if self.command:
+            self.command.evicted.pop(container.service, None)
         for volume, directory in container.mounts.items():
             had_data, command = volume in self.had_data, self.command
             self.had_data.discard(volume)
@@ -152,6 +172,58 @@ class Ledger:
                 self.report("a service starts without its latest rows", f"{where} lacks {spell(missing)}")
             elif had_data and not directory.rows and not any(one.endswith(f"/{volume}") for one in command.abandon):
                 self.report("a service that had data starts empty unannounced", where)
+
+    def check_node(self, node: Node, spec: dict) -> None:
+        """Judge the new settings of a node, and note the containers that they stop."""
+        command, host = self.command, self._world.hosts[node.host]
+        if command is None or command.disturbed:
+            return
+        drains = (node.spec["Availability"], spec["Availability"]) == ("active", "drain")
+        if drains and DRAINED_NOTE in host.files:
+            if host.name in command.drained:
+                self.report("a host is drained twice in one update", host.name)
+            command.drained.add(host.name)
+        lost = node.spec["Labels"].keys() - spec.get("Labels", {}).keys()
+        nodes = self._world.swarm.nodes.values()
+        others = {one.id for one in nodes if (one.state, one.spec["Availability"]) == ("ready", "active")} - {node.id}
+        for container in host.containers.values():
+            moves = any(f"{VOLUME_LABEL}{volume}" in lost for volume in container.mounts)
+            if moves or (drains and host.name not in command.forced):
+                command.evicted[container.service] = Eviction(container, others)
+
+    def note_change(self, host: Host) -> None:
+        if self.command:
+            self.command.changed.add(host.name)
+
+    def check_rejected(self, host: Host, service: str, image: str) -> None:
+        """Judge a task that lacks its image. Tasks of a new image, and further replicas, replace no container."""
+        old = self.command and self.command.evicted.get(service)
+        is_same = old and host.node in old.others and old.container.template["ContainerSpec"]["Image"] == image
+        if is_same and all(one is old.container for _, one in self._world.containers(service)):
+            self._report_late(f"{host.name} lacks the image of {service}")
+
+    def check_download(self, host: Host) -> None:
+        """Judge the moment at which a download of packages fails."""
+        if self.command and host.name in self.command.drained:
+            self._report_late(f"{host.name} cannot download packages")
+
+    def check_login(self, source: Host, volumes: Collection[str]) -> None:
+        """Judge the moment at which the source of a move refuses the connection."""
+        if self.command and any(one.container.mounts.keys() & volumes for one in self.command.evicted.values()):
+            self._report_late(f"{source.name} refuses the connection")
+
+    def _report_late(self, detail: str) -> None:
+        if not self.command.disturbed:
+            self.report("services stop before a step that could have failed earlier", detail)
+
+    def check_returned(self) -> None:
+        """At the end of an update, a host that it has drained and not changed is in service again."""
+        command, world = self.command, self._world
+        for name in sorted(command.drained - command.changed) if not command.disturbed else ():
+            host = world.hosts[name]
+            node = world.swarm.nodes.get(host.node)
+            if node and (node.spec["Availability"] != "active" or DRAINED_NOTE in host.files):
+                self.report("an unchanged host stays out of service", name)
 
     def begin(self, command: Command) -> None:
         self.command = command

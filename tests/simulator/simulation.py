@@ -148,6 +148,7 @@ class Simulation:
         if not changes:
             return self._shown(outcome)
         command = Command(self.fleet["limits"].get("abandon", ()), report.lines, (*report.will, *report.may))
+        command.forced = {name for name, own in self.fleet["hosts"].items() if own.get("on_stuck") == "force"}
         with self.command(command, faults), engine.provider(config, outcome):
             try:
                 engine.update(wanted, state, outcome)
@@ -158,6 +159,8 @@ class Simulation:
                 world.clock.kill()
                 _write_data(data)
             outcome.stopped = world.killed or process.session.cancel_event().is_set()
+            if not outcome.stopped:
+                world.ledger.check_returned()
         return self._shown(outcome)
 
     @contextmanager

@@ -204,6 +204,22 @@ class Operator:
         found = self.simulation.fleet["pools"][pool]
         found["upgrade"] = f"p{int(found.get('upgrade', 'p0')[1:]) + 1}"
 
+    def reboot(self, pool: str) -> None:
+        found = self.simulation.fleet["pools"][pool]
+        found["reboot"] = f"r{int(found.get('reboot', 'r0')[1:]) + 1}"
+
+    def stateless(self, host: str) -> None:
+        """Deploy the stack `front`, whose one task runs on this host and may run on any."""
+        placement = {"constraints": [f"node.hostname == {self._host(host).name}"]}
+        api = {"image": "api:1", "deploy": {"replicas": 1, "placement": placement}}
+        self.simulation.stacks["front"] = {"services": {"api": api}}
+        self.up()
+        placement["constraints"] = []
+        self.up()
+
+    def force(self, host: str) -> None:
+        self._own(host)["on_stuck"] = "force"
+
     def hold(self, host: str, evict: str = "") -> None:
         if self._pool_of(self._host(host)):
             self._own(host).update({"hold": "repair", **({"evict": True} if evict else {})})
@@ -263,10 +279,11 @@ class Operator:
         self._disturb()
 
     def repair(self) -> None:
-        """Bring all hosts and the registry back, and make room on all disks."""
+        """Bring all hosts and the registry back, end their faults, and make room on all disks."""
         self.world.registry = True
         for host in self.world.hosts.values():
             host.cut, host.unplugged, host.capacity = False, False, Host.capacity
+            host.faults.clear()
             if host.system and not host.power:
                 self.world.boot(host)
         self._disturb()
@@ -279,6 +296,10 @@ class Operator:
 
     def registry_fails(self) -> None:
         self.world.registry = False
+
+    def fail(self, fault: str, host: str) -> None:
+        """Give a host one of :attr:`Host.faults`."""
+        self._host(host).faults.add(fault)
 
     def by_hand(self, stack: str) -> None:
         """Run `docker stack deploy` with the file of the last update that succeeded."""

@@ -143,6 +143,7 @@ class Swarm:
         return node
 
     def update_node(self, node: Node, spec: dict[str, Any]) -> None:
+        self.world.ledger.check_node(node, spec)
         node.spec, node.version = {"Labels": {}, **spec}, self.next()
         self._enforce(node)
 
@@ -376,6 +377,7 @@ class Swarm:
                 self._set(task, state="ready")
         elif image not in host.images and not self.world.registry:
             self._set(task, state="rejected", error=f"No such image: {image}")
+            self.world.ledger.check_rejected(host, self.services[task.service]["Spec"]["Name"], image)
         elif error := self._start(task, host):
             self._set(task, state="failed", error=f"starting container failed: {error}")
         else:

@@ -84,6 +84,10 @@ def _change(ssh: Ssh, verb: str, volume: str, args: tuple[str, ...], stdin: str 
 def _open(transfer: Any) -> None:
     transfer._source.check()
     transfer._target.check()
+    source = transfer._source
+    if "logins" in source.host.faults:
+        source.world.ledger.check_login(source.host, transfer._paths)
+        raise transfer._failure("cannot log in to the source", "Connection refused", "check its firewall")
 
 
 def _copy_live(transfer: Any) -> None:

@@ -19,6 +19,7 @@ from metalswarm.consul.register import SERF_CHECK, SWARM_CHECK
 from metalswarm.consul.state import CatalogMember, MemberStatus
 from metalswarm.context import Context
 from metalswarm.deployment.command import Answer
+from metalswarm.docker.api import DockerApi, EngineRefused
 from metalswarm.docker.spec import EngineStatus
 from metalswarm.errors import SILENT, Cancelled, HostError, HostFault
 from metalswarm.host.marker import Marker, MarkerState, read_marker, write_marker
@@ -63,7 +64,7 @@ for _path, _result in {
     "docker.data.refuse_lost_membership": None,
     "docker.package.renew_runtime": None,
     "docker.packet_filter.find_lost_rules": None,
-    "host.facts.observe_facts": SimpleNamespace(reboot="a new kernel is installed"),
+    "features.upgrade.packages.left_over": [],
     "host.failure.find_failure": None,
     "machine.console_log.showing_console": nullcontext(),
     "project.locks.is_held_by_killed_run": False,
@@ -172,10 +173,45 @@ def _observe_ready(ctx: Context, access: Any, *, owner: str, spec: Any = None) -
     return ReadyStatus(_report(ssh, marker.generation, marker.incarnation), "ready")
 
 
-@_replaces("host.upgrade.upgrade_packages")
-def _upgrade_packages(ctx: Context, ssh: Ssh, label: str) -> None:
+@_replaces("features.upgrade.packages.download_packages")
+def _download_packages(ctx: Context, ssh: Ssh, label: str) -> None:
+    with ssh.change("download packages"):
+        if "sources" in ssh.host.faults:
+            ssh.world.ledger.check_download(ssh.host)
+            raise ssh.failed("E: Failed to fetch InRelease")
+        ssh.host.downloaded = label
+
+
+@_replaces("features.upgrade.packages.upgrade_packages")
+def _upgrade_packages(ctx: Context, ssh: Ssh, label: str) -> str:
+    if ssh.host.downloaded != label:
+        _download_packages(ctx, ssh, label)
     with ssh.change("upgrade packages"):
-        pass
+        if "upgrade" in ssh.host.faults:
+            error = ssh.failed("E: Could not get lock /var/lib/dpkg/lock-frontend")
+            error.untouched = True
+            raise error
+        ssh.world.ledger.note_change(ssh.host)
+    return "a new kernel is installed"
+
+
+def _pull_image(api: DockerApi, name: str, login: Any, *, deadline: Any) -> None:
+    name = name.removeprefix("docker.io/library/")
+    with api._ssh.change(f"pull {name}", engine=True):
+        if not now.world.registry:
+            raise EngineRefused("no pull", status=500, host=api.host, tried="pull", seen="toomanyrequests: pull limit")
+        api._ssh.host.images.add(name)
+
+
+@_replaces("swarm.images.copy_from")
+def _copy_from(ctx: Context, ssh: Ssh, api: DockerApi, other: str, name: str) -> bool:
+    source = _connect(ctx, ctx.access(other), 15)
+    with ssh.change(f"copy {name} from {other}", engine=True):
+        source.check(engine=True)
+        if "saves" in source.host.faults:
+            raise source.failed("docker save: no space left on device")
+        ssh.host.images |= source.host.images & {name}
+    return name in source.host.images
 
 
 @_replaces("host.service.stop")
@@ -342,6 +378,7 @@ def _replacements() -> list[tuple[Any, str, Any]]:
         *((Transfer, name, method) for name, method in volumes.TRANSFER.items()),
         (Context, "ssh", property(lambda ctx: SshPool(now.world))),
         (Context, "bmcs", property(lambda ctx: BmcPool(now.world))),
+        (DockerApi, "pull_image", _pull_image),
         (Run, "pause", _pause),
         (Run, "clock", property(lambda run: _time, lambda run, value: None)),
         (TaskErrors, "_ask", lambda *given: ""),

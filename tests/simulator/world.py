@@ -17,7 +17,7 @@ class World:
     """Hosts, swarms, Consul and a registry. After a change from outside, call :meth:`changed`.
 
     :ivar consul: True for a server, by member.
-    :ivar registry: it answers.
+    :ivar registry: it serves images. Otherwise it answers 429.
     :ivar boundaries: their number in this command. There is one before and one after each change of the world.
     :ivar faults: what happens at a boundary, by its number.
     :ivar on_change: called with the description of each change, before it is made.
@@ -135,6 +135,7 @@ class World:
         host.halt()
         host.power, installs = True, host.boot_target == "pxe"
         host.boots += 1
+        self.ledger.note_change(host)
         if host.boot_once:
             host.boot_target, host.boot_once = "default", False
         if installs:

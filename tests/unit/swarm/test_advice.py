@@ -93,6 +93,24 @@ def test_the_advice_fits_the_cause(name: str, error: str, advice: str) -> None:
     assert advise(SEEN, name, error) == advice
 
 
+@pytest.mark.parametrize(
+    ("answer", "cure"),
+    [
+        ("toomanyrequests: pull limit", "wait until the rate limit of the registry r.test:5000 has ended"),
+        ("unexpected status from HEAD request: 429 Too Many Requests", "wait until the rate limit"),
+        ("received unexpected HTTP status: 503 Service Unavailable", "wait until the registry r.test:5000 works"),
+        ("dial tcp 192.0.2.1:5000: connect: connection refused", "check that the registry r.test:5000 is running"),
+        ("write /var/lib/docker/tmp/blob: no space left on device", "free disk space"),
+        ("", "run `metalswarm ssh n1 'docker pull r.test:5000/db:1@sha256:"),
+    ],
+)
+def test_a_failing_registry_is_not_blamed_on_the_name_of_the_image(answer: str, cure: str) -> None:
+    error = f"No such image: r.test:5000/db:1@sha256:{'4290' * 16}" + (f" ({answer})" if answer else "")
+    advice = advise(SEEN, "shop_db", error)
+    assert advice.startswith(cure)
+    assert "correct `image`" not in advice
+
+
 def test_hosts_that_somebody_has_drained_or_relabelled_come_back_with_a_refresh(tmp_path: Path) -> None:
     wanted = document()
     wanted["pools"]["core"]["labels"] = {"tier": "web"}

@@ -1,0 +1,152 @@
+"""Steps that can fail before anything stops, and proof that the invariants notice a missing guard."""
+
+from __future__ import annotations
+
+from contextlib import contextmanager
+from types import SimpleNamespace
+
+import pytest
+
+from metalswarm.errors import HostError
+from metalswarm.features.upgrade.host import Host as Upgrade
+from metalswarm.rollout import rolling, system
+from metalswarm.swarm import prefetch
+from metalswarm.volumes import move
+from tests.simulator.histories import Result, play
+from tests.simulator.simulation import Simulation
+from tests.simulator.steps import Operator
+
+LATE = "services stop before a step that could have failed earlier"
+# The database and the service `front_api` run on n2.
+EDITS = {
+    "move": "avoid a",
+    "rollout": "patch web",
+    "departure": "remove n2",
+    "reinstall": "reinstall n2",
+    "drained pool": "availability n2 drain",
+}
+each_edit = pytest.mark.parametrize("edit", EDITS.values(), ids=EDITS)
+
+
+def result_of(steps: str) -> Result:
+    return play(f"start small 0; stateless n2; {steps}".split("; "))
+
+
+def last_update(steps: str) -> str:
+    """Return the trace from the last `up` on. No invariant may break."""
+    result = result_of(steps)
+    trace = "\n".join(result.trace)
+    assert result.violation is None, trace
+    return trace.rpartition("\nup\n")[2]
+
+
+@each_edit
+def test_an_image_is_copied_from_its_host_if_the_registry_refuses(edit: str) -> None:
+    trace = last_update(f"registry-fails; {edit}; up; status")
+    assert ":1 from n2" in trace
+    assert "error:" not in trace
+    assert trace.endswith("status: good")
+
+
+@each_edit
+def test_nothing_stops_if_nobody_can_supply_an_image(edit: str) -> None:
+    trace = last_update(f"registry-fails; fail saves n2; {edit}; up")
+    assert "next: wait until the rate limit of the registry docker.io has ended" in trace
+    assert "has stopped" not in trace
+
+
+@each_edit
+def test_a_missing_prefetch_is_noticed(edit: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    real = prefetch._Supply.to
+
+    def supply(self, nodes) -> None:
+        if self._service == "shop_db" and edit != EDITS["move"]:  # its move comes before the drain
+            real(self, nodes)
+
+    monkeypatch.setattr(prefetch._Supply, "to", supply)
+    assert result_of(f"registry-fails; {edit}; up").violation.kind == LATE
+
+
+def test_force_drains_a_host_without_the_image_and_moves_no_volume() -> None:
+    forced = "registry-fails; fail saves n2; force n2"
+    assert "n2: upgrade packages" in last_update(f"{forced}; patch web; up")
+    assert "n2: volumes not moved" in last_update(f"{forced}; avoid a; up")
+
+
+def test_a_service_that_lacks_its_image_already_does_not_hold_up_a_rollout() -> None:
+    trace = last_update("registry-fails; image a; up; patch web; up")
+    assert all(f"{host}: upgrade packages" in trace for host in ("n2", "n3", "n4"))
+    assert "pull db:" not in trace
+
+
+def test_images_that_are_present_are_not_pulled_again() -> None:
+    assert ": pull " not in last_update("patch web; up; patch web; up")
+
+
+def test_a_large_cluster_asks_the_registry_only_a_few_times() -> None:
+    built = Simulation(1, 9)
+    with built.running():
+        assert built.up().ok
+        Operator(built).do("stateless n2")
+    for works, pulls, copies in ((True, 3, 0), (False, 1, 9)):
+        with built.copy().running() as simulation:
+            simulation.world.registry = works
+            Operator(simulation).do("remove n2")
+            assert simulation.up().ok
+            trace = "\n".join(simulation.world.trace)
+            assert (trace.count(": pull api:1"), trace.count(": copy api:1")) == (pulls, copies)
+
+
+@pytest.mark.parametrize(
+    ("steps", "error"),
+    [("fail sources n2; patch web; up", "Failed to fetch"), ("fail logins n2; avoid a; up", "Connection refused")],
+)
+def test_an_unreachable_source_stops_no_service(steps: str, error: str) -> None:
+    trace = last_update(steps)
+    assert error in trace
+    assert "has stopped" not in trace
+    assert last_update(f"{steps}; repair; up; status").endswith("status: good")
+
+
+def test_a_download_after_the_drain_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Upgrade, "prepare", lambda _: None)
+    assert result_of("fail sources n2; patch web; up").violation.kind == LATE
+
+
+def test_a_move_that_connects_after_the_stop_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
+    real = move._open
+
+    def open_late(*given) -> SimpleNamespace:
+        return SimpleNamespace(copy_live=lambda: None, copy_rest=lambda: real(*given).copy_rest())
+
+    monkeypatch.setattr(move, "_open", open_late)
+    assert result_of("fail logins n2; avoid a; up").violation.kind == LATE
+
+
+def test_a_host_returns_to_service_after_an_upgrade_that_has_changed_nothing() -> None:
+    trace = last_update("fail upgrade n2; patch web; up")
+    assert "Could not get lock" in trace
+    assert "n2: shop_db starts" in trace
+
+
+def test_an_unchanged_host_that_stays_drained_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(HostError, "untouched", property(lambda _: False, lambda *_: None), raising=False)
+    assert result_of("fail upgrade n2; patch web; up").violation.kind == "an unchanged host stays out of service"
+
+
+def test_an_upgrade_with_a_reboot_drains_and_reboots_each_host_once() -> None:
+    trace = last_update("patch web; reboot web; up")
+    assert "error:" not in trace
+    assert trace.count("/update drain") == trace.count(": reboot\n") == 3
+
+
+def test_a_drain_for_each_feature_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
+    @contextmanager
+    def roll_each(node, why, steps, edits):
+        for step in steps:
+            with rolling.roll(node, why, [step], edits):
+                pass
+        yield
+
+    monkeypatch.setattr(system, "roll", roll_each)
+    assert result_of("patch web; reboot web; up").violation.kind == "a host is drained twice in one update"
