@@ -14,6 +14,7 @@ from metalswarm.features.plan import features_of
 from metalswarm.machine.plan import DeleteReason
 from metalswarm.machine.spec import generation_of
 from metalswarm.providers.features import FeatureResource
+from metalswarm.providers.leaving import await_successors
 from metalswarm.providers.resource import incarnation_of, pinned_access
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.codec import decode
@@ -60,6 +61,8 @@ class HookProvider(FeatureResource):
 
     def end(self, id_: str, seen: dict[str, Any]) -> None:
         if not process.unsaved.is_deleted(str(seen["owner"]), id_):
+            if not self.keeps_host(seen):
+                await_successors(seen)
             super().end(id_, seen)
             return
         with self._changing("delete", id_, seen):

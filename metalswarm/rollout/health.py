@@ -171,7 +171,8 @@ class NodeHealth:
             if checks.get(check) != "passing":
                 start_stopped(self._ctx, self.ssh())
                 return Pending(f"Consul's check {check} is {checks.get(check, 'missing')}")
-        if self._is_server and self._host not in voters.healthy:
+        # A host that this update promotes is a client until a later step.
+        if self._is_server and self._host in (voters.all | voters.settling) - voters.healthy:
             return Pending("not a healthy voter yet")
         return True
 

@@ -50,7 +50,7 @@ def test_changes_by_hand_are_reported_and_reverted_without_a_drain(stack):
     status = stack.metalswarm(*STATUS)
     said = " ".join(status.stdout.split())
     assert status.returncode == 1
-    for part in (f"{KEY}: 1; wanted: 0", "timezone: UTC", "its timer is stopped", "pulumi up --refresh"):
+    for part in (f"{KEY}: 1; wanted: 0", "timezone: UTC", "its timer is stopped", "pulumi up --stack dev --refresh"):
         assert part in said
     assert "draining" not in stack.up("--refresh").expect().output
     assert stack.ssh("n2", SHOW).split() == WANTED
@@ -70,6 +70,6 @@ def test_a_bad_daemon_json_that_came_with_a_reboot_is_reverted(stack):
 
 def test_a_host_that_leaves_keeps_only_its_time_zone(stack):
     del stack.fleet["pools"]["n2"]
-    stack.fleet["clusters"]["blue"]["override"] = ["needed"]
+    del stack.fleet["clusters"]["blue"]["stacks"]
     stack.up().expect()
     assert stack.ssh("n2", SHOW, check=False).split()[:3] == ["1", "Europe/Berlin", "inactive"]
