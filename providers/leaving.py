@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 from metalswarm.cluster.quorum import abandons_data
 from metalswarm.machine.plan import DeleteReason, is_destroying_cluster
-from metalswarm.providers.resource import pinned_access
+from metalswarm.machine.spec import generation_of
+from metalswarm.providers.resource import incarnation_of, pinned_access
 from metalswarm.runtime.provider.process import process
 
 if TYPE_CHECKING:
@@ -36,10 +37,11 @@ def last_is_given_up(ctx: Context, props: dict[str, Any], voters: Callable[[Clus
 
 
 def await_successors(props: dict[str, Any]) -> None:
-    """Let a manager that is reinstalled as a worker wait for the new managers, before it takes its rollout slot.
+    """Let a reinstalled manager, Consul server or ring member wait for new ones, before it takes its rollout slot.
 
     It cannot leave without them, and they may need that slot first, for example to restart Docker.
     """
+    from metalswarm.rollout.successors import await_new_servers
     from metalswarm.swarm.gates import await_new_managers
 
     host = str(props["host"])
@@ -48,8 +50,13 @@ def await_successors(props: dict[str, Any]) -> None:
     ctx = process.ctx(str(props["owner"]))
     spec = ctx.fleet.hosts.get(host)
     stays = spec is not None and spec.assignment == props.get("cluster", props.get("assignment"))
-    if spec and spec.cluster and stays and not (spec.is_manager or spec.hold or ctx.slots.holds(host)):
+    if not (spec and spec.cluster and stays) or spec.hold or ctx.slots.holds(host):
+        return
+    reinstalled = spec.generation > generation_of(incarnation_of(props))
+    if reinstalled or not spec.is_manager:
         await_new_managers(ctx, spec.cluster, host)
+    if reinstalled:
+        await_new_servers(ctx, spec.cluster, host)
 
 
 def leave_swarm(

@@ -61,6 +61,7 @@ def await_new_managers(ctx: Context, cluster: str, host: str) -> None:
     access = None if _is_out(ctx, host) else ctx.access(host)
     managers = ReachableManagers(ctx, cluster, host=host, access=access)
     failures = FailedHosts(f"the new group of managers of {cluster}", ctx.slots, ctx.run.clock)
+    wanted = {name for name in ctx.fleet.clusters[cluster].managers if not _is_out(ctx, name)}
     is_manager = False
 
     def probe() -> bool | Pending:
@@ -70,6 +71,9 @@ def await_new_managers(ctx: Context, cluster: str, host: str) -> None:
                 return Pending(managers.seen) if is_manager else True
         view = found[1]
         is_manager = any(node.role is Role.MANAGER for node in view.incarnations_of(host))
+        managing = {name for name in wanted if any(node.role is Role.MANAGER for node in view.incarnations_of(name))}
+        if host in wanted and wanted <= managing | ctx.slots.reinstalling:
+            return True  # none is new, and managers that are reinstalled must not wait for each other
         if is_manager and (reason := before_demotion(ctx, cluster, view, host=host, node=None, asked="")):
             failures.among(missing_managers(ctx, cluster, view, but=host))
             return Pending(reason)

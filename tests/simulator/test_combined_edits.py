@@ -62,3 +62,43 @@ def test_a_new_ca_is_refused_while_a_host_on_hold_runs(start: Start) -> None:
     assert f"a new CA would cut off {held} from Consul" in user.is_refused("up")
     assert user.outcome.operations == ["update FleetPlan dev"]
     user.succeeds(f"off {held}; up")
+
+
+def test_a_manager_is_reinstalled_while_new_managers_restart(start: Start) -> None:
+    user = start("large")
+    user.simulation.fleet["clusters"]["blue"]["managers"] += ["n4", "n5"]
+    user.succeeds("reinstall n3; patch web; up")
+
+
+def test_a_consul_server_is_replaced_and_reinstalled_while_its_successor_restarts(start: Start) -> None:
+    user = start("large")
+    consul = user.simulation.fleet["clusters"]["blue"]["consul"] = {"servers": ["n1", "n2", "n4"]}
+    user.succeeds("up")
+    consul["servers"] = ["n1", "n2", "n5"]
+    operations = user.succeeds("reinstall n4; patch web; up").operations
+    # The real server does not leave before its successor votes.
+    assert operations.index("update ConsulMember n5") < operations.index("delete ConsulMember n4")
+
+
+def test_a_ring_member_is_replaced_and_reinstalled_while_its_successor_restarts(start: Start, monkeypatch) -> None:
+    user = start("large")
+
+    def members(_: object) -> frozenset[str]:
+        return frozenset({"n4", "n5"} if "/var/lib/metalswarm/upgraded" in user.world.hosts["n5"].files else {"n4"})
+
+    def leave(self: SwarmNodeProvider, props: dict, real=SwarmNodeProvider.delete_remote) -> None:
+        assert "n5" in members(None), "it would wait for n5 in the rollout slot that n5 needs"
+        real(self, props)
+
+    monkeypatch.setattr("metalswarm.stackengine.ring.wanted_admins", lambda *_: ["n5"])
+    monkeypatch.setattr("metalswarm.stackengine.ring.RingRecord.read", members)
+    monkeypatch.setattr(SwarmNodeProvider, "delete_remote", leave)
+    user.succeeds("reinstall n4; patch web; up")
+
+
+@pytest.mark.parametrize("before", ["patch web", "off n2"])
+def test_two_reinstalled_managers_do_not_wait_for_each_other(start: Start, before: str) -> None:
+    user = start("large")
+    user.simulation.fleet["clusters"]["blue"]["managers"] += ["n4", "n5"]
+    user.succeeds("up")
+    user.succeeds(f"{before}; reinstall n2; reinstall n3; up")

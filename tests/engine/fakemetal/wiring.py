@@ -16,6 +16,7 @@ import metalswarm.machine.lifecycle
 import metalswarm.machine.power
 import metalswarm.rollout.reinstall
 import metalswarm.rollout.rolling
+import metalswarm.rollout.successors
 import metalswarm.rollout.system
 import metalswarm.stackengine.node
 import metalswarm.stackengine.ring
@@ -60,6 +61,7 @@ metalswarm.rollout.system.change_system = metalswarm.features.host.change_featur
 metalswarm.features.host.remove_features = lambda *given: None
 metalswarm.features.host.observe_features = lambda *given: metalswarm.features.host.Findings()
 metalswarm.rollout.reinstall.ReachableManagers.open = lambda self, swarm: nullcontext(None)
+metalswarm.rollout.successors.await_new_servers = lambda ctx, name, host: None
 metalswarm.swarm.drain.refuse_needed_host = lambda ctx, name, host, wanted: None
 metalswarm.volumes.guard.before_erase = create_autospec(metalswarm.volumes.guard.before_erase)
 metalswarm.volumes.update.ClusterVolumes = create_autospec(metalswarm.volumes.update.ClusterVolumes)

@@ -79,6 +79,7 @@ def test_a_host_that_stays_must_answer_and_a_reinstalled_one_waits_for_its_slot(
         PROVIDER.check(born, {**inputs, "hook": "other"})
     slots: list[str] = []
     monkeypatch.setattr("metalswarm.rollout.reinstall.await_host", lambda ctx, host, reinstalled: slots.append(host))
+    monkeypatch.setattr("metalswarm.rollout.successors.await_new_servers", lambda *_: None)
     end = act("metalswarm.rollout.hooks.end_hook")
     PROVIDER.delete("x", {**born, "moment": "after join"})
     assert end.call_args.kwargs == {"leaves": leaves}
