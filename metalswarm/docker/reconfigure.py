@@ -11,6 +11,7 @@ from metalswarm.docker import spec as paths
 from metalswarm.docker.config import as_text, daemon_json
 from metalswarm.docker.networks import changes_networks
 from metalswarm.docker.spec import EngineSpec
+from metalswarm.host.packages import matches
 from metalswarm.host.service import ensure_active, forget_failure
 from metalswarm.ssh.session import File, Ssh
 
@@ -27,6 +28,11 @@ def can_reconfigure(ssh: Ssh, spec: EngineSpec) -> bool:
         return False
     moves_data = any(old.get(key) != new.get(key) for key in ("data-root", "userns-remap"))
     return (found != wanted or not last) and not (moves_data or changes_networks(found, wanted))
+
+
+def keeps_version(ssh: Ssh, spec: EngineSpec) -> bool:
+    """Return True if the engine has the wanted version. Another one may not start with the wanted daemon.json."""
+    return matches(version=json.loads(ssh.read(paths.STARTED) or b"{}").get("package", ""), glob=spec.version)
 
 
 def reconfigure(ctx: Context, ssh: Ssh, spec: EngineSpec) -> None:

@@ -107,6 +107,17 @@ class FeatureChange(Generic[Spec, Seen]):
         """The state shows that the host may need a change, so the preview has announced it."""
         return self.old != self.new or bool(self.doubt)
 
+    @property
+    def acts(self) -> bool:
+        """The edit alone needs an action on the host, unlike one that only stops managing a value."""
+        line = self.feature.describe(self.old, self.new, first=self.first) if self.old != self.new else None
+        return bool(line and (line.will or line.may))
+
+    @property
+    def may_drain(self) -> bool:
+        """The host is new, or the preview has announced its drain."""
+        return self.first or self.acts or bool(self.doubt)
+
 
 class Step(ABC):
     """A change of a host. The rollout calls these methods in their order; each can run again after a crash."""

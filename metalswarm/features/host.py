@@ -58,8 +58,8 @@ def change_features(ctx: Context, access: Access, changes: Changes, warn: Callab
             step.apply()
             step.verify()
             ctx.run.progress(f"{access.host}: changed {'; '.join(plan.differences)}")
-            for line in step.warnings:
-                warn(f"{access.host}: {line}")
+        for line in step.warnings:
+            warn(f"{access.host}: {line}")
     return [(step, plan) for step, plan in planned if step.change.feature.drains]
 
 

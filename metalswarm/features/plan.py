@@ -60,6 +60,7 @@ def describe_features(changes: Changes) -> Iterator[tuple[Feature[Any, Any], Lin
     """Yield the lines of the preview."""
     for change in changes:
         feature, same = change.feature, change.old == change.new
+        same = same or bool(feature.drains and change.doubt and change.new and not change.acts)
         line = feature.describe(None if same else change.old, change.new, first=change.first)
         if line and change.expected:
             text = f"{line}, because {change.doubt}" if same else line

@@ -7,6 +7,7 @@ from collections.abc import Collection
 from metalswarm.actions import Action, Verb
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import MetalError
+from metalswarm.rollout.check import await_container
 from metalswarm.rollout.handover import hand_over
 from metalswarm.rollout.node import RolledNode
 from metalswarm.rollout.note import DrainNote, read_drain, write_drain
@@ -55,6 +56,8 @@ def undrain(node: RolledNode) -> None:
         return
     try:
         if note := read_drain(node.health.ssh()):
+            if not node.drained_here:  # an update from another workstation may have broken it
+                await_container(node.ctx, node.health.ssh())
             node.ask_manager("is active again", lambda manager, _: node.set_availability(manager, note.availability))
             node.health.ssh().remove(DRAINED_NOTE)
             node.ctx.run.progress(f"{node.host}: not changed, and in service again")

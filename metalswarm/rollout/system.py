@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from metalswarm.context import Context
-from metalswarm.docker.reconfigure import can_reconfigure, reconfigure
+from metalswarm.docker.reconfigure import can_reconfigure, keeps_version, reconfigure
 from metalswarm.docker.spec import EngineSpec
 from metalswarm.features.contract import Step
 from metalswarm.features.host import change_features
@@ -16,6 +16,7 @@ from metalswarm.features.plan import Changes
 from metalswarm.rollout.comeback import finish
 from metalswarm.rollout.hooks import due_hooks, resume_hooks, run_drained, waiting_hooks
 from metalswarm.rollout.node import RolledNode
+from metalswarm.rollout.note import read_drain
 from metalswarm.rollout.plan import edits_of
 from metalswarm.rollout.rolling import roll
 from metalswarm.rollout.state.trials import Edit, Layer
@@ -33,7 +34,7 @@ def change_system(
     """
     host, node = access.host, RolledNode(ctx, access.host, access, Layer.SYSTEM)
     planned = change_features(ctx, access, changes, warn)
-    due = [step for step, plan in planned if plan.differences and step.change.expected]
+    due = [step for step, plan in planned if plan.differences and step.change.may_drain]
     left = {
         step.change.feature.name: plan.differences for step, plan in planned if plan.differences and step not in due
     }
@@ -86,11 +87,15 @@ class _Engine(Step):
         """
         # The health check of this operation would fail again before the engine's resource could revert the edit.
         repairs = self._mark.exists()
+        # Another workstation lacks the mark.
+        drained = drained or bool((note := read_drain(self.ssh)) and note.by == Layer.SYSTEM)
         if not (self.ctx.fleet.hosts[self.host].purpose.has_docker and (drained or repairs)):
             return False
         if not can_reconfigure(self.ssh, self._spec):
             return False
-        return repairs or waiting_hooks(self.ctx, self.access) <= {*hooks, TUNING}
+        return repairs or (
+            keeps_version(self.ssh, self._spec) and waiting_hooks(self.ctx, self.access) <= {*hooks, TUNING}
+        )
 
     def apply(self) -> str:
         self._mark.parent.mkdir(parents=True, exist_ok=True)

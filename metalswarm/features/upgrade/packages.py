@@ -18,7 +18,15 @@ from metalswarm.host.packages import Packages, attempt, is_locked, last_output
 from metalswarm.ssh.process import Completed
 from metalswarm.ssh.session import Ssh
 
-__all__ = ["download_packages", "is_upgraded", "left_over", "note_upgraded", "upgrade_packages"]
+__all__ = [
+    "abandon_upgrade",
+    "download_packages",
+    "has_begun",
+    "is_upgraded",
+    "left_over",
+    "note_upgraded",
+    "upgrade_packages",
+]
 
 _NOTE = "/var/lib/metalswarm/upgraded"
 # Digest of the packages before an unfinished upgrade. A later run must not take a half upgraded host for untouched.
@@ -28,6 +36,16 @@ _BEFORE = "/var/lib/metalswarm/upgrading"
 def is_upgraded(ssh: Ssh, label: str) -> bool:
     """Return True if the host has finished the upgrade with this label, including its reboot."""
     return ssh.read(_NOTE) == label.encode()
+
+
+def has_begun(ssh: Ssh) -> bool:
+    return ssh.read(_BEFORE) is not None
+
+
+def abandon_upgrade(ctx: Context, ssh: Ssh) -> None:
+    """Forget an unfinished upgrade. Its package manager may still run, and must end before the host serves again."""
+    await_earlier_job(ctx, ssh, _job(ctx, _scripts(packages_of(ssh)), ""))
+    ssh.remove(_BEFORE)
 
 
 def note_upgraded(ssh: Ssh, label: str) -> None:

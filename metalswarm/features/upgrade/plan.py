@@ -2,12 +2,26 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from metalswarm.actions import Action, Line, Verb
 from metalswarm.features.contract import Feature, Plan
 from metalswarm.settings.spec import Fleet
 
 
-class Upgrade(Feature[str, bool]):
+@dataclass(frozen=True)
+class Seen:
+    """A host's upgrades.
+
+    :ivar finished: the one with the wanted label.
+    :ivar begun: one with any label has begun and is not finished.
+    """
+
+    finished: bool
+    begun: bool
+
+
+class Upgrade(Feature[str, Seen]):
     name = key = "upgrade"
     drains = True
 
@@ -18,8 +32,10 @@ class Upgrade(Feature[str, bool]):
         text = f"packages are upgraded ({new}), with a reboot if needed"
         return Line(text, may=map(Action, (Verb.UPGRADE, Verb.REBOOT))) if new else None
 
-    def plan(self, spec: str | None, seen: bool) -> Plan:
-        return Plan((f"upgrade: {spec} is not finished",) if spec and not seen else ())
+    def plan(self, spec: str | None, seen: Seen) -> Plan:
+        if spec and not seen.finished:
+            return Plan((f"upgrade: {spec} is not finished",))
+        return Plan(tidies=seen.begun)
 
 
 FEATURE = Upgrade()

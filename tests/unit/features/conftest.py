@@ -46,7 +46,7 @@ class Stack:
     def __init__(self, begin, machine):
         self._begin, self.machine, self.state, self.done, self.lines = begin, machine, {}, [], []
 
-    def up(self, edit):
+    def up(self, edit, *, foreseen=True):
         fleet = self._begin(patched(patched(document(), _BASE), edit), **_FACTS)
         process.remember("host", "n2")
         self.done.clear()
@@ -63,8 +63,8 @@ class Stack:
         for kind in due:
             self._apply(kind, wanted[kind])
         announced = {action.verb for line in self.lines for action in line.will | line.may}
-        assert {action.verb for action in self.done} <= announced
-        assert {action.verb for line in self.lines for action in line.will} <= {action.verb for action in self.done}
+        promised = {action.verb for line in self.lines for action in line.will}
+        assert not foreseen or promised <= {action.verb for action in self.done} <= announced
         assert "drain" not in self.machine.events or any(one.disrupts for one in changes)
         for kind in self.state.keys() - wanted.keys():
             PROVIDERS[kind].delete(kind, self.state.pop(kind))

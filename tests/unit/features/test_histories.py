@@ -1,0 +1,94 @@
+"""Features on a host that an earlier update or a person has left in another state than the stored one."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from unittest.mock import Mock
+
+import pytest
+
+from metalswarm.docker import spec as paths
+from metalswarm.docker.config import daemon_json
+from metalswarm.errors import HostError, HostFault
+from metalswarm.rollout.drain import undrain
+from metalswarm.rollout.note import DrainNote, read_drain, write_drain
+from metalswarm.runtime.provider.process import process
+from metalswarm.runtime.server.unfinished import Unfinished
+from tests.unit.features.test_contract import pool
+from tests.unit.small_fleet import OWNER
+
+GOOD = daemon_json({}, host="n2", in_swarm=True)
+
+
+@pytest.mark.parametrize("refreshed", [True, False])
+def test_a_bios_setting_is_dropped_while_another_one_has_drifted(stack, machine, refreshed):
+    stack.up(pool(bios={"BootMode": "Bios", "AssetTag": "ours"}))
+    machine.bios["AssetTag"] = "own"
+    edit = pool(bios={"AssetTag": "ours"})
+    stack.refresh() if refreshed else stack.up(edit)
+    stack.up(edit)
+    assert machine.bios["AssetTag"] == "ours"
+
+
+@pytest.mark.parametrize("reverted", [pool(upgrade="march"), {}])
+def test_the_revert_of_a_begun_upgrade_waits_for_it_and_warns(stack, machine, told, monkeypatch, reverted):
+    stack.up(reverted)
+    machine.fails = "upgrade"
+    with pytest.raises(Unfinished):
+        stack.up(pool(upgrade="april"))
+    machine.write(begun := "/var/lib/metalswarm/upgrading", "digest")
+    packages = "metalswarm.features.upgrade.packages"
+    monkeypatch.setattr(f"{packages}.packages_of", lambda ssh: None)
+    monkeypatch.setattr(f"{packages}.await_earlier_job", lambda *_: machine.events.append("wait"))
+    stack.up(reverted)
+    assert (machine.events, machine.read(begun)) == (["wait", "check"], None)
+    assert "partly upgraded" in told.warnings[-1]
+
+
+def test_a_host_that_another_workstation_left_drained_does_not_return_unchecked(stack, machine, monkeypatch):
+    broken = Mock(side_effect=HostError("no container starts", fault=HostFault.COMMAND))
+    monkeypatch.setattr("metalswarm.rollout.drain.await_container", broken)
+    monkeypatch.setattr("metalswarm.rollout.rolling.undrain", undrain)
+    monkeypatch.setattr("metalswarm.rollout.node.RolledNode.ask_manager", lambda *_: None)
+    write_drain(machine, DrainNote(by="system"))
+    machine.fails = "drain"
+    with pytest.raises(Unfinished):
+        stack.up(pool(upgrade="march"))
+    assert read_drain(machine)
+
+
+@pytest.fixture
+def engine(stack, machine, monkeypatch):
+    """An engine that does not start with the key `bogus`."""
+
+    def start(*_, **__):
+        if b"bogus" in machine.read(paths.DAEMON_JSON):
+            raise HostError("docker.service has failed", fault=HostFault.COMMAND)
+
+    machine.write(paths.DAEMON_JSON, GOOD)
+    machine.write(paths.WRITTEN, GOOD)
+    version = process.ctx(OWNER).fleet.docker.version.rstrip("*")
+    machine.write(paths.STARTED, json.dumps({"configuration": "digest", "package": version}))
+    for path, function in {
+        "docker.reconfigure.ensure_active": start,
+        "docker.reconfigure.forget_failure": lambda *_: None,
+        "rollout.health.NodeHealth.await_back": start,
+        "rollout.comeback._has_left": lambda _: False,
+        "rollout.node.RolledNode.ask_manager": lambda *_: None,
+        "rollout.rolling.drain": lambda *_: write_drain(machine, DrainNote(by="system")),
+    }.items():
+        monkeypatch.setattr(f"metalswarm.{path}", function)
+
+
+def test_a_bad_daemon_json_is_reverted_from_another_workstation(stack, machine, engine):
+    with pytest.raises(Unfinished):
+        stack.up({**pool(upgrade="march"), "docker": {"daemon": {"bogus": 1}}})
+    shutil.rmtree(process.data(OWNER).records)
+    stack.up({}, foreseen=False)
+    assert (b"bogus" in machine.read(paths.DAEMON_JSON), read_drain(machine)) == (False, None)
+
+
+def test_the_old_engine_does_not_get_the_daemon_json_of_a_new_version(stack, machine, engine):
+    stack.up({**pool(upgrade="march"), "docker": {"version": "99.*", "daemon": {"bogus": 1}}}, foreseen=False)
+    assert machine.read(paths.DAEMON_JSON) == GOOD.encode()
