@@ -11,6 +11,7 @@ from metalswarm.docker import spec as paths
 from metalswarm.docker.config import as_text, daemon_json
 from metalswarm.docker.networks import changes_networks
 from metalswarm.docker.spec import EngineSpec
+from metalswarm.host.package_managers import packages_of
 from metalswarm.host.packages import matches
 from metalswarm.host.service import ensure_active, forget_failure
 from metalswarm.ssh.session import File, Ssh
@@ -30,9 +31,16 @@ def can_reconfigure(ssh: Ssh, spec: EngineSpec) -> bool:
     return (found != wanted or not last) and not (moves_data or changes_networks(found, wanted))
 
 
-def keeps_version(ssh: Ssh, spec: EngineSpec) -> bool:
-    """Return True if the engine has the wanted version. Another one may not start with the wanted daemon.json."""
-    return matches(version=json.loads(ssh.read(paths.STARTED) or b"{}").get("package", ""), glob=spec.version)
+def changes_nothing_else(ssh: Ssh, spec: EngineSpec) -> bool:
+    """Return True if the engine has the wanted package and version, and refuses the certificates of hosts.
+
+    Another version may not start with the wanted daemon.json.
+    """
+    started = json.loads(ssh.read(paths.STARTED) or b"{}")
+    version = started.get("package", "")
+    if not (started.get("refuses_hosts") and matches(version=version, glob=spec.version)):
+        return False
+    return bool(packages_of(ssh).installed(spec.package) == version)
 
 
 def reconfigure(ctx: Context, ssh: Ssh, spec: EngineSpec) -> None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from metalswarm.context import Context
-from metalswarm.docker.reconfigure import can_reconfigure, keeps_version, reconfigure
+from metalswarm.docker.reconfigure import can_reconfigure, changes_nothing_else, reconfigure
 from metalswarm.docker.spec import EngineSpec
 from metalswarm.features.contract import Step
 from metalswarm.features.host import change_features
@@ -94,7 +94,7 @@ class _Engine(Step):
         if not can_reconfigure(self.ssh, self._spec):
             return False
         return repairs or (
-            keeps_version(self.ssh, self._spec) and waiting_hooks(self.ctx, self.access) <= {*hooks, TUNING}
+            changes_nothing_else(self.ssh, self._spec) and waiting_hooks(self.ctx, self.access) <= {*hooks, TUNING}
         )
 
     def apply(self) -> str:

@@ -13,6 +13,7 @@ from metalswarm.actions import Action, Line, Verb, on_hosts
 from metalswarm.cluster.diff import BEGUN
 from metalswarm.cluster.preview import leaving, names_in_short, sentence
 from metalswarm.compose.changes import StacksUpdate
+from metalswarm.docker.spec import EngineSpec
 from metalswarm.rollout.change import Change
 from metalswarm.rollout.disks import untouched_leavers
 from metalswarm.settings.codec import decode
@@ -113,6 +114,10 @@ def describe_repairs(last: Fleet, now: Fleet, changes: Collection[Change], built
     unfinished |= {(change.resource, change.host) for change in changes if {BEGUN, "pending"} & {*change.keys}}
     # The drain for its features runs the hooks that are due.
     unfinished |= {("Hook", host) for kind, host in unfinished if kind == "HostReady"}
+    # It may have given the engine another daemon.json too.
+    unfinished |= {
+        ("DockerEngine", host) for kind, host in unfinished if kind == "HostReady" and _new_daemon(last, now, host)
+    }
     drifted = {(change.resource, change.host) for change in changes if "membership" in change.drift} - unfinished
     resumed = {(kind, host) for kind, host in unfinished if host in last.hosts and last.hosts[host].hold}
     reasons = {
@@ -130,6 +135,12 @@ def describe_repairs(last: Fleet, now: Fleet, changes: Collection[Change], built
             may = [Action(verb, host, "*") for host in hosts for kind in kinds for verb in _REPAIRS[kind][1]]
             what = "; ".join(_REPAIRS[kind][0] for kind in kinds)
             yield Line(f"{names_in_short(hosts)}: {why}, so {what}", may=may)
+
+
+def _new_daemon(last: Fleet, now: Fleet, host: str) -> bool:
+    if not all(host in fleet.hosts and fleet.hosts[host].purpose.has_docker for fleet in (last, now)):
+        return False
+    return EngineSpec.of(last, host).daemon != EngineSpec.of(now, host).daemon
 
 
 def _may_act(kind: str, host: str, last: Fleet, now: Fleet, built: Built) -> bool:

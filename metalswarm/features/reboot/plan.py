@@ -39,7 +39,9 @@ class Reboot(Feature[str, Seen]):
         return {"rebooted": old} if old and not new else {}
 
     def describe(self, old: str | None, new: str | None, *, first: bool) -> Line | None:
-        return Line(f"the host reboots ({new})", [Action(Verb.REBOOT)]) if new and not first else None
+        if new and first:
+            return Line(f"the host reboots ({new}) if its system has had another label", may=[Action(Verb.REBOOT)])
+        return Line(f"the host reboots ({new})", [Action(Verb.REBOOT)]) if new else None
 
     def plan(self, spec: str | None, seen: Seen) -> Plan:
         if not seen.rebooted:

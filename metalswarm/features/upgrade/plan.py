@@ -1,4 +1,4 @@
-"""Decisions about package upgrades. A host is seen as having finished the wanted label, or not."""
+"""Decisions about package upgrades."""
 
 from __future__ import annotations
 

@@ -68,8 +68,10 @@ def engine(stack, machine, monkeypatch):
 
     machine.write(paths.DAEMON_JSON, GOOD)
     machine.write(paths.WRITTEN, GOOD)
+    installed = lambda name: json.loads(machine.read(paths.STARTED))["package"] if name == "docker.io" else None  # noqa: E731
+    monkeypatch.setattr("metalswarm.docker.reconfigure.packages_of", lambda ssh: Mock(installed=installed))
     version = process.ctx(OWNER).fleet.docker.version.rstrip("*")
-    machine.write(paths.STARTED, json.dumps({"configuration": "digest", "package": version}))
+    machine.write(paths.STARTED, json.dumps({"refuses_hosts": True, "configuration": "digest", "package": version}))
     for path, function in {
         "docker.reconfigure.ensure_active": start,
         "docker.reconfigure.forget_failure": lambda *_: None,
@@ -92,3 +94,10 @@ def test_a_bad_daemon_json_is_reverted_from_another_workstation(stack, machine, 
 def test_the_old_engine_does_not_get_the_daemon_json_of_a_new_version(stack, machine, engine):
     stack.up({**pool(upgrade="march"), "docker": {"version": "99.*", "daemon": {"bogus": 1}}}, foreseen=False)
     assert machine.read(paths.DAEMON_JSON) == GOOD.encode()
+
+
+def test_a_reboot_after_a_lost_state_is_announced(stack, machine):
+    stack.up(pool(reboot="march"))
+    stack.state = {}
+    stack.up(pool(reboot="april"))
+    assert "reboot" in machine.events
