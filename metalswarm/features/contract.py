@@ -28,7 +28,7 @@ Seen = TypeVar("Seen")
 
 @dataclass(frozen=True)
 class Plan:
-    """What a host needs.
+    """The work that a host needs.
 
     :ivar differences: between the host and the spec, for `status` and a refresh. With any, the feature is applied.
     :ivar tidies: the host is as wanted, but an earlier update has left something to tidy up.

@@ -1,4 +1,4 @@
-"""What the state and the configuration say about all features of a host. No I/O."""
+"""Comparison of the features of a host in the state and in the configuration. No I/O."""
 
 from __future__ import annotations
 

@@ -24,7 +24,7 @@ _IN_PLACE = tuple(layer for layer in Layer if layer is not Layer.INSTALL)
 
 
 class RolledNode:
-    """What the steps of one operation share about a host. Not thread-safe.
+    """A host, as the steps of one operation share it. Not thread-safe.
 
     :ivar was_unchecked: it had an unproven change before this operation, which may be the repair.
     :ivar whole: services that had all their replicas before the drain.

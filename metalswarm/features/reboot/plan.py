@@ -13,7 +13,7 @@ from metalswarm.settings.spec import Fleet
 
 @dataclass(frozen=True)
 class Seen:
-    """How far a host has got with the wanted label.
+    """The progress of a host with the wanted label.
 
     :ivar noted: its note says that it has rebooted.
     :ivar proven: an update with this label has finished.

@@ -1,4 +1,4 @@
-"""What lower layers know of the rollout: the function that they call before they interrupt a host."""
+"""The function that lower layers call before they interrupt a host."""
 
 from __future__ import annotations
 

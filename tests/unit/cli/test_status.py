@@ -220,6 +220,7 @@ def test_one_document_for_a_machine(asked) -> None:
         "good",
         *LAYERS,
         "hardware",
+        "certificates",
     ]
 
 

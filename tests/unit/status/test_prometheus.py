@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
+from datetime import UTC, datetime
+from unittest.mock import Mock
 
 from metalswarm.status.prometheus import format_metrics
 from metalswarm.status.report import NOT_ASKED, Check, FleetStatus, HostStatus
@@ -45,6 +47,7 @@ def test_label_values_are_escaped() -> None:
 
 def test_the_manual_lists_every_metric_and_uses_no_other() -> None:
     manual = (CHECKOUT / "docs" / "hardware.md").read_text()
-    printed = re.findall(r"^# TYPE (\w+) gauge$", format_metrics(FOUND, "dev"), re.MULTILINE)
+    found = replace(FOUND, hosts={"n1": replace(N1, expiries=(Mock(layer="engine", end=datetime.now(UTC)),))})
+    printed = re.findall(r"^# TYPE (\w+) gauge$", format_metrics(found, "dev"), re.MULTILINE)
     assert re.findall(r"^\| `(metalswarm_\w+)`", manual, re.MULTILINE) == printed
     assert set(re.findall(r"metalswarm_\w+", manual)) == set(printed)
