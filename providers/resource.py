@@ -347,9 +347,11 @@ class HostResource(ResourceProvider):
             process.warn(f"{seen['host']}: {ended}, nothing to remove")
         else:
             if self._is_replaced(seen) and not self.keeps_host(seen):
-                from metalswarm.rollout.reinstall import await_replacement
+                from metalswarm.rollout.reinstall import assignment_of, await_replacement
 
-                await_replacement(process.ctx(str(seen["owner"])), self._kind(), seen, process.preview.reinstalled())
+                if assignment_of(seen):
+                    ctx = process.ctx(str(seen["owner"]))
+                    await_replacement(ctx, self._kind(), seen, process.preview.reinstalled())
             self.delete_remote(seen)
 
     def _ended(self, seen: dict[str, Any]) -> str:

@@ -41,8 +41,8 @@ def await_replacement(ctx: Context, link: str, props: dict[str, Any], reinstalle
     :param props: outputs of the resource to delete.
     :raises WaveStopped: an earlier host of the wave failed.
     """
-    host, assignment = str(props["host"]), _assignment(props)
-    if host in ctx.slots.reinstalling or not assignment:
+    host, assignment = str(props["host"]), assignment_of(props)
+    if host in ctx.slots.reinstalling:
         return
     spec = ctx.fleet.hosts.get(host)
     if spec is None or assignment != spec.assignment or is_dropped(ctx.fleet, spec, link):
@@ -156,7 +156,7 @@ def _concerned(ctx: Context, props: dict[str, Any]) -> list[str]:
     ]
 
 
-def _assignment(props: dict[str, Any]) -> str:
+def assignment_of(props: dict[str, Any]) -> str:
     """Return the cluster or purpose of the resource's host, or an empty string if the resource does not show it."""
     if "authority" in props:
         return str(props["authority"]) or Purpose.DOCKER.value

@@ -14,7 +14,7 @@ import pytest
 from lab.bmc.client import PowerAct
 from metalswarm.docker.api import DockerApi, EngineRefused
 from metalswarm.docker.config import observe_engine, tls_context
-from metalswarm.pki.authority import BOTH, Authority, trusted
+from metalswarm.pki.authority import BOTH, Authority, trusted, trusted_for_users
 from metalswarm.swarm.join import ensure_node
 from metalswarm.swarm.maintain import rotate_swarm
 from tests.lab.fleets import SEED, MemoryRecord, Rack, together, within
@@ -166,7 +166,7 @@ def test_engines_are_moved_to_another_authority_with_one_restart_each_under_a_cl
         assert not ping(rack, name, 1)
         assert ping(rack, name, 2)
         bundle = rack.ssh(name).read("/etc/docker/metalswarm/ca.pem")
-        assert bundle == trusted(SEED, "blue", 2).encode()
+        assert bundle == trusted_for_users(SEED, "blue", 2).encode()
     again = together(*(lambda name=name: rack.engine(name, ca=2) for name in ALL))
     assert [report.restarted for report in again] == [()] * 4  # type: ignore[attr-defined]
 
