@@ -64,6 +64,7 @@ class ClusterArgs(TypedDict, total=False):
     override: Input[
         Sequence[Literal["address", "birth", "identity", "last", "needed", "networks", "quorum", "tolerance", "voters"]]
     ]
+    ssh_keys: Input[Mapping[str, str] | None]
     stacks: Input[Mapping[str, str | Sequence[str] | DockerStackArgs]]
     swarm: Input[SwarmArgs]
 
@@ -113,6 +114,7 @@ class DockerHostArgs(TypedDict, total=False):
     serial: Input[str | int | None]
     settings: Input[HostSettingsArgs]
     ssh: Input[SshArgs]
+    ssh_keys: Input[Mapping[str, str] | None]
     storage: Input[StorageArgs | None]
     system: Input[str | None]
     tuning: Input[str | None]
@@ -228,6 +230,7 @@ class PoolArgs(TypedDict, total=False):
     ready: Input[ReadyArgs | None]
     reboot: Input[str | int | None]
     settings: Input[HostSettingsArgs]
+    ssh_keys: Input[Mapping[str, str] | None]
     storage: Input[StorageArgs | None]
     system: Input[str | None]
     tuning: Input[str | None]
@@ -293,6 +296,7 @@ class SwarmClusterArgs(TypedDict, total=False):
     ]
     port: Input[int]
     rebalance: Input[bool]
+    ssh_keys: Input[Mapping[str, str] | None]
     stacks: Input[Mapping[str, str | Sequence[str] | DockerStackArgs]]
     subnet_size: Input[int]
 

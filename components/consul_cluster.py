@@ -46,7 +46,11 @@ class ConsulCluster(pulumi.ComponentResource):
         )
         self.formed = ConsulFormed(
             cluster.id,
-            {**inputs, "parent_id": self.identity.id},
+            {
+                **inputs,
+                "parent_id": self.identity.id,
+                **({"seed_number": fleet.seed_number} if fleet.seed_number > 1 else {}),
+            },
             pulumi.ResourceOptions(parent=self),
         )
         self.members: dict[str, ConsulMember] = {}

@@ -11,6 +11,7 @@ import pulumi
 from metalswarm.components.secrecy import kept_secret, stack_file_secrecy
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.secrecy import Secrecy
+from metalswarm.settings.seeds import seed_name
 from metalswarm.settings.spec import ClusterSpec, Fleet
 
 if TYPE_CHECKING:
@@ -29,9 +30,9 @@ def docker_access(cluster: ClusterSpec, fleet: Fleet, formed: pulumi.CustomResou
     """
     from metalswarm.docker.access import api_access
 
-    given = pulumi.Config("metalswarm").get("seed")
-    credentials = Credentials.from_config({"metalswarm:seed": given} if given else {})
-    access = api_access(fleet, cluster, credentials.seed(), now=datetime.now(UTC))
+    given = {name: pulumi.Config("metalswarm").get(name) for name in map(seed_name, range(1, fleet.seed_number + 1))}
+    credentials = Credentials.from_config({f"metalswarm:{name}": value for name, value in given.items() if value})
+    access = api_access(fleet, cluster, credentials.seeds(), now=datetime.now(UTC))
     return formed.id.apply(lambda _: access)
 
 

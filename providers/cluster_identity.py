@@ -10,6 +10,7 @@ from pulumi.dynamic import CheckFailure, Resource
 from metalswarm.consul.plan import lowered, raised
 from metalswarm.providers.resource import HostResource
 from metalswarm.runtime.provider.process import process
+from metalswarm.settings.seeds import split_number
 from metalswarm.settings.spec import Identity
 
 __all__ = ["ClusterIdentity"]
@@ -28,8 +29,8 @@ class ClusterIdentityProvider(HostResource):
         return [
             CheckFailure(
                 "identity",
-                f"{news['cluster']}: identity.{kind} = {new.get(kind, 1)}: revoked keys would become valid again; "
-                f"allowed: {old[kind]} or more",
+                f"{news['cluster']}: identity.{kind} = {split_number(new.get(kind, 1))[0]}: revoked keys would become "
+                f"valid again; allowed: {split_number(old[kind])[0]} or more",
             )
             for kind in lowered(old, new)
         ]
@@ -39,7 +40,7 @@ class ClusterIdentityProvider(HostResource):
         from metalswarm.pki.secrets import ClusterSecrets
 
         ctx = process.ctx(str(props["owner"]))
-        seed = ctx.credentials.seed()
+        seed = ctx.credentials.seeds()
         cluster, rotation = str(props["cluster"]), Identity(**props["identity"])
         if before.get("certificate") and Identity(**before.get("identity", {})).ca != rotation.ca:
             name = ctx.fleet.clusters[cluster].name if cluster in ctx.fleet.clusters else cluster

@@ -46,6 +46,7 @@ from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.provider.stack_state import find_empty, has_swarm
 from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.secrecy import Secrecy
+from metalswarm.settings.seeds import refuse_older_seed, split_number
 from metalswarm.settings.spec import Fleet
 
 if TYPE_CHECKING:
@@ -96,6 +97,7 @@ class FleetPlanProvider(HostResource):
         seen, new = plain(olds), read_plan(plain(news))
         old = _formed(read_plan(seen, new.fleet), new, {})
         observed, texts = _observed(seen), seen.get("contents") or {}
+        refuse_older_seed(old.fleet.seed_number, new.fleet.seed_number)
         refuse_dissolving(old, new.fleet, observed, texts)
         for cluster in dissolved(old.fleet, new.fleet):
             known = describe_known(old, cluster.id, observed.get(cluster.id), texts.get(cluster.id, ""))
@@ -216,10 +218,12 @@ def _refuse_held_rotation(ctx: Context, old: Fleet) -> None:
         with managers.open(None) as found:
             running = [name for name in held if not found or any(one.ready for one in found[1].incarnations_of(name))]
         if names := ", ".join(running):
+            edit = f"clusters.{cluster.name}.identity.ca: {split_number(before.identity.ca)[0]}"
+            edit = edit if old.seed_number == ctx.fleet.seed_number else f"seed_number: {old.seed_number}"
             raise PlanRefused(
                 f"{cluster.name}: a new CA would cut off {names} from Consul: hosts on hold get no new certificates",
                 seen=f"on hold and running: {names}" if found else f"no manager tells which hosts run: {managers.seen}",
-                next_step=f"set `clusters.{cluster.name}.identity.ca: {before.identity.ca}` in the stack file until "
+                next_step=f"set `{edit}` in the stack file until "
                 f"the hold ends. To rotate the CA now, end the hold of {names}, or power off {names}",
             )
 

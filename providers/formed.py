@@ -8,8 +8,10 @@ import pulumi
 from pulumi.dynamic import DiffResult, Resource
 
 from metalswarm.cluster.diff import plain
+from metalswarm.manual import manual
 from metalswarm.providers.resource import HostResource
 from metalswarm.runtime.provider.process import process
+from metalswarm.settings.seeds import rotation_number, seed_name, split_number
 
 __all__ = ["ConsulFormed", "RingFormed", "SwarmFormed"]
 
@@ -34,7 +36,9 @@ class ConsulFormedProvider(_Formed):
         ctx, cluster = process.ctx(str(props["owner"])), str(props["cluster"])
         wait_formed(ctx, cluster)
         rotation = ctx.fleet.clusters[cluster].identity.ca
-        return {"rotation": rotation, "authority": Authority.of(ctx.credentials.seed(), cluster, rotation).fingerprint}
+        numbers = [*(rotation_number(1, one) for one in range(1, ctx.fleet.seed_number)), rotation]
+        *earlier, authority = (Authority.of(ctx.credentials.seeds(), cluster, one).fingerprint for one in numbers)
+        return {"rotation": rotation, "authority": authority, **({"earlier": earlier} if earlier else {})}
 
     def diff(self, id_: str, olds: dict[str, Any], news: dict[str, Any]) -> DiffResult:
         self._refuse_other_seed(plain(olds))
@@ -50,13 +54,17 @@ class ConsulFormedProvider(_Formed):
         if "authority" not in seen:
             return
         cluster = str(seen["cluster"])
-        found = process.authority(cluster, int(seen["rotation"]))
-        if found is not None and found.fingerprint != seen["authority"]:
-            raise PlanRefused(
-                f"metalswarm:seed is not the seed that cluster {cluster} was formed with",
-                tried=["compared the CA certificate derived from it with the one in the stack's state"],
-                next_step="set the original seed with `pulumi config set --secret metalswarm:seed`",
-            )
+        known = {rotation_number(1, at): one for at, one in enumerate(seen.get("earlier", ()), 1)}
+        for rotation, fingerprint in {**known, int(seen["rotation"]): seen["authority"]}.items():
+            found, number = process.authority(cluster, rotation), split_number(rotation)[1]
+            if found is not None and found.fingerprint != fingerprint:
+                key = f"metalswarm:{seed_name(number)}"
+                raise PlanRefused(
+                    f"{key} is not the seed that cluster {cluster} was {'rotated to' if number > 1 else 'formed with'}",
+                    tried=["compared the CA certificate derived from it with the one in the stack's state"],
+                    next_step=f"set the original seed with `pulumi config set --secret {key}`. "
+                    f"To use a new seed, follow {manual('guides/rotate-secrets.md')}",
+                )
 
 
 class SwarmFormedProvider(_Formed):

@@ -14,6 +14,7 @@ from metalswarm.settings.access import with_port
 from metalswarm.settings.codec import encode
 from metalswarm.settings.identifiers import serial_key, uuid_key
 from metalswarm.settings.networks import overlays, parse_address
+from metalswarm.settings.seeds import split_number
 from metalswarm.settings.spec import HostFacts, SwarmSpec
 
 __all__ = [
@@ -310,7 +311,9 @@ def adopted(state: ClusterState, spec: AdoptOptions) -> Adopted:
     manager = manager_part(state, spec.manager_url, fill_in, secrets)
     if manager:
         entry["manager"] = manager
-    ca = max((host.engine.ca for host in state.hosts if host.engine.ours), default=1)
+    ca, seed_number = split_number(max((host.engine.ca for host in state.hosts if host.engine.ours), default=1))
+    if seed_number > 1:
+        fill_in.append(f"seed_number: set it to {seed_number}, and store all {seed_number} seeds of the old stack")
     if ca > 1:
         entry["identity"] = {"ca": ca}
         fill_in.append(f"clusters.{cluster}.identity: add gossip and acl from the old settings; ca is {ca}")

@@ -11,7 +11,7 @@ import tarfile
 import tempfile
 import zlib
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass, replace
 from datetime import UTC, datetime
 from enum import StrEnum
@@ -31,6 +31,7 @@ from metalswarm.docker.api import DockerApi
 from metalswarm.docker.data import swarm_folder
 from metalswarm.errors import SILENT, Cancelled, ClusterError, HostError, MetalError
 from metalswarm.pki.secrets import derive
+from metalswarm.settings.seeds import Seeds, all_seeds
 from metalswarm.settings.spec import Fleet
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.managers import ReachableManagers
@@ -250,20 +251,20 @@ def read_label(sealed: bytes) -> Label:
     return _split(sealed)[0]
 
 
-def unseal(seed: bytes, sealed: bytes) -> tuple[Label, bytes]:
+def unseal(seed: Seeds, sealed: bytes) -> tuple[Label, bytes]:
     """Return label and content of a backup.
 
     :raises MetalError: the file is no backup, has another seed, or was changed.
     """
     label, head, rest = _split(sealed)
-    try:
-        return label, AESGCM(_key(seed, label)).decrypt(rest[:_NONCE], rest[_NONCE:], head)
-    except (InvalidTag, ValueError):
-        raise MetalError(
-            "the backup cannot be decrypted: it was made with another seed, or the file is damaged",
-            seen=f"{label.kind} of {label.cluster} ({label.owner}), {label.taken}",
-            next_step="choose another file, or set the seed that the stack had at that time",
-        ) from None
+    for one in reversed(all_seeds(seed)):
+        with suppress(InvalidTag, ValueError):
+            return label, AESGCM(_key(one, label)).decrypt(rest[:_NONCE], rest[_NONCE:], head)
+    raise MetalError(
+        "the backup cannot be decrypted: it was made with another seed, or the file is damaged",
+        seen=f"{label.kind} of {label.cluster} ({label.owner}), {label.taken}",
+        next_step="choose another file, or set the seed that the stack had at that time",
+    )
 
 
 def _split(sealed: bytes) -> tuple[Label, bytes, bytes]:
@@ -401,7 +402,7 @@ def write_backup(ctx: Context, folder: Path, label: Label, content: bytes) -> Pa
     handle, fresh = tempfile.mkstemp(prefix=".backup-", dir=folder)  # mode 0600
     try:
         with os.fdopen(handle, "wb") as file:
-            file.write(seal(ctx.credentials.seed(), label, content))
+            file.write(seal(ctx.credentials.seed(ctx.fleet.seed_number), label, content))
             file.flush()
             os.fsync(file.fileno())
         os.replace(fresh, path)

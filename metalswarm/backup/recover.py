@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
@@ -15,6 +15,8 @@ from metalswarm.consul import spec as paths
 from metalswarm.consul.api import ConsulRefused, ConsulSilent
 from metalswarm.consul.connect import find_leader, member_api
 from metalswarm.consul.leave import await_gone
+from metalswarm.consul.plan import is_behind
+from metalswarm.consul.rotate import reissue_tokens
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.consul.state import observe_files, read_voters
 from metalswarm.context import Context
@@ -25,9 +27,12 @@ from metalswarm.host.service import restart, start, stop
 from metalswarm.machine.identity import refuse_other_machine
 from metalswarm.machine.observe import own_power
 from metalswarm.settings.access import with_port
+from metalswarm.settings.seeds import split_number
+from metalswarm.settings.spec import ClusterSpec
 from metalswarm.swarm.contents import is_empty
 from metalswarm.swarm.engine import control_listen, leave
 from metalswarm.swarm.join import ensure_node
+from metalswarm.swarm.maintain import CA_LABEL, JOIN_LABEL
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.nodes import prune
 from metalswarm.swarm.plan import LocalState, Role
@@ -308,7 +313,9 @@ def restore_consul(ctx: Context, cluster: str, sealed: bytes) -> str:
     :raises ClusterError: no server knows a leader; form a cluster first.
     """
     content = open_backup(ctx, cluster, sealed, BackupKind.CONSUL)
-    return put_snapshot(ctx, cluster, content, deadline=ctx.run.deadline(ctx.fleet.deadlines.consul))
+    host = put_snapshot(ctx, cluster, content, deadline=ctx.run.deadline(ctx.fleet.deadlines.consul))
+    reissue_tokens(ctx, cluster)
+    return host
 
 
 def restore_swarm(ctx: Context, cluster: str, host: str, sealed: bytes, *, ask_key: Callable[[], str] = str) -> str:
@@ -336,7 +343,22 @@ def restore_swarm(ctx: Context, cluster: str, host: str, sealed: bytes, *, ask_k
     start(ssh, "docker.service", deadline=ctx.run.deadline(limits.engine), data=data)
     with DockerApi(ssh) as api:
         spec = node_spec(ctx, cluster, host)
-        return force_new(ctx, api, spec, deadline=ctx.run.deadline(limits.swarm), autolock=bool(plain)).swarm
+        restored = force_new(ctx, api, spec, deadline=ctx.run.deadline(limits.swarm), autolock=bool(plain))
+        if advice := revived_secrets(ctx.fleet.clusters[cluster], api.swarm()["Spec"].get("Labels") or {}):
+            ctx.run.progress(f"warning: {advice}")
+    return restored.swarm
+
+
+def revived_secrets(cluster: ClusterSpec, labels: Mapping[str, str]) -> str:
+    """Return a warning if a restored swarm with these labels has secrets from before a rotation."""
+    wanted = {CA_LABEL: cluster.identity.swarm, JOIN_LABEL: cluster.identity.join}
+    if not any(is_behind(labels.get(label), number) for label, number in wanted.items()):
+        return ""
+    edit = f"clusters.{cluster.name}.identity.swarm: {split_number(cluster.identity.swarm)[0] + 1}"
+    return (
+        "the backup is older than the last rotation, so the old join tokens are valid again\n"
+        f"  next: when the cluster is complete, set `{edit}` in the stack file, then run `pulumi up`"
+    )
 
 
 def _key_file(archive: bytes) -> bytes:
@@ -364,7 +386,7 @@ def _is_new(api: DockerApi, view: View, host: str) -> bool:
 
 def open_backup(ctx: Context, cluster: str, sealed: bytes, kind: BackupKind, *, host: str = "") -> bytes:
     """Decrypt a backup, and refuse one of another cluster, kind or host."""
-    label, content = unseal(ctx.credentials.seed(), sealed)
+    label, content = unseal(ctx.credentials.seeds(), sealed)
     if (label.owner, label.cluster, label.kind) != (ctx.fleet.owner, cluster, kind) or host not in ("", label.host):
         raise PlanRefused(
             f"this backup does not fit: it is {label.kind} of {label.cluster} ({label.owner}), taken on {label.host}",

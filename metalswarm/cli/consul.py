@@ -49,7 +49,7 @@ def consul(
             token = create_user_token(api, policy, f"{getpass.getuser()} of {ctx.fleet.owner}", hours=_HOURS)
             server = api.host
         # Includes the next CA, so that the variables work during a CA rotation.
-        authorities = trusted(ctx.credentials.seed(), id_, spec.identity.ca)
+        authorities = trusted(ctx.credentials.seeds(), id_, spec.identity.ca)
         address = ctx.access(server).address
         folder = project_folder() / ".metalswarm" / "consul" / f"{ctx.fleet.owner.replace('/', '.')}.{cluster}"
     write_private(folder, {"ca.pem": authorities, "token": token})

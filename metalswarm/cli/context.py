@@ -54,7 +54,7 @@ def context(
     """Create a Docker context with a client certificate for one of the cluster's managers."""
     fleet, credentials = open_stack(stack)
     spec = named_cluster(fleet, cluster)
-    authority = Authority.of(credentials.seed(), spec.id, spec.identity.ca)
+    authority = Authority.of(credentials.seeds(), spec.id, spec.identity.ca)
     endpoint, answered = _endpoint(fleet, spec, authority)
     meta = context_meta(cluster, endpoint, fleet.owner)
     if not answered:
@@ -64,7 +64,7 @@ def context(
         return
     user = f"{getpass.getuser()} of {fleet.owner}"
     # Includes the next CA, so that the context works with all managers during a CA rotation.
-    bundle = trusted(credentials.seed(), spec.id, spec.identity.ca)
+    bundle = trusted(credentials.seeds(), spec.id, spec.identity.ca)
     tls = dict(zip(TLS_FILES, (bundle, *client_certificate(authority, user, days)), strict=True))
     if certs is not None:
         write_private(certs, tls)

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from metalswarm.consul.plan import candidates
 from metalswarm.pki.authority import Authority, generations_in, joined
 from metalswarm.pki.secrets import ClusterSecrets
+from metalswarm.settings.seeds import Seeds
 from metalswarm.settings.spec import Identity
 
 __all__ = ["AgentKeys"]
@@ -20,7 +21,7 @@ class AgentKeys:
     :ivar known: rotation numbers that the host was set up with.
     """
 
-    seed: bytes = field(repr=False)
+    seed: Seeds = field(repr=False)
     cluster: str
     wanted: Identity
     known: Identity

@@ -9,6 +9,7 @@ from enum import StrEnum
 
 from metalswarm.cluster.quorum import majority, may_remove
 from metalswarm.cluster.verdict import Refuse, Wait
+from metalswarm.settings.seeds import describe_number, rotation_number, split_number
 
 __all__ = [
     "Birth",
@@ -202,18 +203,23 @@ def _numbers(version: str) -> tuple[int, ...] | None:
 
 def candidates(wanted: int, *known: int) -> tuple[int, ...]:
     """Return every rotation number that may still be in use: the wanted one, the known ones, then all others."""
-    return tuple(dict.fromkeys((wanted, *known, *range(max(wanted, *known, 1), 0, -1))))
+    numbers, seeds = (range(max(each), 0, -1) for each in zip(*map(split_number, (wanted, *known)), strict=True))
+    return tuple(dict.fromkeys((wanted, *known, *(rotation_number(one, seed) for seed in seeds for one in numbers))))
 
 
 def raised(old: Mapping[str, int], new: Mapping[str, int]) -> tuple[str, ...]:
     """Return one line for each kind of secret that a change rotates. A missing number is 1."""
     kinds = sorted(kind for kind in {*old, *new} if new.get(kind, 1) > old.get(kind, 1))
-    return tuple(f"rotates {kind}: {old.get(kind, 1)} -> {new.get(kind, 1)}" for kind in kinds)
+    return tuple(
+        f"rotates {kind}: {describe_number(old.get(kind, 1))} -> {describe_number(new.get(kind, 1))}" for kind in kinds
+    )
 
 
 def lowered(old: Mapping[str, int], new: Mapping[str, int]) -> tuple[str, ...]:
     """Return the kinds with a lower number than before. Such a change would make old secrets valid again."""
-    return tuple(sorted(kind for kind in {*old, *new} if new.get(kind, 1) < old.get(kind, 1)))
+    return tuple(
+        sorted(kind for kind in {*old, *new} if split_number(new.get(kind, 1))[0] < split_number(old.get(kind, 1))[0])
+    )
 
 
 def is_behind(noted: str | None, wanted: int) -> bool:

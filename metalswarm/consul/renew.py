@@ -120,7 +120,7 @@ def _renew(ctx: Context, cluster: ClusterSpec, host: str) -> bool | None:
 
 def _issuer(ctx: Context, cluster: ClusterSpec, host: str, certificate: str) -> Authority:
     """Return the CA that signed a certificate. During a rotation, other agents may not trust the wanted one yet."""
-    seed = ctx.credentials.seed()
+    seed = ctx.credentials.seeds()
     number = generation_of(seed, cluster.id, certificate, candidates(cluster.identity.ca))
     if number is None:
         raise PlanRefused(

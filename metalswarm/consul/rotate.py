@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Collection
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from metalswarm.advice import continue_or_read_log
 from metalswarm.consul import spec as paths
@@ -23,6 +23,7 @@ from metalswarm.consul.secrets import (
     holder,
     reload_agent,
     remove_tokens,
+    remove_user_tokens,
     rotate_gossip,
 )
 from metalswarm.consul.spec import MemberSpec
@@ -34,6 +35,7 @@ from metalswarm.pki.authority import BOTH, Authority, generation_of, generations
 from metalswarm.pki.certificates import CertificateResult, ensure_host_certificate
 from metalswarm.pki.renewal import CONSUL_DAYS, CONSUL_RENEW_DAYS
 from metalswarm.pki.secrets import ClusterSecrets
+from metalswarm.settings.seeds import describe_number
 from metalswarm.settings.spec import Identity
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import LOOK_SECONDS, Deadline, Pending, wait_until
@@ -42,6 +44,7 @@ __all__ = [
     "Reached",
     "ensure_certificate",
     "observe_certificates",
+    "reissue_tokens",
     "retire",
     "retire_management",
     "rotate",
@@ -73,7 +76,7 @@ class Reached:
     @classmethod
     def wanted(cls, ctx: Context, spec: MemberSpec) -> Reached:
         number = spec.wanted(ctx).ca
-        return cls(number, trusted(ctx.credentials.seed(), spec.cluster, number))
+        return cls(number, trusted(ctx.credentials.seeds(), spec.cluster, number))
 
     @classmethod
     def kept(cls, ctx: Context, spec: MemberSpec, ssh: Ssh, left: str) -> Reached:
@@ -93,7 +96,7 @@ def ensure_certificate(
     role = "server" if spec.server else "client"
     return ensure_host_certificate(
         ssh,
-        authority=Authority.of(ctx.credentials.seed(), spec.cluster, reached.ca),
+        authority=Authority.of(ctx.credentials.seeds(), spec.cluster, reached.ca),
         name=f"{role}.{spec.datacenter}.consul",
         names=[f"{role}.{spec.datacenter}.consul", "localhost"],
         addresses=["127.0.0.1", *([spec.address] if spec.server else [])],
@@ -110,7 +113,7 @@ def ensure_certificate(
 
 def observe_certificates(ctx: Context, spec: MemberSpec, ssh: Ssh) -> CaMember:
     """Return which of the cluster's CAs the host trusts, and which one signed its certificate."""
-    seed, goal = ctx.credentials.seed(), spec.wanted(ctx).ca
+    seed, goal = ctx.credentials.seeds(), spec.wanted(ctx).ca
     known = (goal + 1, *candidates(goal, spec.identity.ca))
     bundle, certificate = _text(ssh.read(_CA)), _text(ssh.read(paths.CERTIFICATE))
     return CaMember(
@@ -138,7 +141,9 @@ def rotate_authority(ctx: Context, spec: MemberSpec, api: ConsulApi, *, deadline
             return ""
         if step.phase is CaPhase.BLOCKED:
             return f"the old CA stays in use: cannot reach or reload {', '.join(step.hosts)} ({rotation.failures})"
-        ctx.run.progress(f"{spec.host}: CA {goal} of {spec.cluster}: {step.phase} on {', '.join(step.hosts)}")
+        ctx.run.progress(
+            f"{spec.host}: CA {describe_number(goal)} of {spec.cluster}: {step.phase} on " + ", ".join(step.hosts)
+        )
         if step.phase is CaPhase.TRUST:
             rotation.trust(step.hosts)
         elif step.phase is CaPhase.LEAF:
@@ -337,13 +342,17 @@ def retire(ctx: Context, spec: MemberSpec) -> tuple[str, ...]:
 def retire_management(ctx: Context, spec: MemberSpec, api: ConsulApi) -> tuple[str, ...]:
     """Delete the old management tokens if no reachable host has old tokens. Otherwise return those hosts.
 
+    The tokens of users end in any case.
+
     :param api: of a server, because clients cache answers.
     """
     cluster = ctx.fleet.clusters.get(spec.cluster)
     old = _old_management(ctx, spec, api)
     if cluster is None or not old:
         return ()
-    there = {str(token["AccessorID"]) for token in api.get("acl/tokens") or []}
+    tokens = api.get("acl/tokens") or []
+    remove_user_tokens(api, tokens, ctx.fleet.owner)
+    there = {str(token["AccessorID"]) for token in tokens}
     goal, left = cluster.identity.acl, []
     for host in reachable_hosts(ctx, cluster.hosts):
         generations = [_secrets(ctx, spec.cluster, number) for number in candidates(goal) if number != goal]
@@ -353,6 +362,27 @@ def retire_management(ctx: Context, spec: MemberSpec, api: ConsulApi) -> tuple[s
         for accessor in old:
             api.delete(f"acl/token/{accessor}")
     return tuple(left)
+
+
+def reissue_tokens(ctx: Context, cluster: str) -> None:
+    """Repeat the rotation of tokens that a restored backup has undone."""
+    spec = MemberSpec.asking(ctx.fleet, cluster)
+    goal, *old = candidates(spec.identity.acl)
+    if not old:
+        return
+    with leader_api(ctx, spec, deadline=ctx.run.deadline(ctx.fleet.deadlines.consul)) as api:
+        ensure_management(api, cluster, spec.secrets(ctx), goal)
+    with leader_api(ctx, spec, deadline=ctx.run.deadline(ctx.fleet.deadlines.consul)) as api:
+        if not _old_management(ctx, spec, api):
+            return
+        members = ctx.fleet.clusters[cluster].hosts
+        for host in members:
+            ensure_tokens(api, MemberSpec.of(ctx.fleet, host), spec.secrets(ctx))
+        held = {host for host in members if ctx.fleet.hosts[host].hold}
+        for host in sorted({*ctx.fleet.hosts, *ctx.fleet.unmanaged} - held):
+            for number in old:
+                remove_tokens(api, replace(spec, host=host), _secrets(ctx, cluster, number))
+        retire_management(ctx, spec, api)
 
 
 def _old_management(ctx: Context, spec: MemberSpec, api: ConsulApi) -> tuple[str, ...]:
@@ -382,4 +412,4 @@ def _agent_token(ssh: Ssh) -> str | None:
 
 
 def _secrets(ctx: Context, cluster: str, acl: int) -> ClusterSecrets:
-    return ClusterSecrets.derive(ctx.credentials.seed(), cluster, Identity(acl=acl))
+    return ClusterSecrets.derive(ctx.credentials.seeds(), cluster, Identity(acl=acl))

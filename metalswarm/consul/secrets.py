@@ -6,7 +6,7 @@ Token IDs are derived from the seed, so creating a token twice gives the same to
 from __future__ import annotations
 
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 from metalswarm.advice import continue_or_read_log
@@ -33,6 +33,7 @@ __all__ = [
     "read_keyring",
     "reload_agent",
     "remove_tokens",
+    "remove_user_tokens",
     "rotate_gossip",
 ]
 
@@ -95,6 +96,25 @@ def create_user_token(api: ConsulApi, policy: str, owner: str, *, hours: int) ->
         known_names("--policy", [policy], [str(each["Name"]) for each in api.get("acl/policies")], "policy in Consul")
     body = {"Description": owner, "Policies": [{"Name": policy}], "ExpirationTTL": f"{hours}h"}
     return str(api.put("acl/token", body)["SecretID"])
+
+
+def remove_user_tokens(api: ConsulApi, tokens: Iterable[dict[str, Any]], stack: str) -> None:
+    """Delete those of the tokens that `metalswarm consul` has made.
+
+    :param stack: `project/stack`, the end of their description.
+    """
+    for token in tokens:
+        if token.get("ExpirationTime") and str(token.get("Description")).endswith(f" of {stack}"):
+            _remove_token(api, token["AccessorID"])
+
+
+def _remove_token(api: ConsulApi, accessor: str) -> None:
+    try:
+        api.delete(f"acl/token/{accessor}")
+    except ConsulRefused:
+        # It may have expired, or the update of another host was faster.
+        if _token(api, accessor) is not None:
+            raise
 
 
 def ensure_management(api: ConsulApi, cluster: str, secrets: ClusterSecrets, number: int) -> bool:

@@ -83,7 +83,7 @@ class MemberSpec:
     def secrets(self, ctx: Context) -> ClusterSecrets:
         from metalswarm.pki.secrets import ClusterSecrets
 
-        return ClusterSecrets.derive(ctx.credentials.seed(), self.cluster, self.identity)
+        return ClusterSecrets.derive(ctx.credentials.seeds(), self.cluster, self.identity)
 
     def wanted(self, ctx: Context) -> Identity:
         """Return the current rotation numbers. For a removed cluster, return those of this spec."""
@@ -94,12 +94,12 @@ class MemberSpec:
         """Return the CAs and tokens for this cluster's agents, including old ones during a rotation."""
         from metalswarm.consul.keys import AgentKeys
 
-        return AgentKeys(ctx.credentials.seed(), self.cluster, self.wanted(ctx), self.identity)
+        return AgentKeys(ctx.credentials.seeds(), self.cluster, self.wanted(ctx), self.identity)
 
     def authority(self, ctx: Context) -> Authority:
         from metalswarm.pki.authority import Authority
 
-        return Authority.of(ctx.credentials.seed(), self.cluster, self.identity.ca)
+        return Authority.of(ctx.credentials.seeds(), self.cluster, self.identity.ca)
 
     def node_id(self, secrets: ClusterSecrets) -> str:
         """Return the Consul node ID. It stays the same after a reinstallation."""

@@ -9,6 +9,7 @@ from metalswarm.errors import SettingsError
 from metalswarm.pki.authority import Authority, trusted
 from metalswarm.pki.certificates import yearly_client_certificate
 from metalswarm.settings.access import with_port
+from metalswarm.settings.seeds import Seeds
 from metalswarm.settings.spec import ClusterSpec, EngineRule, Fleet
 
 __all__ = ["ApiAccess", "api_access"]
@@ -27,7 +28,7 @@ class ApiAccess:
     key: str = field(repr=False)
 
 
-def api_access(fleet: Fleet, cluster: ClusterSpec, seed: bytes, *, now: datetime) -> ApiAccess:
+def api_access(fleet: Fleet, cluster: ClusterSpec, seed: Seeds, *, now: datetime) -> ApiAccess:
     """Return the access to the first manager that is in service.
 
     It changes only with the settings, and on 1 January.

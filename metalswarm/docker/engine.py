@@ -202,7 +202,7 @@ def _configured(
 ) -> EngineResult:
     deadlines, run = ctx.fleet.deadlines, ctx.run
     deadline = run.deadline(deadlines.engine)
-    seed = ctx.credentials.seed()
+    seed = ctx.credentials.seeds()
     authority = Authority.of(seed, spec.authority_name, spec.ca)
     unit = listening_drop_in(_fragment(ssh, spec.package), host=spec.host, address=spec.access.address)
     before, authorities, *files = map(

@@ -9,6 +9,7 @@ from datetime import datetime
 from metalswarm.pki.renewal import ENGINE_RENEW_DAYS, is_due
 from metalswarm.settings.access import Access
 from metalswarm.settings.codec import LOCAL
+from metalswarm.settings.seeds import rotation_number
 from metalswarm.settings.spec import DockerSpec, EngineRule, Fleet
 
 __all__ = [
@@ -64,7 +65,7 @@ class EngineSpec(DockerSpec):
             access=wanted.access,
             authority=wanted.cluster or "",
             **{**vars(fleet.docker), "daemon": {**fleet.docker.daemon, **wanted.daemon}},
-            ca=fleet.clusters[wanted.cluster].identity.ca if wanted.cluster else 1,
+            ca=fleet.clusters[wanted.cluster].identity.ca if wanted.cluster else rotation_number(1, fleet.seed_number),
             keep=wanted.engine is EngineRule.KEEP,
         )
 

@@ -1,6 +1,7 @@
 """Host features: what the configuration sets on a host. Each is a package here that follows `contract.py`."""
 
 NAMES = (
+    "ssh_keys",
     "timezone",
     "network",
     "upgrade",

@@ -16,6 +16,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from metalswarm.pki.secrets import derive_ec_key, derive_serial
+from metalswarm.settings.seeds import Seeds, seed_of, split_number
 
 __all__ = [
     "BOTH",
@@ -71,14 +72,15 @@ class Authority:
     _key: ec.EllipticCurvePrivateKey = field(repr=False, compare=False)
 
     @classmethod
-    def of(cls, seed: bytes, cluster: str, generation: int = 1) -> Authority:
+    def of(cls, seed: Seeds, cluster: str, generation: int = 1) -> Authority:
         """Derive the authority from the stack's seed.
 
         Reproducible: derived key and serial number, deterministic ECDSA (RFC 6979), and fixed dates. Each generation is
         valid 20 years longer, so that a rotation also renews.
         """
+        seed = seed_of(seed, generation)
         key = derive_ec_key(seed, cluster, "ca", generation, "key")
-        name = _name(f"metalswarm {cluster} CA {generation}")
+        name = _name(f"metalswarm {cluster} CA {generation}", generation)
         certificate = (
             x509.CertificateBuilder()
             .subject_name(name)
@@ -86,7 +88,7 @@ class Authority:
             .public_key(key.public_key())
             .serial_number(derive_serial(seed, cluster, "ca", generation, "serial"))
             .not_valid_before(_EPOCH)
-            .not_valid_after(_EPOCH.replace(year=min(_EPOCH.year + _YEARS * generation, 9999)))
+            .not_valid_after(_EPOCH.replace(year=min(_EPOCH.year + _YEARS * split_number(generation)[0], 9999)))
             .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
             .add_extension(_key_usage(signs_certificates=True), critical=True)
             .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
@@ -209,11 +211,17 @@ class Authority:
         return True
 
 
-def _name(common_name: str) -> x509.Name:
-    # RFC 5280, ub-common-name: 64 characters.
+def _name(common_name: str, generation: int = 1) -> x509.Name:
+    # RFC 5280, ub-common-name: 64 characters. That may cut off the long numbers of later seeds.
+    unit = (
+        [x509.NameAttribute(NameOID.ORGANIZATIONAL_UNIT_NAME, str(generation))]
+        if split_number(generation)[1] > 1
+        else []
+    )
     return x509.Name(
         [
             x509.NameAttribute(NameOID.ORGANIZATION_NAME, "metalswarm"),
+            *unit,
             x509.NameAttribute(NameOID.COMMON_NAME, common_name[:64]),
         ]
     )
@@ -233,7 +241,7 @@ def _key_usage(*, signs_certificates: bool) -> x509.KeyUsage:
     )
 
 
-def trusted(seed: bytes, cluster: str, generation: int) -> str:
+def trusted(seed: Seeds, cluster: str, generation: int) -> str:
     """Return the authorities (PEM) that a member trusts outside a rotation: the current and the next one.
 
     A rotation can then begin with new certificates, which Docker loads only at a restart. The next authority has signed
@@ -242,7 +250,7 @@ def trusted(seed: bytes, cluster: str, generation: int) -> str:
     return _authority(seed, cluster, generation).certificate + _authority(seed, cluster, generation + 1).certificate
 
 
-def trusted_for_users(seed: bytes, cluster: str, generation: int) -> str:
+def trusted_for_users(seed: Seeds, cluster: str, generation: int) -> str:
     """Return the authorities of :func:`trusted` for a server that accepts users and refuses hosts."""
     return "".join(_authority(seed, cluster, number).for_users() for number in (generation, generation + 1))
 
@@ -258,13 +266,13 @@ def joined(*bundles: str) -> str:
     return "".join(one.public_bytes(serialization.Encoding.PEM).decode() for one in found.values())
 
 
-def generations_in(seed: bytes, cluster: str, bundle: str | None, known: Iterable[int]) -> frozenset[int]:
+def generations_in(seed: Seeds, cluster: str, bundle: str | None, known: Iterable[int]) -> frozenset[int]:
     """Return the `known` generations of a cluster's authority that a bundle contains."""
     found = {one.fingerprint(hashes.SHA256()).hex() for one in _parsed(bundle or "")}
     return frozenset(number for number in known if _authority(seed, cluster, number).fingerprint in found)
 
 
-def generation_of(seed: bytes, cluster: str, certificate: str | None, known: Iterable[int]) -> int | None:
+def generation_of(seed: Seeds, cluster: str, certificate: str | None, known: Iterable[int]) -> int | None:
     """Return the one of the `known` generations that signed a certificate (PEM). None if none did."""
     leaves = _parsed(certificate or "")
     if not leaves:
@@ -273,7 +281,7 @@ def generation_of(seed: bytes, cluster: str, certificate: str | None, known: Ite
 
 
 @lru_cache(maxsize=64)
-def _authority(seed: bytes, cluster: str, generation: int) -> Authority:
+def _authority(seed: Seeds, cluster: str, generation: int) -> Authority:
     return Authority.of(seed, cluster, generation)
 
 

@@ -17,6 +17,7 @@ from metalswarm.errors import HostError, HostFault, PlanRefused
 from metalswarm.host.package_managers import packages_of
 from metalswarm.pki.authority import Authority, Usage
 from metalswarm.pki.secrets import derive_ec_key, derive_serial
+from metalswarm.settings.seeds import Seeds, seed_of
 from metalswarm.ssh.session import File, Ssh
 from metalswarm.wait import Deadline
 
@@ -310,13 +311,14 @@ def specimen_of_host(authority: Authority) -> tuple[str, str]:
     return _client_certificate(authority, "metalswarm check", 1, key, now=None, of_host=True)
 
 
-def yearly_client_certificate(seed: bytes, authority: Authority, name: str, *, now: datetime) -> tuple[str, str]:
+def yearly_client_certificate(seed: Seeds, authority: Authority, name: str, *, now: datetime) -> tuple[str, str]:
     """Derive a key and a client certificate, the same on every machine and in every run of a calendar year.
 
     They are valid for another year after that.
 
     :return: as :func:`client_certificate`.
     """
+    seed = seed_of(seed, authority.generation)
     labels = (authority.cluster, "client", authority.generation, name, now.year)
     key, serial = derive_ec_key(seed, *labels, "key"), derive_serial(seed, *labels, "serial")
     return _client_certificate(authority, name, _TWO_YEARS, key, serial, now=datetime(now.year, 1, 1, tzinfo=UTC))

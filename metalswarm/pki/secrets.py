@@ -12,6 +12,8 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
+from metalswarm.settings.seeds import Seeds, seed_of
+
 __all__ = ["SEED_BYTES", "ClusterSecrets", "Rotation", "derive", "derive_ec_key", "derive_serial", "fingerprint"]
 
 
@@ -79,7 +81,7 @@ def fingerprint(secret: str | bytes) -> str:
 class ClusterSecrets:
     """Derived secrets of one cluster. `repr` shows only the name.
 
-    :ivar uuid: the cluster's identity; depends only on seed and name, so rotations keep it.
+    :ivar uuid: the cluster's identity; depends only on the first seed and the name, so rotations keep it.
     :ivar gossip_key: Consul's gossip key, 32 bytes in base64.
     :ivar management_token: Consul's bootstrap token (secret id), a UUID.
     """
@@ -92,14 +94,14 @@ class ClusterSecrets:
     _acl: int = field(repr=False)
 
     @classmethod
-    def derive(cls, seed: bytes, cluster: str, identity: Rotation) -> ClusterSecrets:
+    def derive(cls, seed: Seeds, cluster: str, identity: Rotation) -> ClusterSecrets:
         """Return the secrets of `cluster` at the given rotation numbers."""
         return cls(
             cluster=cluster,
-            uuid=_uuid(seed, cluster, "uuid"),
-            gossip_key=gossip_key(seed, cluster, identity.gossip),
-            management_token=_uuid(seed, cluster, "acl", identity.acl, "management"),
-            _seed=seed,
+            uuid=_uuid(seed_of(seed, 1), cluster, "uuid"),
+            gossip_key=gossip_key(seed_of(seed, identity.gossip), cluster, identity.gossip),
+            management_token=_uuid(seed_of(seed, identity.acl), cluster, "acl", identity.acl, "management"),
+            _seed=seed_of(seed, identity.acl),
             _acl=identity.acl,
         )
 

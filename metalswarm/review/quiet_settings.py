@@ -9,6 +9,7 @@ from typing import Any
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.review.report import Settings
 from metalswarm.settings.codec import plain_values
+from metalswarm.settings.seeds import split_number
 from metalswarm.settings.spec import Fleet
 
 __all__ = ["describe_quiet_settings"]
@@ -26,6 +27,7 @@ _SECRET = re.compile(r"clusters\.[^.]+\.(workloads|stacks)\.")
 _OF_A_SPARE = re.compile(r"hosts\.[^.]+\.(hold|lost|evict)$")
 """Settings whose change is described for members of clusters."""
 
+_ROTATION = re.compile(r"clusters\.[^.]+\.identity\.")
 _AWAY = "max_unavailable"
 
 
@@ -40,6 +42,8 @@ def describe_quiet_settings(last: Fleet, now: Fleet, *, alone: bool) -> Iterator
     found: dict[tuple[str, str, str], list[str]] = {}
     for path in sorted({*old, *new}):
         was, will = old.get(path, ""), new.get(path, "")
+        if _ROTATION.match(path) and was and will:
+            was, will = (str(split_number(int(number))[0]) for number in (was, will))
         shown = not _SECRET.match(path) if alone else _is_quiet(path, before, after)
         if was == will or not shown:
             continue

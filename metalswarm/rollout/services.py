@@ -52,6 +52,11 @@ def describe_clusters(new: FleetPlan, updates: Mapping[tuple[str, str], Collecti
     """
     for (cluster, resource), keys in sorted(updates.items()):
         name = new.fleet.clusters[cluster].name if cluster in new.fleet.clusters else cluster
+        if "seed_number" in keys:
+            yield Line(
+                f"{name}: seed {new.fleet.seed_number} replaces all certificates and tokens; old ones stop working"
+            )
+            continue
         told = (*_TOLD, "begun") if resource == "DockerStacks" else _TOLD
         if left := [key for key in keys if key not in told]:
             what = (

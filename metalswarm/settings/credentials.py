@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 from metalswarm.errors import SettingsError
+from metalswarm.settings.seeds import seed_name, store_seed
 from metalswarm.settings.spec import Fleet
 from metalswarm.settings.ssh_login import SshLogin, has_passphrase
 
@@ -33,7 +34,7 @@ _COMMANDS = {
     "hook": ("pulumi config set --secret metalswarm:hook-{profile}", "asks for it"),
     "secret": ("pulumi config set --secret metalswarm:secret-{profile}", "asks for it; add < FILE to read a file"),
     "registry": ("pulumi config set --secret metalswarm:registry-{profile}", "asks for user:password"),
-    "seed": ("openssl rand -base64 32 | pulumi config set --secret metalswarm:seed", "only once, keep a copy"),
+    "seed": ("openssl rand -base64 32 | pulumi config set --secret metalswarm:{secret}", "only once, keep a copy"),
 }
 _SSH_KEY = "~/.ssh/id_ed25519"
 _USUAL_KEYS = (_SSH_KEY, "~/.ssh/id_ecdsa", "~/.ssh/id_rsa")
@@ -54,7 +55,7 @@ def secret_names(fleet: Fleet, *, contacted: bool = False) -> tuple[str, ...]:
     names |= {f"hook-{hook.stdin}" for host in hosts for hook in host.hooks.values() if hook.stdin}
     names |= {f"secret-{secret}" for each in clusters for secret in each.secrets}
     names |= {f"registry-{profile}" for profile in fleet.registries.values() if clusters}
-    return ("seed", *sorted(names))
+    return (*map(seed_name, range(1, fleet.seed_number + 1)), *sorted(names))
 
 
 def setup_commands(stack: str, secrets: Iterable[str], *, key: str = _SSH_KEY) -> list[str]:
@@ -70,7 +71,7 @@ def _command(secret: str, key: str = _SSH_KEY) -> tuple[str, str]:
     """Return the command that stores a secret, and a remark."""
     kind, _, profile = secret.partition("-")
     command, remark = _COMMANDS[kind]
-    return command.format(profile=profile, key=key), remark
+    return command.format(secret=secret, profile=profile, key=key), remark
 
 
 @dataclass(frozen=True)
@@ -126,7 +127,7 @@ class Credentials:
         for name in names:
             kind, _, profile = name.partition("-")
             try:
-                self.seed() if kind == "seed" else read.get(kind, self.secret)(profile)
+                self.seed(int(profile or 1)) if kind == "seed" else read.get(kind, self.secret)(profile)
             except SettingsError as error:
                 found.append(error)
         if found:
@@ -159,8 +160,7 @@ class Credentials:
         """
         login = SshLogin.parse(self.ssh_key(profile))
         assert login is not None
-        key, variable = _names("passphrase", profile)
-        is_set = key in self._config or variable in self._env or f"{variable}_FILE" in self._env
+        is_set = self._has("passphrase", profile)
         passphrase = self._find("passphrase", profile)[0].rstrip("\r\n") if is_set else ""
         return replace(login, profile=profile, passphrase=passphrase, agent=self._env.get(_AGENT, ""))
 
@@ -220,19 +220,39 @@ class Credentials:
         """
         return self._find("hook", profile)[0]
 
-    def seed(self) -> bytes:
-        """Return the stack's root secret.
+    def seeds(self) -> tuple[bytes, ...]:
+        """Return all seeds of the stack, the oldest first.
 
-        :raises SettingsError: missing, or not 32 bytes in base64.
+        :raises SettingsError: see :meth:`seed`.
         """
-        text, source = self._find("seed", None)
+        found = [self.seed()]
+        while self._has(seed_name(len(found) + 1), None):
+            found.append(self.seed(len(found) + 1))
+        return tuple(found)
+
+    def seed(self, number: int = 1) -> bytes:
+        """Return a root secret of the stack. IDs and digests always use the first, so that a rotation keeps them.
+
+        :raises SettingsError: missing, not 32 bytes in base64, or the same as an earlier one.
+        """
+        seed, source = self._read_seed(number)
+        if any(self._read_seed(earlier)[0] == seed for earlier in range(1, number)):
+            _refuse(source, "is the same as an earlier seed; allowed: new random bytes")
+        return seed
+
+    def _read_seed(self, number: int) -> tuple[bytes, str]:
+        text, source = self._find(seed_name(number), None)
         try:
             seed = base64.b64decode(text.strip(), validate=True)
         except (binascii.Error, ValueError):
             seed = b""
         if len(seed) != SEED_BYTES:
             _refuse(source, f"is not a seed; allowed: {SEED_BYTES} bytes in base64 (openssl rand -base64 {SEED_BYTES})")
-        return seed
+        return seed, source
+
+    def _has(self, kind: str, profile: str | None) -> bool:
+        key, variable = _names(kind, profile)
+        return key in self._config or variable in self._env or f"{variable}_FILE" in self._env
 
     def _find_login(self, kind: str, profile: str, problem: str) -> tuple[str, str]:
         text, source = self._find(kind, profile)
@@ -325,6 +345,8 @@ def correction(source: str) -> str:
         # Clusters that exist cannot be managed with a new seed.
         old = command.rpartition(" | ")[2]
         return f"`{old}` (asks for your copy of the seed); or, only for a stack that has no cluster yet, `{command}`"
+    if source.startswith(f"{_PROJECT}:seed-"):
+        return store_seed(source)
     if source.startswith(f"{_PROJECT}:ssh-"):
         return _store_key(command)
     return f"`{command}` ({remark})"

@@ -18,6 +18,7 @@ from metalswarm.settings.link_warnings import network_warnings
 from metalswarm.settings.links import resolve_network
 from metalswarm.settings.parse import Intent, check_text, read_intent, with_includes
 from metalswarm.settings.problems import PROGRAM, Problems
+from metalswarm.settings.seeds import with_seed
 from metalswarm.settings.spec import (
     Artifact,
     ClusterSpec,
@@ -64,7 +65,10 @@ def resolve(intent: Intent, inventory: Inventory, owner: str) -> Fleet:
     members: dict[str | None, set[str]] = {name: set() for name in (None, *intent.clusters)}
     for pool in intent.pools.values():
         members[_checked(pool).cluster].update(_checked(pool).hosts)
-    clusters = {name: _cluster(name, _checked(model), members[name]) for name, model in intent.clusters.items()}
+    clusters = {
+        name: _cluster(name, _checked(model), members[name], intent.seed_number)
+        for name, model in intent.clusters.items()
+    }
     hosts = {
         host.name: host
         for name, pool in intent.pools.items()
@@ -88,10 +92,11 @@ def resolve(intent: Intent, inventory: Inventory, owner: str) -> Fleet:
         systems=resolve_systems(intent.systems) if intent.boot else {},
         registries=intent.registries,
         folder=intent.folder,
+        seed_number=intent.seed_number,
     )
 
 
-def _cluster(name: str, model: ClusterModel, members: set[str]) -> ClusterSpec:
+def _cluster(name: str, model: ClusterModel, members: set[str], seed_number: int) -> ClusterSpec:
     managers = tuple(model.managers)
     nodes = model.manager.nodes if model.manager.nodes is not None else model.managers
     servers = tuple(model.consul.servers if model.consul.servers is not None else managers)
@@ -105,7 +110,7 @@ def _cluster(name: str, model: ClusterModel, members: set[str]) -> ClusterSpec:
         swarm=model.swarm,
         consul=ConsulSpec(model.consul.datacenter or model.id or name),
         manager=_container_manager(model.manager, nodes[0]),
-        identity=model.identity,
+        identity=with_seed(model.identity, seed_number),
         override=tuple(sorted(model.override)),
         backup=model.backup,
         stacks=model.stacks,

@@ -135,6 +135,7 @@ class Intent:
     registries: dict[str, str]
     settings: HostSettingsModel | None
     folder: str
+    seed_number: int
     features: dict[str, Any]
     hosts: dict[str, HostIntent | None]
     clusters: dict[str, ClusterModel | None]
@@ -191,7 +192,7 @@ def read_intent(document: Mapping[str, Any], problems: Problems) -> Intent:
     named = problems.read(FleetModel, {"inventory": document.get("inventory") or []}, ())
     consul = document.get("consul")
     plain = {"registries": document.get("registries") or {}}
-    plain |= {key: document[key] for key in ("folder", *(known & CONFIGS.keys())) if key in document}
+    plain |= {key: document[key] for key in ("folder", "seed_number", *(known & CONFIGS.keys())) if key in document}
     simple = problems.read(FleetModel, plain, ()) or FleetModel()
     return Intent(
         inventory=named.inventory if named else None,
@@ -208,6 +209,7 @@ def read_intent(document: Mapping[str, Any], problems: Problems) -> Intent:
         registries=simple.registries,
         settings=read_section(HostSettingsModel, document, ("settings",), problems),
         folder=simple.folder,
+        seed_number=simple.seed_number,
         features=feature_values(simple),
         hosts=read_entries(HostIntent, document, "hosts", problems),
         clusters=read_entries(ClusterModel, document, "clusters", problems, partly=True),

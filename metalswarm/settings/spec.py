@@ -401,6 +401,7 @@ class Fleet:
     :ivar systems: everything that they can install, by name.
     :ivar registries: profile of the login of each private registry, by its address.
     :ivar folder: path of the data folder; see :meth:`data`.
+    :ivar seed_number: the seed in use. The rotation numbers of the clusters include it.
     """
 
     owner: str
@@ -416,6 +417,7 @@ class Fleet:
     systems: Mapping[str, System] = field(default_factory=dict)
     registries: Mapping[str, str] = field(default_factory=dict)
     folder: str = USUAL_FOLDER
+    seed_number: int = 1
 
     def data(self, root: Path) -> DataFolder:
         """Return the folder with what must outlast a run.

@@ -466,6 +466,9 @@ class FleetModel(StackFeatures):
         description="folder for backups, host records and what a killed update has left, relative to the project's "
         "folder; `~/` is your home folder",
     )
+    seed_number: Annotated[int, Field(strict=True, ge=1, le=100)] = Field(
+        default=1, description="an increase derives all keys and certificates from the secret `seed-<number>`"
+    )
     limits: Limits = Limits()
     deadlines: Deadlines = Deadlines()
     ready: ReadyModel = ReadyModel()

@@ -14,7 +14,7 @@ from metalswarm.errors import SettingsError
 from metalswarm.settings.credentials import correction
 from metalswarm.settings.ssh_login import AUTHORITY, SshLogin
 
-__all__ = ["authorized_keys", "certificates", "client_keys", "private_key"]
+__all__ = ["authorized_keys", "certificates", "client_keys", "private_key", "signing_keys"]
 
 _CERTIFICATE = "-cert-v01@openssh.com"
 
@@ -55,6 +55,14 @@ def authorized_keys(login: SshLogin) -> list[str]:
         name = f"metalswarm:ssh-{login.profile}"
         raise SettingsError([f"{name}: a public key cannot be read: {error}"], next_step=correction(name)) from None
     return list(dict.fromkeys([*(key.export_public_key().decode().strip() for key in keys), *others]))
+
+
+def signing_keys(login: SshLogin) -> list[str]:
+    """Return the public keys of the CAs that have signed the profile's certificates."""
+    signed = (
+        one for one in map(asyncssh.import_certificate, certificates(login)) if isinstance(one, SSHOpenSSHCertificate)
+    )
+    return [one.signing_key.export_public_key().decode().strip() for one in signed]
 
 
 class _Agent(asyncssh.SSHAgentClient):

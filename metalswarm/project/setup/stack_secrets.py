@@ -37,7 +37,7 @@ def ensure_secrets(stack: Stack, names: Iterable[str], key: Key | None, logins: 
         kind, _, profile = name.partition("-")
         source = ""
         if kind == "seed":
-            config[setting] = _new_seed(stack)
+            config[setting] = _new_seed(stack, setting)
         elif kind == "ssh":
             key = key or user_keys()[0]
             config[setting], source = key.text, f" from {key.source}"
@@ -50,11 +50,11 @@ def ensure_secrets(stack: Stack, names: Iterable[str], key: Key | None, logins: 
     return Credentials.from_config(config)
 
 
-def _new_seed(stack: Stack) -> str:
+def _new_seed(stack: Stack, setting: str) -> str:
     if was_updated(stack.state()):
         raise SettingsError(
-            [f"metalswarm:seed: is missing, but {stack.owner} already has hosts, which a new seed cannot manage"],
-            next_step="`pulumi config set --secret metalswarm:seed` (asks for your copy of the seed). If the hosts "
+            [f"{setting}: is missing, but {stack.owner} already has hosts, which a new seed cannot manage"],
+            next_step=f"`pulumi config set --secret {setting}` (asks for your copy of the seed). If the hosts "
             "belong to another project, change `name` in Pulumi.yaml",
         )
     return base64.b64encode(os.urandom(SEED_BYTES)).decode()

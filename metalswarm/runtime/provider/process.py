@@ -54,7 +54,7 @@ class ProviderProcess:
     def __init__(self, session: Session) -> None:
         self.session = session
         self.preview = Preview()
-        self.unsaved = Unsaved(self.data, session, self.seed)
+        self.unsaved = Unsaved(self.data, session, self.seeds)
         self.presence = Presence(session)
         self.stalls = Stalls()
         self.update_log = UpdateLog(lambda text: session.secrecy.masked(text))
@@ -198,15 +198,15 @@ class ProviderProcess:
         with self._lock:
             return self._ctx is not None
 
-    def seed(self) -> bytes:
-        """Return the seed of this run.
+    def seeds(self) -> tuple[bytes, ...]:
+        """Return the seeds of this run.
 
         :raises SettingsError: the stack has none.
         """
         from metalswarm.settings.credentials import Credentials
 
         with self._lock:
-            return Credentials.from_config(dict(self._config), os.environ).seed()
+            return Credentials.from_config(dict(self._config), os.environ).seeds()
 
     def authority(self, cluster: str, generation: int) -> Authority | None:
         """Return the CA that is derived from this run's seed; None without a seed, which a preview does not need.
@@ -217,10 +217,9 @@ class ProviderProcess:
         from metalswarm.pki.authority import Authority
 
         try:
-            seed = self.seed()
+            return Authority.of(self.seeds(), cluster, generation)
         except SettingsError:
             return None
-        return Authority.of(seed, cluster, generation)
 
     def data(self, owner: str) -> DataFolder:
         """Return the folder with the data of earlier runs."""

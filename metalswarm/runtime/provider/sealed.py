@@ -5,12 +5,14 @@ from __future__ import annotations
 import base64
 import json
 import os
+from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from metalswarm.errors import SettingsError
 from metalswarm.machine.unsaved import UnsavedChange
 from metalswarm.settings.secrecy import NAMES
+from metalswarm.settings.seeds import Seeds, all_seeds
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.ciphers.aead import AESGCM
@@ -20,15 +22,17 @@ __all__ = ["seal", "unseal"]
 _NONCE = 12
 
 
-def seal(change: UnsavedChange, seed: bytes) -> UnsavedChange:
+def seal(change: UnsavedChange, seed: Seeds) -> UnsavedChange:
     """Encrypt the properties. The names stay readable for commands such as `metalswarm status`."""
     nonce = os.urandom(_NONCE)
-    sealed = nonce + _cipher(seed).encrypt(nonce, json.dumps(dict(change.props)).encode(), change.id.encode())
+    sealed = nonce + _cipher(all_seeds(seed)[-1]).encrypt(
+        nonce, json.dumps(dict(change.props)).encode(), change.id.encode()
+    )
     names = {name: change.props[name] for name in NAMES if name in change.props}
     return replace(change, props=names, sealed=base64.b64encode(sealed).decode())
 
 
-def unseal(change: UnsavedChange, seed: bytes) -> UnsavedChange:
+def unseal(change: UnsavedChange, seed: Seeds) -> UnsavedChange:
     """Return the change with all its properties.
 
     :raises SettingsError: it was encrypted with another seed.
@@ -36,14 +40,14 @@ def unseal(change: UnsavedChange, seed: bytes) -> UnsavedChange:
     from cryptography.exceptions import InvalidTag
 
     sealed = base64.b64decode(change.sealed)
-    try:
-        props = _cipher(seed).decrypt(sealed[:_NONCE], sealed[_NONCE:], change.id.encode())
-    except InvalidTag:
-        raise SettingsError(
-            ["metalswarm:seed: does not decrypt the journal of the killed update; allowed: the seed of that update"],
-            next_step="set the original seed with `pulumi config set --secret metalswarm:seed`",
-        ) from None
-    return replace(change, props=json.loads(props))
+    for one in all_seeds(seed):
+        with suppress(InvalidTag):
+            props = _cipher(one).decrypt(sealed[:_NONCE], sealed[_NONCE:], change.id.encode())
+            return replace(change, props=json.loads(props))
+    raise SettingsError(
+        ["metalswarm:seed: does not decrypt the journal of the killed update; allowed: the seed of that update"],
+        next_step="set the original seed with `pulumi config set --secret metalswarm:seed`",
+    )
 
 
 def _cipher(seed: bytes) -> AESGCM:

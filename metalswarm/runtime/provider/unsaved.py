@@ -33,6 +33,7 @@ from metalswarm.runtime.provider.sealed import seal, unseal
 from metalswarm.runtime.provider.session import Session
 from metalswarm.settings.data_folder import DataFolder
 from metalswarm.settings.saved_secrets import has_secrets
+from metalswarm.settings.seeds import Seeds
 from metalswarm.settings.spec import Fleet
 from metalswarm.wait import Run
 
@@ -43,10 +44,10 @@ class Unsaved:
     """The journal of this process.
 
     :param data: returns the data folder of a `project/stack`.
-    :param seed: returns the stack's seed.
+    :param seed: returns the stack's seeds.
     """
 
-    def __init__(self, data: Callable[[str], DataFolder], session: Session, seed: Callable[[], bytes]) -> None:
+    def __init__(self, data: Callable[[str], DataFolder], session: Session, seed: Callable[[], Seeds]) -> None:
         self._data, self._session, self._seed = data, session, seed
         self._lock = threading.RLock()
         self._file: IO[str] | None = None

@@ -137,7 +137,9 @@ def test_secrets_are_set_as_the_program_looks_for_them(document: Document) -> No
     for line in document.code_lines:
         for key in re.findall(r"config set --secret ([\w:-]+)", line):
             is_of_example = f'require_secret("{key}")' in (CHECKOUT / "examples/components/__main__.py").read_text()
-            assert is_of_example or re.fullmatch(r"metalswarm:(seed|(bmc|ssh|manager|secret)-[a-z0-9-]+)", key), line
+            assert is_of_example or re.fullmatch(
+                r"metalswarm:(seed(-[2-9])?|(bmc|ssh|manager|secret)-[a-z0-9-]+)", key
+            ), line
             assert not re.search(rf"{key} +(?![<#(])\S", line), f"a secret in the shell's history: {line}"
 
 

@@ -11,6 +11,8 @@ import subprocess
 from contextlib import nullcontext
 from types import SimpleNamespace
 
+import asyncssh
+
 from metalswarm.actions import Action, Verb
 from metalswarm.context import Context
 from metalswarm.docker.spec import EngineStatus
@@ -18,13 +20,17 @@ from metalswarm.errors import HostError, HostFault
 from metalswarm.features.network.plan import FILE
 from metalswarm.host.spec import ReadyResult, ReadyStatus
 from metalswarm.rollout.state.slots import Neighbours
+from metalswarm.settings.ssh_login import SshLogin
 from metalswarm.ssh.session import Completed
 
 SWAPPINESS, ZONE, TIMER = "/proc/sys/vm/swappiness", "/etc/timezone", "/etc/timer-runs"
+KEYS = "/etc/ssh/keys"
+LOGIN = asyncssh.generate_private_key("ssh-ed25519").export_public_key().decode().strip()
 _BOOT = "/proc/sys/kernel/random/boot_id"
 _PROGRAMS = f"""
 timedatectl() {{ if [ "$1" = show ]; then cat {ZONE}; else echo "$2" >{ZONE}; fi; }}
 ip() {{ echo []; }}
+sshd() {{ echo authorizedkeysfile {KEYS} {KEYS}2; }}
 systemctl() {{ [ "$1" != -q ]; }}
 """
 _REPORT = ReadyResult("ssh-ed25519 AAAA", "m1", "debian-13", "debian", "6.12", "x86_64", 2, 1024, None, None, 1, "g1")
@@ -36,12 +42,14 @@ class Machine:
     :ivar fails: name of the imitated operation that fails once.
     """
 
+    host_key = _REPORT.host_key
+
     def __init__(self, root):
         self.root, self.fails = root, ""
         self.bios, self.pending, self.events = {"BootMode": "Uefi", "AssetTag": ""}, {}, []
         card = {"lan0": {"match": {"macaddress": "52:54:00:00:00:02"}}}
         files = {SWAPPINESS: "60\n", ZONE: "UTC\n", _BOOT: "0", FILE: json.dumps({"network": {"ethernets": card}})}
-        for path, text in {**files, "/etc/sysctl.d/README": ""}.items():
+        for path, text in {**files, "/etc/sysctl.d/README": "", KEYS: LOGIN, "/run/metalswarm-keys.lock": ""}.items():
             self.write(path, text)
 
     def snapshot(self):
@@ -77,9 +85,9 @@ class Machine:
 
     def script(self, text, *arguments, check=True):
         words = ("sh", "-ec", _PROGRAMS + text, "sh", *arguments)
-        argv = [re.sub(r"(?<![\w.])/(?=(proc|sys|etc|var)/)", f"{self.root}/", word) for word in words]
+        argv = [re.sub(r"(?<![\w.])/(?=(proc|run|sys|etc|var)/)", f"{self.root}/", word) for word in words]
         done = subprocess.run(argv, capture_output=True, text=True, check=check)
-        return Completed(done.returncode, done.stdout, done.stderr)
+        return Completed(done.returncode, done.stdout.replace(str(self.root), ""), done.stderr)
 
     def _does(self, what):
         if self.fails == what:
@@ -127,6 +135,8 @@ class Machine:
                 TIMER, *(f"/etc/systemd/system/{unit}" for unit in units)
             ),
             "features.network.host.change_network": self._change_network,
+            "features.ssh_keys.host.log_in_again": lambda *_: self._does("login"),
+            "settings.credentials.Credentials.ssh_login": lambda *_: SshLogin.parse(LOGIN),
             "features.tuning.host.run_job": lambda ctx, access, job: self.script(job.script),
             "features.upgrade.host.download_packages": lambda *_: self._does("download"),
             "features.upgrade.host.upgrade_packages": self._upgrade,

@@ -10,6 +10,7 @@ from metalswarm.providers.formed import ConsulFormedProvider, RingFormedProvider
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.spec import Identity
 from tests.unit.providers.wire import arriving
+from tests.unit.small_fleet import document
 
 BARRIERS = [
     (ConsulFormedProvider(), "metalswarm.consul.formed.wait_formed", "shop/prod/blue/consul"),
@@ -82,3 +83,16 @@ def test_a_preview_without_a_seed_is_none_the_less_shown(act, inputs, begin, mon
     monkeypatch.delenv("METALSWARM_SEED", raising=False)
     monkeypatch.delenv("METALSWARM_SEED_FILE", raising=False)
     assert not link.diff(made.id, arriving(made.outs), inputs).changes
+
+
+@pytest.mark.parametrize("key", ["metalswarm:seed", "metalswarm:seed-2"])
+def test_after_a_rotation_each_seed_must_stay(act, inputs, begin, monkeypatch, key) -> None:
+    act("metalswarm.consul.formed.wait_formed")
+    monkeypatch.setenv("METALSWARM_SEED_2", "WFla" * 10 + "WFk=")
+    begin({**document(), "seed_number": 2})
+    link = ConsulFormedProvider()
+    made = link.create(inputs)
+    assert not link.diff(made.id, arriving(made.outs), inputs).changes
+    monkeypatch.setitem(process._config, key, "REVG" * 10 + "REU=")
+    with pytest.raises(PlanRefused, match=f"{key} is not the seed that cluster blue"):
+        link.diff(made.id, arriving(made.outs), inputs)

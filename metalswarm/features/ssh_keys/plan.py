@@ -1,0 +1,105 @@
+"""Decisions about authorized SSH keys. A key is identified by its base64 text, whatever its options and comment."""
+
+from __future__ import annotations
+
+import base64
+import re
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
+
+from metalswarm.actions import Line
+from metalswarm.features.contract import Feature, Plan
+
+Keys = Mapping[str, str]
+"""Lines of authorized_keys without a comment, by name."""
+
+_KEY = r"(?P<type>(?:ssh|ecdsa|sk)-[\w@.-]+)[ \t]+(?P<id>AAAA[A-Za-z0-9+/]+=*)(?:[ \t]+(?P<comment>.*))?"
+_LINE = re.compile(rf'(?:(?P<options>(?:[^\s"#]|"(?:[^"\\]|\\.)*")+)[ \t]+)??{_KEY}')
+
+
+def parse_line(line: str) -> re.Match[str] | None:
+    """Return `options`, `type`, `id` and `comment` of a line of authorized_keys; None if it has no key."""
+    return _LINE.fullmatch(line.strip())
+
+
+def bare_key(text: str) -> str:
+    """Return a public key or CA without its comment. Empty for anything else, such as a key that is cut off."""
+    found = parse_line(text)
+    if not found or found["options"] not in (None, "cert-authority") or "-cert-" in found["type"]:
+        return ""
+    try:
+        rest, parts = base64.b64decode(found["id"], validate=True), []
+    except ValueError:
+        return ""
+    # Source: RFC 4253, 6.6. Each part begins with its length, and the first is the type.
+    while (end := 4 + int.from_bytes(rest[:4], "big")) <= len(rest):
+        parts.append(rest[4:end])
+        rest = rest[end:]
+    whole = not rest and len(parts) > 1 and parts[0] == found["type"].encode()
+    return " ".join(filter(None, found.group("options", "type", "id"))) if whole else ""
+
+
+def by_id(keys: Keys | None) -> dict[str, str]:
+    """Return the name of each key."""
+    return {line.split()[-1]: name for name, line in sorted((keys or {}).items())}
+
+
+@dataclass(frozen=True)
+class Authorized:
+    """The keys of a host.
+
+    :ivar files: content of each file that sshd reads for the user, by path.
+    :ivar recorded: names of the keys that `ssh_keys` has ever listed for the host, by ID.
+    :ivar stored: the same from the state.
+    """
+
+    files: Mapping[str, str] = field(default_factory=dict)
+    recorded: Mapping[str, str] = field(default_factory=dict)
+    stored: Mapping[str, str] = field(default_factory=dict)
+
+    @property
+    def keys(self) -> dict[str, re.Match[str]]:
+        lines = (parse_line(line) for text in self.files.values() for line in text.split("\n"))
+        return {line["id"]: line for line in lines if line}
+
+    def missing(self, spec: Keys) -> list[str]:
+        present = self.keys
+        return [name for id_, name in by_id(spec).items() if id_ not in present]
+
+    def revoked(self, spec: Keys) -> dict[str, str]:
+        """Return the names of the keys to remove, by ID."""
+        surplus = self.keys.keys() - by_id(spec).keys()
+        return {id_: name for id_, name in {**self.stored, **self.recorded}.items() if id_ in surplus}
+
+    def others(self, known: Collection[str]) -> list[str]:
+        """Name the keys that are neither among the known IDs nor temporary keys of Metalswarm."""
+        return [
+            f"{line['type']} ...{id_[-8:]} {line['comment'] or ''}".strip()
+            for id_, line in self.keys.items()
+            if id_ not in known and not (line["options"] or "").startswith("restrict,expiry-time=")
+        ]
+
+
+class SshKeys(Feature[Keys, Authorized]):
+    name = "ssh_keys"
+
+    def describe(self, old: Keys | None, new: Keys | None, *, first: bool) -> Line | None:
+        if new is None:
+            return Line("SSH keys are no longer managed, and all of them stay valid") if old else None
+        before, after = by_id(old), by_id(new)
+        revoked = [name for id_, name in before.items() if id_ not in after]
+        added = [name for id_, name in after.items() if id_ not in before]
+        if old is None:
+            return Line(f"SSH keys: authorizes {', '.join(added)}; revokes any others that `ssh_keys` had listed")
+        parts = [f"{verb} {', '.join(names)}" for verb, names in (("revokes", revoked), ("authorizes", added)) if names]
+        return Line(f"SSH keys: {'; '.join(parts) or 'the same keys stay valid'}")
+
+    def plan(self, spec: Keys | None, seen: Authorized) -> Plan:
+        if spec is None:
+            return Plan()
+        lines = [f"SSH key {name}: missing" for name in seen.missing(spec)]
+        lines += [f"SSH key {name}: authorized, but no longer in `ssh_keys`" for name in seen.revoked(spec).values()]
+        return Plan(tuple(lines), tidies=not lines and bool(by_id(spec).keys() - seen.recorded.keys()))
+
+
+FEATURE = SshKeys()

@@ -1,0 +1,77 @@
+"""`ssh_keys` revokes what it has listed, and nothing else. `tests/lab/test_security.py` has a real sshd."""
+
+from __future__ import annotations
+
+import asyncssh
+import pytest
+
+from metalswarm.errors import MetalError, SettingsError
+from metalswarm.features.ssh_keys.plan import bare_key
+from metalswarm.runtime.server.unfinished import Unfinished
+from tests.unit.features.machine import KEYS, LOGIN
+
+
+def new_key(kind="ssh-ed25519"):
+    return asyncssh.generate_private_key(kind).export_public_key().decode().strip()
+
+
+PEOPLE = {name: new_key() for name in ("alice", "bobby", "carol")} | {"login": LOGIN}
+
+
+def listing(*names):
+    return {"ssh_keys": {name: PEOPLE[name] for name in names}}
+
+
+def admitted(machine):
+    text = b"".join(filter(None, machine.read_all(KEYS, f"{KEYS}2"))).decode()
+    return {name for name, key in PEOPLE.items() if key in text}
+
+
+@pytest.mark.parametrize("lost", ["nothing", "state", "record"])
+def test_a_key_is_revoked_in_every_file_and_other_lines_stay(stack, machine, told, lost):
+    own = f'# backups\ncommand="echo \\"a b\\"",no-pty {PEOPLE["carol"]} nightly backup\n{LOGIN}'
+    machine.write(KEYS, f'from="10.0.0.9" {PEOPLE["bobby"]} laptop\r\n{own}')
+    machine.write(f"{KEYS}2", f"{PEOPLE['bobby']}\n")
+    stack.up(listing("alice", "bobby"))
+    assert told.warnings[-1].endswith(f"stay valid: ssh-ed25519 ...{PEOPLE['carol'][-8:]} nightly backup")
+    if lost == "state":
+        stack.state = {}
+    if lost == "record":
+        machine.remove("/var/lib/metalswarm/ssh-keys.root")
+    stack.up(listing("alice"))
+    assert "revokes" in stack.lines[0]
+    assert machine.read_all(KEYS, f"{KEYS}2") == [f"{own}\n{PEOPLE['alice']} alice\n".encode(), b""]
+
+
+def test_a_revoked_key_that_returns_is_drift(stack, machine):
+    stack.up(listing("login", "bobby"))
+    stack.up(listing("login"))
+    machine.write(f"{KEYS}2", PEOPLE["bobby"])
+    assert "SSH key bobby: authorized, but no longer" in stack.status().cause
+    stack.refresh()
+    stack.up(listing("login"))
+    assert admitted(machine) == {"login"}
+
+
+@pytest.mark.parametrize(("name", "said"), [("login", "still has it"), ("bobby", "authorized again")])
+def test_the_key_that_logs_in_stays(stack, machine, name, said):
+    stack.up(listing("alice", name))
+    machine.fails = "login"
+    with pytest.raises((Unfinished, MetalError), match=said):
+        stack.up(listing("alice"))
+    assert admitted(machine) == {"alice", "login", name}
+
+
+@pytest.mark.parametrize("kind", ["ssh-ed25519", "ssh-rsa", "ecdsa-sha2-nistp256"])
+def test_only_a_whole_public_key_is_accepted(kind):
+    key = new_key(kind)
+    assert bare_key(f"{key} alice at home\n") == key
+    assert bare_key(f"cert-authority {key}") == f"cert-authority {key}"
+    assert not any(map(bare_key, (key[:-8], key[:-1], f"{key}\n{key}", f"no-pty {key}", f"# {key}", "~/key.pub")))
+
+
+def test_a_private_key_is_refused_and_not_shown(stack):
+    private = asyncssh.generate_private_key("ssh-ed25519").export_private_key().decode()
+    with pytest.raises(SettingsError, match=r"ssh_keys.alice.*is no public SSH key") as refused:
+        stack.up({"ssh_keys": {"alice": private}})
+    assert "OPENSSH" not in str(refused.value)
