@@ -27,7 +27,7 @@ def connection(access: Access, ready: HostReady) -> ConnectionArgs:
 
     jump, kept = access.jump, partial(kept_secret, stack_file_secrecy())
     return ConnectionArgs(
-        host=kept(access.address),
+        host=kept(access.login_address),
         port=access.port,
         user=kept(access.user),
         host_key=access.host_key or ready.host_key,

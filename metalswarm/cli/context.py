@@ -56,9 +56,15 @@ def context(
     spec = named_cluster(fleet, cluster)
     authority = Authority.of(credentials.seeds(), spec.id, spec.identity.ca)
     endpoint, answered = _endpoint(fleet, spec, authority)
-    meta = context_meta(cluster, endpoint, fleet.owner)
     if not answered:
-        typer.echo(f"warning: no manager of {cluster} answers; the context uses the first one: {endpoint}", err=True)
+        first, port = next(fleet.hosts[name] for name in spec.managers if not fleet.hosts[name].hold), spec.swarm.port
+        uses = f"the first one: {endpoint}"
+        if first.access.ssh_address:
+            # The engine's certificate has the loopback address, but not the SSH address.
+            endpoint = f"tcp://127.0.0.1:{port}"
+            uses = f"a forwarded port\n  next: run `metalswarm ssh --forward {port} {first.name}` in another shell"
+        typer.echo(f"warning: no manager of {cluster} answers; the context uses {uses}", err=True)
+    meta = context_meta(cluster, endpoint, fleet.owner)
     if show:
         typer.echo(json.dumps(meta, indent=2))
         return

@@ -23,5 +23,5 @@ def known_hosts(stack: Annotated[str | None, typer.Option(help="Stack; default: 
         facts = fleet.facts(str(outputs.get("host")))
         if resource["type"].endswith(":HostReady") and facts and outputs.get("host_key"):
             access = facts.access
-            where = access.address if access.port == 22 else f"[{access.address}]:{access.port}"
+            where = access.login_address if access.port == 22 else f"[{access.login_address}]:{access.port}"
             sys.stdout.write(f"{access.host},{where} {outputs['host_key']}\n")

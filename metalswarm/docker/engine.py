@@ -32,6 +32,7 @@ from metalswarm.docker.package import RUNTIME_RULE, ensure_package, refuse_own_c
 from metalswarm.docker.packet_filter import find_lost_rules, restore_forwarding
 from metalswarm.docker.spec import RENEW_BEFORE_DAYS, TLS_PORT, EngineResult, EngineSpec
 from metalswarm.errors import SILENT, HostError, HostFault, PlanRefused
+from metalswarm.host.address import refuse_wrong_address
 from metalswarm.host.data import record_data, refuse_lost_data
 from metalswarm.host.service import (
     UNIT_FOLDER,
@@ -126,9 +127,11 @@ def ensure_engine(ctx: Context, spec: EngineSpec, *, disrupt: Disrupt = at_once)
     :raises HostError: a step failed on the host, or the engine's data is gone.
     :raises ClusterError: the engine runs but does not answer correctly.
     :raises PlanRefused: the wanted daemon.json is invalid or would remove foreign settings. Also if the engine's
-        networks would cut off the host, or if the host is in a swarm with certificates of another seed.
+        networks would cut off the host, or if the host is in a swarm with certificates of another seed, or if its
+        cluster cannot use its address.
     """
     ssh = ctx.ssh.connect(spec.access, deadline=ctx.run.deadline(ctx.fleet.deadlines.ssh))
+    refuse_wrong_address(ctx, ssh, known=spec.known)
     if spec.known and not spec.keep:
         refuse_lost_data(ssh, data_folder(ssh, spec.data_root))
     made = _kept(ctx, ssh, spec) if spec.keep else _managed(ctx, ssh, spec, disrupt)

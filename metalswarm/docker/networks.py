@@ -12,24 +12,17 @@ from metalswarm.context import Context
 from metalswarm.docker.spec import EngineSpec
 from metalswarm.errors import PlanRefused
 from metalswarm.settings.networks import Bridge, bridges, free_pools
+from metalswarm.ssh.server_end import CONNECTION
 from metalswarm.ssh.session import Ssh
 
 __all__ = ["Route", "changes_networks", "cut_off", "parse_routes", "refuse_cut_off"]
 
 
-# The environment of this shell, or of the `sudo` above it, has the address of the client as sshd sees it.
-_SCRIPT = """
+_SCRIPT = f"""
 cat /proc/net/route
 sed -n 's/^nameserver[[:space:]]*/nameserver /p' /etc/resolv.conf /run/systemd/resolve/resolv.conf 2>/dev/null || true
-pid=$$
-while [ "$pid" -gt 1 ]; do
-  client=$(tr '\\0' '\\n' <"/proc/$pid/environ" | sed -n 's/^SSH_CONNECTION=\\([^ ]*\\) .*/\\1/p')
-  if [ -n "$client" ]; then
-    echo "client $client"
-    break
-  fi
-  pid=$(sed -n 's/^PPid:[[:space:]]*//p' "/proc/$pid/status")
-done
+{CONNECTION}
+[ -z "$connection" ] || echo "client ${{connection%% *}}"
 """
 
 

@@ -36,6 +36,7 @@ from metalswarm.doctor.report import (
 )
 from metalswarm.errors import BmcError, BmcFault, Cancelled, HostError, MetalError, SettingsError
 from metalswarm.host import plan
+from metalswarm.host.address import find_wrong_address
 from metalswarm.host.facts import measure_skew, observe_facts
 from metalswarm.host.firewall import check_ports
 from metalswarm.host.package_managers import packages_of
@@ -242,8 +243,10 @@ def observe_host(ctx: Context, facts: HostFacts, *, timeout: float = LOOK_SECOND
         forwarding = _forwarding(ssh, wanted)
         key_file = None if seen.read_only else _key_file(ctx, ssh, wanted)
         lost_rules = find_lost_rules(ssh, kept=bool(wanted and wanted.engine is EngineRule.KEEP))
-        blocked = next(iter(check_ports(ctx, ssh)), None)
+        address = find_wrong_address(ctx, ssh)
+        blocked = None if address else next(iter(check_ports(ctx, ssh)), None)
         found = {"ip-forwarding": find_no_forwarding(ssh), "overlay": None if blocked else check_overlay(ctx, ssh)}
+        found["cluster-address"] = address
         expiries = observe_expiries(ssh, wanted)
     except (HostError, SettingsError) as error:
         return SshStatus(trouble=Trouble.of(error))
@@ -313,6 +316,7 @@ def _spec(ctx: Context, facts: HostFacts) -> ReadySpec:
         uuid=facts.uuid,
         macs=facts.macs,
         expect=(wanted or ctx.fleet).ready.expect,
+        login_setting=facts.access.login_setting,
     )
 
 

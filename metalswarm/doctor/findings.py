@@ -46,6 +46,7 @@ CODES = frozenset(
         "certificate-expiring",
         "cipher-0",
         "clock-skew",
+        "cluster-address",
         "disk-low",
         "disk-read-only",
         "docker-rules",

@@ -203,9 +203,8 @@ def check_identity(spec: ReadySpec, facts: Facts) -> None:
             host=spec.host,
             tried=["compared serial, uuid and MACs of the inventory with the host"],
             seen="; ".join(wrong),
-            next_step=f"correct `hosts.{spec.host}.address` in the inventory, or the serial number, UUID and MACs "
-            "there. If "
-            "they are right, correct the cabling",
+            next_step=f"correct `hosts.{spec.host}.{spec.login_setting}` in the inventory, or the serial number, UUID "
+            "and MACs there. If they are right, correct the cabling",
         )
 
 
@@ -228,9 +227,8 @@ def refuse_other_metal(spec: ReadySpec, facts: Facts) -> None:
             host=spec.host,
             tried=["compared serial, uuid and MACs with those recorded for this incarnation"],
             seen="; ".join(changed),
-            next_step=f"correct `hosts.{spec.host}.address` in the inventory, or the cabling. If you moved the disks "
-            "or the "
-            f"mainboard of {spec.host}, {identity.accept_metal(spec.host, spec.assignment)}",
+            next_step=f"correct `hosts.{spec.host}.{spec.login_setting}` in the inventory, or the cabling. If you "
+            f"moved the disks or the mainboard of {spec.host}, {identity.accept_metal(spec.host, spec.assignment)}",
         )
 
 
@@ -299,9 +297,8 @@ def claim(found: Marker | None, spec: ReadySpec, facts: Facts) -> tuple[Claim, M
             host=spec.host,
             tried=[f"read {MARKER_PATH}"],
             seen=f"owner {found.owner}, host {found.host}, incarnation {found.incarnation}",
-            next_step=f"correct `hosts.{spec.host}.address` in the inventory: {found.host} has this address. To "
-            "rename a "
-            "host, remove it from its pool under the old name first",
+            next_step=f"correct `hosts.{spec.host}.{spec.login_setting}` in the inventory: {found.host} has this "
+            "address. To rename a host, remove it from its pool under the old name first",
         )
     # Each owner counts its own installs.
     installs = found.generation if ours else 0

@@ -168,7 +168,7 @@ def make_ready(
         the reinstall did not happen. NOT_OURS: another machine or owner. TIMEOUT: its package manager is busy.
     :raises Cancelled: the run was cancelled.
     """
-    limits = ctx.fleet.deadlines
+    limits, spec = ctx.fleet.deadlines, replace(spec, login_setting=access.login_setting)
     # A connection to the old system may look open until its keepalives time out.
     ctx.ssh.forget(access.host)
     ssh = ctx.ssh.connect(access, deadline=ctx.run.deadline(limits.boot + limits.ssh), auth_grace=_AUTH_GRACE)

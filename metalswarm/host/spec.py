@@ -33,6 +33,7 @@ class ReadySpec:
     :ivar on_leave: action when the host leaves its pool.
     :ivar generation, incarnation: from the id of the host's `BootDevice`, which decides on installs.
     :ivar known: serial, uuid and macs recorded for this incarnation; empty for a new one.
+    :ivar login_setting: see :attr:`Access.login_setting`.
     """
 
     host: str
@@ -56,6 +57,7 @@ class ReadySpec:
     network: NetworkSpec | None = None
     bios: Mapping[str, Any] = field(default_factory=dict)
     features: Mapping[str, Any] = field(default_factory=dict)
+    login_setting: str = field(default="address", metadata=LOCAL)
 
     @classmethod
     def of(cls, fleet: Fleet, host: str) -> ReadySpec:

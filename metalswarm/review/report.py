@@ -115,6 +115,7 @@ def _own(settings: Settings, host: Settings) -> dict[str, Any]:
     own["on_stuck"] = host["on_stuck"] or host["pool_on_stuck"]
     own["address"] = host["access"]["address"]
     own["ssh"] = {key: value for key, value in host["access"].items() if key not in ("host", "address")}
+    own["ssh"]["address"] = own["ssh"].pop("ssh_address", None)
     own["bmc"] = {key: value for key, value in (host["bmc"] or {}).items() if key != "host"}
     return own
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import ipaddress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 
 __all__ = [
@@ -47,12 +47,15 @@ class Jump:
 
 @dataclass(frozen=True)
 class Access:
-    """The SSH address and login of one host.
+    """The addresses and the SSH login of one host.
 
     :ivar host: name in the inventory.
+    :ivar address: the host's own address, at which other hosts reach it.
+    :ivar port: SSH port at :attr:`login_address`.
     :ivar key: profile name of the private key; never the key.
     :ivar sudo: the user is not root and uses `sudo -n`.
     :ivar host_key: `type base64` from the inventory; None pins the key at first contact.
+    :ivar ssh_address: IP address or DNS name for the workstation; None if it connects to `address`.
     """
 
     host: str
@@ -63,6 +66,26 @@ class Access:
     sudo: bool = False
     host_key: str | None = None
     jump: Jump | None = None
+    ssh_address: str | None = None
+
+    @property
+    def login_address(self) -> str:
+        """The address to which the workstation or the jump host connects."""
+        return self.ssh_address or self.address
+
+    @property
+    def login_setting(self) -> str:
+        """The key of :attr:`login_address` in the host's inventory entry."""
+        return "ssh.address" if self.ssh_address else "address"
+
+    def routed_as(self, now: Access) -> Access:
+        """Return a stored access with the current SSH address and its port, which change without an update.
+
+        With another `address`, the inventory may describe another system, so the stored values stay.
+        """
+        if now.address == self.address and (now.ssh_address or self.ssh_address):
+            return replace(self, ssh_address=now.ssh_address, port=now.port, jump=now.jump)
+        return self
 
 
 @dataclass(frozen=True)

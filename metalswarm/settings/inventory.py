@@ -294,6 +294,7 @@ def _resolve(
         sudo=sudo,
         host_key=host.host_key,
         jump=jumps.get(jump_name) if jump_name else None,
+        ssh_address=ssh.address,
     )
     usual = part.racks.get(host.rack or "", part.defaults.bmc)
     bmc = read_bmc(name, host, usual, root, problems, part.file)
@@ -328,8 +329,10 @@ def _resolve(
 
 def _refuse_repeats(inventory: Inventory, problems: Problems) -> None:
     """Refuse values that two hosts share but must not."""
+    separate = {_login(host.access) for host in inventory.facts.values() if host.access.ssh_address}
     unique: dict[str, Callable[[HostFacts], Iterable[Hashable]]] = {
         "address": lambda host: [(host.access.address, host.access.jump)],
+        "ssh.address": lambda host: [login] if (login := _login(host.access)) in separate else [],
         "bmc": lambda host: [host.bmc.place] if host.bmc else [],
         "serial": lambda host: filter(None, [serial_key(host.serial)]),
         "uuid": lambda host: filter(None, [uuid_key(host.uuid)]),
@@ -344,12 +347,16 @@ def _refuse_repeats(inventory: Inventory, problems: Problems) -> None:
                     shown = {"serial": host.serial, "uuid": host.uuid}.get(what) or value
                     shown = shown[0] if isinstance(shown, tuple) else shown
                     problems.add(
-                        ("hosts", name, what),
+                        ("hosts", name, *(host.access.login_setting if what == "ssh.address" else what).split(".")),
                         f"is also used by {other} ({inventory.files[other]})",
                         "a unique value for each host",
                         value=shown,
                         file=inventory.files[name],
                     )
+
+
+def _login(access: Access) -> Hashable:
+    return access.login_address, access.port, access.jump
 
 
 def _first(*values: T | None) -> T:

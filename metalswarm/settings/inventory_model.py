@@ -37,6 +37,7 @@ __all__ = [
     "JumpModel",
     "Model",
     "RackModel",
+    "SshDefaults",
     "SshModel",
 ]
 
@@ -50,14 +51,21 @@ class Model(BaseModel):
     model_config = ConfigDict(extra="forbid", frozen=True)
 
 
-class SshModel(Model):
-    """SSH login of a host. Missing keys come from `defaults.ssh`."""
-
+class SshDefaults(Model):
     user: Login | None = None
     port: Port | None = None
     key: Profile | None = None
     sudo: Flag | None = None
     jump: Name | None = None
+
+
+class SshModel(SshDefaults):
+    """SSH login of a host. Missing keys come from `defaults.ssh`.
+
+    :ivar address: IP address or DNS name for SSH, if it differs from the host's address in its cluster.
+    """
+
+    address: Endpoint | None = None
 
 
 class BmcDefaults(Model):
@@ -110,7 +118,7 @@ class JumpModel(Model):
 class Defaults(Model):
     """Defaults for all hosts of the same file."""
 
-    ssh: SshModel = SshModel()
+    ssh: SshDefaults = SshDefaults()
     bmc: BmcDefaults = BmcDefaults()
     blank: Flag = False
 

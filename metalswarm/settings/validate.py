@@ -64,7 +64,11 @@ def claimed_twice(stacks: Mapping[str, Fleet]) -> tuple[str, ...]:
 
 
 def _traits(host: HostSpec) -> Iterator[tuple[str, Hashable]]:
-    yield "address", (host.access.address, host.access.jump)
+    access = host.access
+    # Separate private networks may use the same addresses.
+    if not access.ssh_address:
+        yield "address", (access.address, access.jump)
+    yield "SSH address", (access.login_address, access.port, access.jump)
     if host.bmc:
         yield "BMC", host.bmc.place
     if serial := serial_key(host.serial):

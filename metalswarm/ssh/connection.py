@@ -55,6 +55,7 @@ class Verdict(Enum):
     NOT_YET = "the host may still be starting"
     REFUSED = "the login was refused; retry, because a first boot may install keys late"
     JUMP = "the jump host failed; retry"
+    UNRESOLVED = "the DNS name has no address; retry"
     FATAL = "another attempt cannot help"
 
 
@@ -75,7 +76,7 @@ def judge(error: BaseException, banner: str) -> Verdict:
         return Verdict.REFUSED
     if isinstance(error, (asyncssh.KeyExchangeFailed, asyncssh.IllegalUserName, asyncssh.KeyImportError)):
         return Verdict.FATAL
-    return Verdict.NOT_YET
+    return Verdict.UNRESOLVED if isinstance(error, socket.gaierror) else Verdict.NOT_YET
 
 
 def describe(error: BaseException) -> str:

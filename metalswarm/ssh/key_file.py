@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from metalswarm.advice import on_host
 from metalswarm.errors import HostError, HostFault
+from metalswarm.ssh.server_end import peer_port
 from metalswarm.ssh.session import Ssh
 
 __all__ = ["KEY_FILES", "LOCK", "NoKeyFile", "find_key_file"]
@@ -57,7 +58,7 @@ def find_key_file(ssh: Ssh, client: str = "") -> str:
     :raises NoKeyFile: there is none, or sshd cannot read its configuration.
     """
     access = ssh.access
-    connection = f"laddr={access.address},lport={access.port}" + (f",addr={client},host={client}" if client else "")
+    connection = f"laddr={access.address},lport={peer_port(ssh)}" + (f",addr={client},host={client}" if client else "")
     done = ssh.script(_FIND, access.user, connection, check=False)
     if done.rc:
         raise NoKeyFile(

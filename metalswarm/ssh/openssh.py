@@ -74,9 +74,8 @@ def openssh(access: Access, credentials: Credentials, host_key: str) -> Iterator
 
 
 def _entry(alias: str, login: Access | Jump) -> str:
-    return (
-        f"Host {alias}\n  HostName {login.address}\n  HostKeyAlias {alias}\n  Port {login.port}\n  User {login.user}\n"
-    )
+    address = login.login_address if isinstance(login, Access) else login.address
+    return f"Host {alias}\n  HostName {address}\n  HostKeyAlias {alias}\n  Port {login.port}\n  User {login.user}\n"
 
 
 def _identities(login: SshLogin, stem: Path, agent: str) -> str:

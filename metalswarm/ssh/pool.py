@@ -91,6 +91,10 @@ class SshPool:
                     f"start the jump host {access.jump.address} if it is off, or correct `hosts.{access.host}.ssh.jump`"
                 )
                 return _not_set_up(access, seen, f"{way} in the inventory")
+            # An unreachable host may be fenced, but a DNS failure says nothing about the host.
+            if verdict is Verdict.UNRESOLVED and access.ssh_address:
+                way = f"correct the DNS record of {access.ssh_address}, or `hosts.{access.host}.ssh.address`"
+                return _not_set_up(access, seen, f"{way} in the inventory")
             return _unreachable(access, f"does not answer by SSH within {deadline}", seen, deadline)
 
         return wait_until("SSH answers", probe, deadline=deadline, fail=fail, interval=_RETRY_SECONDS, host=access.host)
@@ -169,7 +173,7 @@ class SshPool:
     def _endpoint(self, access: Access) -> Endpoint:
         return Endpoint(
             name=access.host,
-            address=access.address,
+            address=access.login_address,
             port=access.port,
             user=access.user,
             key=access.key,
@@ -231,12 +235,13 @@ def _not_set_up(access: Access, seen: str, next_step: str) -> HostError:
 
 
 def _unreachable(access: Access, what: str, seen: str, deadline: Deadline) -> HostError:
+    login = with_port(access.login_address, access.port)
     way = f" through {access.jump.address}" if access.jump else ""
     return HostError(
         what,
         fault=HostFault.UNREACHABLE,
         host=access.host,
-        tried=[f"ssh {access.user}@{with_port(access.address, access.port)}{way} for up to {deadline.seconds:.0f} s"],
+        tried=[f"ssh {access.user}@{login}{way} for up to {deadline.seconds:.0f} s"],
         seen=seen,
         next_step="run `pulumi up --refresh`, which switches the host on if it is off. If it is on, look at its "
         f"console and its network. {by_bmc(access.host, power='cycle')}",

@@ -7,11 +7,13 @@ from __future__ import annotations
 
 import shlex
 from dataclasses import replace
+from functools import cached_property
 
 from metalswarm.advice import on_host
 from metalswarm.errors import HostError, HostFault
 from metalswarm.ssh.key_file import KEY_FILES, LOCK, find_key_file
 from metalswarm.ssh.process import Completed
+from metalswarm.ssh.server_end import peer_port
 from metalswarm.ssh.session import Ssh
 
 __all__ = ["REMOVE_KEY", "TemporaryKey"]
@@ -126,6 +128,11 @@ class TemporaryKey:
     def __init__(self, source: Ssh, target: Ssh, name: str) -> None:
         self._source, self._target, self._name = source, target, name
 
+    @cached_property
+    def port(self) -> int:
+        """The SSH port at which the target reaches the source."""
+        return peer_port(self._source)
+
     def authorize(self, script: str, *, seconds: float, keep_open: bool = False) -> None:
         """Create the key, and let it run `script` as root on the source.
 
@@ -135,7 +142,7 @@ class TemporaryKey:
         """
         access, lifetime = self._source.access, str(int(seconds) + 1)
         file = find_key_file(self._source, self._target.access.address)
-        options = [*_OPTIONS, f"User={access.user}", f"Port={access.port}", f"ConnectTimeout={20 if keep_open else 10}"]
+        options = [*_OPTIONS, f"User={access.user}", f"Port={self.port}", f"ConnectTimeout={20 if keep_open else 10}"]
         if keep_open:
             options += ["ControlMaster=auto", f"ControlPath={self._folder}/control", f"ControlPersist={lifetime}"]
         client = shlex.join(["set", "--", access.address, *(f"-o{option}" for option in options)]) + _CLIENT
@@ -165,7 +172,7 @@ class TemporaryKey:
         source, target = self._source.access, self._target.access.host
         log = on_host(source.host, "journalctl -n 20 -t sshd -t sshd-session")
         if _UNREACHABLE in seen:
-            next_step = f"let {target} reach port {source.port} of {source.address}: check firewalls and routes"
+            next_step = f"let {target} reach port {self.port} of {source.address}: check firewalls and routes"
         elif "Permission denied (" in seen:
             next_step = f"let sshd on {source.host} accept {source.user!r} from {target}. {log} shows why it refuses"
         else:

@@ -111,7 +111,8 @@ def _contacted(host: HostSpec, facts: HostFacts | None) -> HostSpec:
     """
     if facts is None:
         return host
-    access = replace(facts.access, address=host.access.address, port=host.access.port)
+    last = host.access.routed_as(facts.access)
+    access = replace(facts.access, address=last.address, port=last.port, ssh_address=last.ssh_address)
     return replace(host, hold=facts.hold, access=access)
 
 

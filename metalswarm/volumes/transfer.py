@@ -155,7 +155,7 @@ class Transfer:
             raise self._failure(
                 f"rsync could not copy volume {name} from {access.host} (exit status {done.rc})",
                 done.stderr,
-                f"check that {self._target.access.host} has free space and reaches port {access.port} of "
+                f"check that {self._target.access.host} has free space and reaches port {self._key.port} of "
                 f"{access.address}",
             )
         return done.rc, done.stdout

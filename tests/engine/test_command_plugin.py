@@ -216,7 +216,8 @@ from pulumi_command import local, remote
 from metalswarm.components.connection import connection
 from metalswarm.settings.access import Access
 
-access = Access("n1", "127.0.0.1", int(os.environ["SSHD_PORT"]), host_key=os.environ["HOST_KEY"])
+port = int(os.environ["SSHD_PORT"])
+access = Access("n1", "127.0.0.9", port, ssh_address="127.0.0.1", host_key=os.environ["HOST_KEY"])
 stdin = pulumi.Output.secret("s3cr3t")
 again = {"triggers": [os.environ["AGAIN"]]}
 here = local.Command("here", create="wc -c", stdin=stdin, logging=local.Logging.NONE, **again)

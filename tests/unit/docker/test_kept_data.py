@@ -54,7 +54,7 @@ def ctx(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
     monkeypatch.setattr(engine, "AUTHORITIES", str(tmp_path / "ca.pem"))
     deadlines = SimpleNamespace(ssh=1, engine=1)
     ssh = SimpleNamespace(connect=lambda access, deadline: host)
-    return SimpleNamespace(ssh=ssh, run=Run(), fleet=SimpleNamespace(deadlines=deadlines))
+    return SimpleNamespace(ssh=ssh, run=Run(), fleet=SimpleNamespace(deadlines=deadlines, hosts={}))
 
 
 def test_a_kept_engine_is_updated_wherever_its_unit_puts_its_data(ctx: Any, tmp_path: Path) -> None:

@@ -127,6 +127,13 @@ def test_a_connection_that_is_lost_after_the_live_copy_is_open_again_before_the_
     transfer.copy_rest()
 
 
+def test_an_image_is_copied_from_the_inner_address_and_port_of_a_host_behind_nat(hosts):
+    source, target = hosts
+    source.ssh.access = replace(source.ssh.access, ssh_address="127.0.0.9", port=9)
+    copy_image(source, target)
+    assert (target.data / "loaded").read_text() == "1\n"
+
+
 def test_the_greeting_does_not_hide_why_a_copy_failed(hosts):
     source, target = hosts
     with pytest.raises(HostError, match="absent: No such file") as image:
