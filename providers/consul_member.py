@@ -12,6 +12,7 @@ from pulumi.dynamic import Resource
 
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.pki.renewal import CONSUL_RENEW_DAYS, is_due
+from metalswarm.providers.firewall import dismiss_host
 from metalswarm.providers.leaving import cluster_is_destroyed, last_is_given_up, leave_swarm
 from metalswarm.providers.resource import HostResource, spec_of
 from metalswarm.runtime.provider.process import process
@@ -39,6 +40,7 @@ class ConsulMemberProvider(HostResource):
         ctx, spec = process.ctx(str(props["owner"])), spec_of(MemberSpec, props)
         with rolling(ctx, spec.host, spec.access, Layer.CONSUL) as disrupt:
             report = ensure_member(ctx, replace(spec, known=bool(before.get("node_id"))), disrupt=disrupt)
+        dismiss_host(props)
         if report.unfinished:
             process.warn(f"{props['host']}: {report.unfinished}; the next `pulumi up` continues")
         return {
@@ -63,6 +65,10 @@ class ConsulMemberProvider(HostResource):
         due = is_due(olds.get("not_after"), datetime.now(UTC), days=CONSUL_RENEW_DAYS)
         wrong = {"membership": away, "not_after": due, "unfinished": bool(olds.get("unfinished"))}
         return tuple(name for name, is_wrong in wrong.items() if is_wrong)
+
+    def end(self, id_: str, seen: dict[str, Any]) -> None:
+        super().end(id_, seen)
+        dismiss_host(seen)
 
     def delete_remote(self, props: dict[str, Any]) -> None:
         from metalswarm.consul.leave import remove_member

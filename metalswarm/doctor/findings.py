@@ -66,6 +66,7 @@ CODES = frozenset(
         "overlay",
         "packages-locked",
         "ports-blocked",
+        "ports-public",
         "privilege-low",
         "redfish-silent",
         "suite-broken",

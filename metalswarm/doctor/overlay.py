@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import dataclass
 
 from metalswarm.advice import on_host, restart_docker
 from metalswarm.context import Context
-from metalswarm.host.firewall import Filter, find_peer, needed_ports, observe_filter, open_advice
+from metalswarm.host.firewall import Filter, find_peer, member_addresses, needed_ports, observe_filter, open_advice
 from metalswarm.host.plan import Shortfall
 from metalswarm.settings.spec import ClusterSpec
 from metalswarm.ssh.session import Ssh
@@ -95,7 +96,8 @@ def check_overlay(ctx: Context, ssh: Ssh) -> Shortfall | None:
             restart_docker(target.host),
         )
     arrived = peer.script(_SEND, _SANDBOX, target.address, *sizes).stdout.split()
-    return judge_overlay(cluster, source, target, small=sizes[0] in arrived, full=sizes[1] in arrived)
+    members = () if arrived else member_addresses(ctx, cluster.id)
+    return judge_overlay(cluster, source, target, members, small=sizes[0] in arrived, full=sizes[1] in arrived)
 
 
 def _observe(ctx: Context, ssh: Ssh, cluster: ClusterSpec) -> End | None:
@@ -107,9 +109,12 @@ def _observe(ctx: Context, ssh: Ssh, cluster: ClusterSpec) -> End | None:
     return End(host.name, words[0], int(words[1]), words[2], int(words[3]), seen, needed_ports(ctx.fleet, host))
 
 
-def judge_overlay(cluster: ClusterSpec, source: End, target: End, *, small: bool, full: bool) -> Shortfall | None:
+def judge_overlay(
+    cluster: ClusterSpec, source: End, target: End, members: Collection[str], *, small: bool, full: bool
+) -> Shortfall | None:
     """Name the cause of lost packets.
 
+    :param members: addresses for which the advice opens ports.
     :param small, full: packets of this size have arrived, and so has their answer.
     """
     if full:
@@ -117,10 +122,10 @@ def judge_overlay(cluster: ClusterSpec, source: End, target: End, *, small: bool
     between = f"from {source.host} to {target.host}"
     if not small:
         closed, other = (source, target) if source.filter.kind and not target.filter.kind else (target, source)
-        by = f"the firewall of {closed.host}" if closed.filter.kind else "the network"
+        by = f"the firewall of {closed.host}" if closed.filter.kind or closed.filter.managed else "the network"
         return Shortfall(
             f"overlay packets {between} get no answer; {by} may drop {cluster.swarm.data_path_port}/udp",
-            open_advice(closed.filter, closed.ports, host=closed.host, peer=other.host),
+            open_advice(closed.filter, closed.ports, members, host=closed.host, peer=other.host),
         )
     needed, setting = source.mtu + _VXLAN, f"clusters.{cluster.name}.swarm.mtu"
     lost = f"full-size overlay packets {between} are lost: they need MTU {needed}"

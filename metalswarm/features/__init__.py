@@ -3,6 +3,7 @@
 NAMES = (
     "ssh_keys",
     "timezone",
+    "firewall",
     "network",
     "upgrade",
     "bios",

@@ -33,11 +33,13 @@ class Plan:
     :ivar differences: between the host and the spec, for `status` and a refresh. With any, the feature is applied.
     :ivar tidies: the host is as wanted, but an earlier update has left something to tidy up.
     :ivar after_hooks: why the host reboots again if hooks run; empty if it does not.
+    :ivar trial: one host gets the edit first, although it needs no drain. A failure must leave that host as it was.
     """
 
     differences: tuple[str, ...] = ()
     tidies: bool = False
     after_hooks: str = ""
+    trial: bool = False
 
 
 class Feature(ABC, Generic[Spec, Seen]):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import nullcontext
 from dataclasses import dataclass, field
 from importlib import import_module
 from typing import Any
@@ -11,6 +12,7 @@ from metalswarm.context import Context
 from metalswarm.errors import BmcError, HostError, PlanRefused
 from metalswarm.features import NAMES
 from metalswarm.features.contract import OnHost, Plan
+from metalswarm.features.first_host import FirstHost
 from metalswarm.features.plan import Changes
 from metalswarm.settings.access import Access
 from metalswarm.wait import LOOK_SECONDS
@@ -55,8 +57,9 @@ def change_features(ctx: Context, access: Access, changes: Changes, warn: Callab
             step.tidy()
         if plan.differences and not step.change.feature.drains:
             step.prepare()
-            step.apply()
-            step.verify()
+            with ctx.shared(FirstHost).trial(step) if plan.trial else nullcontext():
+                step.apply()
+                step.verify()
             ctx.run.progress(f"{access.host}: changed {'; '.join(plan.differences)}")
         for line in step.warnings:
             warn(f"{access.host}: {line}")

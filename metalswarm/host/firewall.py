@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+import threading
+from collections.abc import Callable, Collection, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from enum import StrEnum
+from functools import partial
 
 from metalswarm.advice import on_host
 from metalswarm.context import Context
@@ -20,6 +23,7 @@ __all__ = [
     "blocked_by_peer",
     "check_ports",
     "find_peer",
+    "member_addresses",
     "needed_ports",
     "observe_filter",
     "open_advice",
@@ -57,12 +61,18 @@ class Filter:
     :ivar where: zone of firewalld, or table and chain of nft.
     :ivar address: address of the cluster's network interface.
     :ivar listening: as in "7946/udp".
+    :ivar managed: it has the table of the key `firewall`.
+    :ivar sockets: port and address of each listener.
+    :ivar addresses: of all its interfaces.
     """
 
     kind: str = ""
     where: str = ""
     address: str = ""
     listening: Collection[str] = ()
+    managed: bool = False
+    sockets: Collection[tuple[str, str]] = ()
+    addresses: Collection[str] = ()
 
 
 # Arguments: address of the host, interface of the swarm. An nft chain of iptables is in the table `ip filter`.
@@ -72,6 +82,8 @@ if [ -n "$2" ]; then address=$(ip -o addr show dev "$2" scope global | awk '{sub
 echo "address $address"
 ss -Hlntu | awk '{port = $5; sub(".*:", "", port); sub(":[^:]*$", "", $5); print "listens", port "/" $1, $5}'
 name=$(ip -o addr show | awk -v a="$address" '{sub("/.*", "", $4)} $4 == a {print $2; exit}')
+ip -o addr show scope global | awk '{sub("/.*", "", $4); print "has", $4}'
+if nft list chain inet metalswarm admit >/dev/null 2>&1; then echo managed; fi
 # The first chain for incoming packets whose line has the word $1.
 chain() {
   nft list chains 2>/dev/null | awk -v word="$1" '
@@ -87,7 +99,7 @@ elif iptables -S INPUT 2>/dev/null | grep -Eq -e '-P INPUT DROP|-j (DROP|REJECT)
 elif [ -n "$(chain hook)" ]; then echo "filter nft $(chain hook)"
 fi
 """
-_ANY = ("*", "0.0.0.0", "[::]")  # noqa: S104
+_ANY = ("*", "0.0.0.0", "::")  # noqa: S104
 
 
 def observe_filter(ssh: Ssh, interface: str = "") -> Filter:
@@ -96,16 +108,21 @@ def observe_filter(ssh: Ssh, interface: str = "") -> Filter:
     :param interface: of the swarm; empty for the one with the host's address.
     """
     kind = where = address = ""
-    listening = set()
+    managed, sockets, addresses = False, [], []
     for line in ssh.script(_OBSERVE, ssh.access.address, interface, check=False).stdout.splitlines():
         key, first, *rest = [*line.split(maxsplit=2), "", ""]
         if key == "filter":
             kind, where = first, rest[0]
         elif key == "address":
             address = first
-        elif rest[0].partition("%")[0] in (*_ANY, address, f"[{address}]"):
-            listening.add(first)
-    return Filter(kind, where, address, listening)
+        elif key == "managed":
+            managed = True
+        elif key == "has":
+            addresses.append(first)
+        else:
+            sockets.append((first, rest[0].partition("%")[0].strip("[]")))
+    listening = {port for port, bound in sockets if bound in (*_ANY, address)}
+    return Filter(kind, where, address, listening, managed, sockets, addresses)
 
 
 class Answer(StrEnum):
@@ -170,46 +187,103 @@ def _is_blocked(port: str, answer: Answer, seen: Filter) -> bool:
     return answer == Answer.REJECTED
 
 
-def open_command(seen: Filter, ports: Sequence[str]) -> str:
-    """Return the commands that open ports on the host. Empty if its own packet filter refuses nothing.
+def open_command(seen: Filter, ports: Sequence[str], members: Collection[str]) -> str:
+    """Return the commands that open ports on the host to some addresses. Empty if its packet filter refuses nothing.
 
     They also allow IP protocol 50 (ESP), which carries encrypted overlay networks.
     """
+    loops = []
+    for six in ("", "6"):
+        addresses = " ".join(sorted(each for each in members if (":" in each) == bool(six)))
+        if addresses and (rules := _open_rules(seen, ports, six)):
+            loops.append(f"for member in {addresses}; do {' && '.join(rules)} || exit; done")
+    return "; ".join(loops)
+
+
+def _open_rules(seen: Filter, ports: Sequence[str], six: str) -> list[str]:
+    """Return the commands for the address in `$member`.
+
+    :param six: "6" for IPv6, else empty.
+    """
     if seen.kind == "firewalld":
-        options = " ".join([f"--zone={seen.where}", *(f"--add-port={port}" for port in ports), "--add-protocol=esp"])
+        parts = [*("port port={} protocol={}".format(*port.split("/")) for port in ports), "protocol value=esp"]
+        rule = f'--add-rich-rule="rule family=ipv{six or 4} source address=$member $part accept"'
+        quoted, command = " ".join(f'"{part}"' for part in parts), f"firewall-cmd --zone={seen.where} {rule}"
         # Without a reload, which removes the rules of other programs.
-        return f"firewall-cmd --permanent {options} && firewall-cmd {options}"
-    if seen.kind == "ufw":
-        return " && ".join(f"ufw allow {rule}" for rule in (*ports, "proto esp from any to any"))
-    numbers = {
-        protocol: ",".join(port.partition("/")[0] for port in ports if port.endswith(protocol))
-        for protocol in ("tcp", "udp")
-    }
-    if seen.kind == "nft":
-        rule = "nft insert rule {where} {protocol} dport '{{ {numbers} }}' accept"
-        esp = f"nft insert rule {seen.where} meta l4proto esp accept"
-    elif seen.kind == "iptables":
-        rule = "iptables -I INPUT -p {protocol} -m multiport --dports {numbers} -j ACCEPT"
-        esp = "iptables -I INPUT -p esp -j ACCEPT"
-    else:
-        return ""
-    rules = [rule.format(where=seen.where, protocol=kind, numbers=found) for kind, found in numbers.items() if found]
-    return " && ".join([*rules, esp])
+        return [f"for part in {quoted}; do {command} --permanent && {command} || exit; done"]
+    if seen.kind not in _OPEN:
+        return []
+    rule, esp = _OPEN[seen.kind]
+    numbers = {kind: ",".join(one.partition("/")[0] for one in ports if one.endswith(kind)) for kind in ("tcp", "udp")}
+    rules = [rule.format(kind, found, where=seen.where, six=six) for kind, found in numbers.items() if found]
+    return [*rules, esp.format(where=seen.where, six=six)]
 
 
-def open_advice(seen: Filter, ports: Sequence[str], *, host: str, peer: str) -> str:
-    """Return the advice that opens ports of a host for its peer."""
-    command = open_command(seen, ports)
-    if not command:
-        return f"open {', '.join(ports)} and IP protocol 50 in the network between {peer} and {host}"
-    lasting = "" if seen.kind in ("firewalld", "ufw") else ", and add these rules to those that the host loads at boot"
-    return f"run {on_host(host, command)}{lasting}"
+# For a protocol with its ports, and for ESP.
+_OPEN = {
+    "ufw": ("ufw allow proto {} from $member to any port {}", "ufw allow proto esp from $member to any"),
+    "nft": (
+        'nft insert rule {where} ip{six} saddr $member {} dport "{{ {} }}" accept',
+        "nft insert rule {where} ip{six} saddr $member meta l4proto esp accept",
+    ),
+    "iptables": (
+        "ip{six}tables -I INPUT -p {} -s $member -m multiport --dports {} -j ACCEPT",
+        "ip{six}tables -I INPUT -p esp -s $member -j ACCEPT",
+    ),
+}
 
 
-def blocked_by_peer(peer: Ssh, ssh: Ssh, ports: Sequence[str], *, interface: str = "") -> Shortfall | None:
+def open_advice(seen: Filter, ports: Sequence[str], members: Collection[str], *, host: str, peer: str) -> str:
+    """Return the advice that opens ports of a host for the members of its cluster."""
+    if command := open_command(seen, ports, members):
+        at_boot = ", and add these rules to those that the host loads at boot"
+        return f"run {on_host(host, command)}{'' if seen.kind in ('firewalld', 'ufw') else at_boot}"
+    between = f"open {', '.join(ports)} and IP protocol 50 in the network between {peer} and {host}, for members only"
+    if seen.managed:
+        return (
+            f"run `pulumi up --refresh`, which repairs the firewall of {host}. If {peer} connects from an address that "
+            f"is not in the inventory, add it to `firewall.members` in the stack file. Otherwise, {between}"
+        )
+    return between
+
+
+class _SwarmAddresses(dict[str, str]):
+    """The address of each host on `swarm.interface`, which a run reads once. Empty for a host that did not answer."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.lock = threading.Lock()
+
+    def close(self) -> None:
+        self.clear()
+
+
+def member_addresses(ctx: Context, cluster: str) -> set[str]:
+    """Return the inventory addresses of a cluster's hosts, and those on `swarm.interface` of the hosts that answer."""
+    members, interface = list(ctx.fleet.members(cluster)), ctx.fleet.clusters[cluster].swarm.interface
+
+    def read(host: str) -> str:
+        try:
+            ssh = ctx.ssh.connect(ctx.access(host), deadline=ctx.run.deadline(_PEER_SECONDS), auth_grace=0)
+            return observe_filter(ssh, interface or "").address
+        except (HostError, SettingsError):
+            ctx.run.progress(f"{host}: does not answer, so firewall commands lack its address on {interface}")
+            return ""
+
+    known = ctx.shared(_SwarmAddresses)
+    with known.lock, ThreadPoolExecutor(32) as threads:
+        unread = [host.name for host in members if interface and host.name not in known and was_ready(ctx, host)]
+        known.update(zip(unread, threads.map(read, unread), strict=True))
+    return {address for host in members for address in (host.access.address, known.get(host.name)) if address}
+
+
+def blocked_by_peer(
+    peer: Ssh, ssh: Ssh, ports: Sequence[str], members: Callable[[], Collection[str]] = tuple, *, interface: str = ""
+) -> Shortfall | None:
     """Connect from another host of the cluster to the ports of a host. Return those that a firewall closes.
 
     :param ports: result of :func:`needed_ports`.
+    :param members: returns the addresses for which the advice opens them, besides that of the peer.
     :param interface: of the swarm, if the settings have one.
     """
     seen = observe_filter(ssh, interface)
@@ -221,9 +295,11 @@ def blocked_by_peer(peer: Ssh, ssh: Ssh, ports: Sequence[str], *, interface: str
     closed = blocked(answers, seen)
     if not closed:
         return None
+    # The peer may not be ready yet.
+    sources = {*members(), observe_filter(peer, interface).address} - {""}
     return Shortfall(
         f"a firewall blocks {', '.join(closed)} from {peer.access.host} to {ssh.access.host}",
-        open_advice(seen, ports, host=ssh.access.host, peer=peer.access.host),
+        open_advice(seen, ports, sources, host=ssh.access.host, peer=peer.access.host),
         tolerated=True,
     )
 
@@ -270,10 +346,13 @@ def check_ports(ctx: Context, ssh: Ssh, *, both_ways: bool = False) -> tuple[Sho
     if host is None or host.cluster is None or peer is None:
         return ()
     interface = ctx.fleet.clusters[host.cluster].swarm.interface or ""
+    members = partial(member_addresses, ctx, host.cluster)
     pairs = [(peer, ssh), (ssh, peer)] if both_ways else [(peer, ssh)]
     try:
         found = [
-            blocked_by_peer(source, to, needed_ports(ctx.fleet, ctx.fleet.hosts[to.access.host]), interface=interface)
+            blocked_by_peer(
+                source, to, needed_ports(ctx.fleet, ctx.fleet.hosts[to.access.host]), members, interface=interface
+            )
             for source, to in pairs
         ]
     except HostError as error:

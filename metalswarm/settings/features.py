@@ -1,11 +1,13 @@
 """Configuration keys that host features bring along.
 
 `config.py` of a feature has `Config`, the type of its value, and `LEVELS`, the places that take it: any of "stack",
-"cluster" and "pool". The key is the feature's name. The most specific value counts.
+"cluster" and "pool". The key is the feature's name. The most specific value counts. An optional function
+`derive(fleet, hosts)` returns more entries for the value of each host, which follow from other keys.
 """
 
 from __future__ import annotations
 
+from dataclasses import replace
 from importlib import import_module
 from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any
@@ -14,6 +16,7 @@ from pydantic import Field, create_model
 
 from metalswarm.features import NAMES
 from metalswarm.settings.inventory_model import Model
+from metalswarm.settings.spec import Fleet
 
 _PATHS = {name: f"metalswarm.features.{name}.config" for name in NAMES}
 CONFIGS = {name: import_module(path) for name, path in _PATHS.items() if find_spec(path)}
@@ -34,6 +37,17 @@ if TYPE_CHECKING:
     PoolFeatures = Model
 else:
     StackFeatures, ClusterFeatures, PoolFeatures = map(_model, ("stack", "cluster", "pool"))
+
+
+def with_derived(fleet: Fleet) -> Fleet:
+    """Complete the values of the features that have `derive`."""
+    hosts = dict(fleet.hosts)
+    for name, config in CONFIGS.items():
+        if hasattr(config, "derive") and (users := [host.name for host in hosts.values() if name in host.features]):
+            for host, more in config.derive(fleet, users).items():
+                values = hosts[host].features
+                hosts[host] = replace(hosts[host], features={**values, name: values[name] | more})
+    return replace(fleet, hosts=hosts)
 
 
 def feature_values(model: Model | None) -> dict[str, Any]:

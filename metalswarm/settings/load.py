@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 from metalswarm.errors import SettingsError
 from metalswarm.settings.boot import resolve_boot, resolve_install, resolve_systems, with_boot_files
 from metalswarm.settings.checks import check, purpose_of
-from metalswarm.settings.features import feature_values
+from metalswarm.settings.features import feature_values, with_derived
 from metalswarm.settings.hooks import resolve_hooks
 from metalswarm.settings.inventory import Inventory, read_inventory
 from metalswarm.settings.link_warnings import network_warnings
@@ -74,7 +74,7 @@ def resolve(intent: Intent, inventory: Inventory, owner: str) -> Fleet:
         for name, pool in intent.pools.items()
         for host in _hosts(name, _checked(pool), clusters, intent, inventory, limits)
     }
-    return Fleet(
+    fleet = Fleet(
         owner=owner,
         hosts=hosts,
         clusters={cluster.id: cluster for cluster in clusters.values()},
@@ -94,6 +94,7 @@ def resolve(intent: Intent, inventory: Inventory, owner: str) -> Fleet:
         folder=intent.folder,
         seed_number=intent.seed_number,
     )
+    return with_derived(fleet)
 
 
 def _cluster(name: str, model: ClusterModel, members: set[str], seed_number: int) -> ClusterSpec:

@@ -1,13 +1,16 @@
-"""A host in a directory. Scripts run in a real shell; systemd, apt, netplan and the BMC are imitated.
+"""A host in a directory. Scripts run in a real shell; systemd, apt, netplan, nft and the BMC are imitated.
 
-The lab runs the same features on real systems: `test_features.py`, `test_links.py` and `test_patches.py`.
+The lab runs the same features on real systems: `test_features.py`, `test_firewall.py`, `test_links.py` and
+`test_patches.py`.
 """
 
 from __future__ import annotations
 
+import hashlib
 import json
 import re
 import subprocess
+from collections import defaultdict
 from contextlib import nullcontext
 from types import SimpleNamespace
 
@@ -26,6 +29,7 @@ from metalswarm.ssh.session import Completed
 SWAPPINESS, ZONE, TIMER = "/proc/sys/vm/swappiness", "/etc/timezone", "/etc/timer-runs"
 KEYS = "/etc/ssh/keys"
 LOGIN = asyncssh.generate_private_key("ssh-ed25519").export_public_key().decode().strip()
+RULES, MEMBERS = "/etc/firewall-rules", "/etc/firewall-members"
 _BOOT = "/proc/sys/kernel/random/boot_id"
 _PROGRAMS = f"""
 timedatectl() {{ if [ "$1" = show ]; then cat {ZONE}; else echo "$2" >{ZONE}; fi; }}
@@ -59,6 +63,9 @@ class Machine:
     def connect(self, access, **_):
         self.access = access
         return self
+
+    def forget(self, host):
+        pass
 
     def read(self, path):
         file = self.root / path[1:]
@@ -114,6 +121,17 @@ class Machine:
         ctx.run.record(Action(Verb.CHANGE_NETWORK, access.host))
         self.write(FILE, json.dumps({"network": change.new}))
 
+    def _firewall(self, ssh, verb, *_, stdin="", **__):
+        if verb in ("try", "members"):
+            self.write(RULES if verb == "try" else MEMBERS, stdin)
+        elif verb == "remove":
+            self.remove(RULES, MEMBERS)
+        seen = defaultdict(list, program=["nft"], ssh=["127.0.0.1 40000 127.0.0.1 22"], kept=["yes"])
+        if rules := self.read(RULES):
+            members = self.read(MEMBERS).decode().split()
+            seen.update(installed=["yes"], rules=[hashlib.sha256(rules).hexdigest()], member=members)
+        return seen
+
     def _drain(self, node, why):
         self._does("drain")
 
@@ -129,6 +147,8 @@ class Machine:
         for path, function in {
             "features.bios.host.read_bios": lambda ctx, bmc, wanted: {name: self.bios[name] for name in wanted},
             "features.bios.host.stage_bios": self._stage,
+            "features.firewall.host.control": self._firewall,
+            "features.firewall.members.control": self._firewall,
             "features.images.host.ensure_active": lambda *_, **__: self.write(TIMER, "yes"),
             "features.images.host.observe_unit": lambda *_: SimpleNamespace(up=self.read(TIMER), enabled=True),
             "features.images.host.remove_unit": lambda ssh, *units, **_: self.remove(
@@ -152,6 +172,10 @@ class Machine:
             "docker.config.observe_engine": EngineStatus(True, True),
             "docker.engine.ensure_engine": engine,
             "docker.engine.remove_engine": None,
+            "features.firewall.host.check_ports": (),
+            "features.firewall.host.ensure_units": None,
+            "features.firewall.host.remove_unit": None,
+            "features.firewall.members.observe_filter": SimpleNamespace(address="10.0.0.2"),
             "features.network.host.observe_facts": SimpleNamespace(nics=()),
             "features.network.trial.refuse_removal": None,
             "features.upgrade.host.left_over": ["docker.io was kept back"],
@@ -163,5 +187,6 @@ class Machine:
             "rollout.rolling.prepare_drain": None,
             "rollout.rolling.renew_expired": None,
             "rollout.rolling.showing_console": nullcontext(),
+            "runtime.command.saved_state.read_state": {},
         }.items():
             monkeypatch.setattr(f"metalswarm.{path}", lambda *_, result=result, **__: result)

@@ -11,7 +11,7 @@ import pytest
 from metalswarm.features.network.plan import FILE
 from metalswarm.features.plan import FEATURES
 from metalswarm.runtime.server.unfinished import Unfinished
-from tests.unit.features.machine import SWAPPINESS, TIMER, ZONE
+from tests.unit.features.machine import RULES, SWAPPINESS, TIMER, ZONE
 
 
 def pool(**keys):
@@ -43,6 +43,12 @@ CASES = {
         ("Europe/Oslo", "Asia/Tokyo"),
         file(ZONE),
         lambda machine: machine.write(ZONE, "UTC"),
+    ),
+    "firewall": Case(
+        lambda value: {"firewall": {"admins": [value]}},
+        ("10.77.9.0/24", "fd00:9::/64"),
+        file(RULES),
+        lambda machine: machine.write(RULES, "other rules"),
     ),
     "network": Case(
         lambda value: pool(network={"mtu": value}),

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import shlex
+import subprocess
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 import pytest
 
-from metalswarm.host.firewall import Filter, blocked_by_peer, needed_ports, open_command
+from metalswarm.host.firewall import Filter, blocked_by_peer, needed_ports, open_advice, open_command
 from tests.unit.host.namespaces import Host, two_hosts
 from tests.unit.small_fleet import document, small_fleet
 
@@ -24,7 +25,7 @@ def hosts(monkeypatch: pytest.MonkeyPatch) -> Iterator[tuple[Host, Host]]:
 
 def blocks(hosts: tuple[Host, Host]) -> str:
     """Return what the first host finds out about the second one."""
-    found = blocked_by_peer(*hosts, PORTS)  # type: ignore[arg-type]
+    found = blocked_by_peer(*hosts, PORTS, lambda: ["10.75.0.3"])  # type: ignore[arg-type]
     return f"{found}\n{found.next_step}" if found else ""
 
 
@@ -50,7 +51,10 @@ def test_a_firewall_is_named_before_the_cluster_runs_and_the_command_opens_it(
     assert "--dports 7946,4789 -j ACCEPT" in command
     hosts[1].run("sh", "-c", command)
     assert blocks(hosts) == ""
-    assert "-A INPUT -p esp -j ACCEPT" in hosts[1].run("iptables", "-S", "INPUT")
+    assert "-A INPUT -s 10.75.0.3/32 -p esp -j ACCEPT" in hosts[1].run("iptables", "-S", "INPUT")
+    for address, is_member in (("10.75.0.3", True), ("10.75.0.9", False)):
+        hosts[0].run("sh", "-c", f"ip address flush dev eth0 && ip address add {address}/24 dev eth0")
+        assert ("blocks 2377/tcp, 7946/tcp, 7946/udp, 4789/udp" in blocks(hosts)) is not is_member
 
 
 @pytest.mark.root
@@ -76,20 +80,34 @@ def test_a_closed_port_of_a_running_cluster_is_named(hosts: tuple[Host, Host], h
         assert "blocks 7946/tcp from" in blocks(hosts)
 
 
-@pytest.mark.parametrize(
-    ("seen", "command"),
-    [(Filter("firewalld", "public"),
-      "firewall-cmd --permanent --zone=public --add-port=2377/tcp --add-port=4789/udp --add-protocol=esp && "
-      "firewall-cmd --zone=public --add-port=2377/tcp --add-port=4789/udp --add-protocol=esp"),
-     (Filter("ufw"), "ufw allow 2377/tcp && ufw allow 4789/udp && ufw allow proto esp from any to any"),
-     (Filter("nft", "inet filter input"),
-      "nft insert rule inet filter input tcp dport '{ 2377 }' accept && "
-      "nft insert rule inet filter input udp dport '{ 4789 }' accept && "
-      "nft insert rule inet filter input meta l4proto esp accept"),
-     (Filter(), "")],
-)  # fmt: skip
-def test_each_firewall_has_its_command(seen: Filter, command: str) -> None:
-    assert open_command(seen, ("2377/tcp", "4789/udp")) == command
+@pytest.mark.parametrize(("member", "version", "ip"), [("10.0.0.1", 4, "ip"), ("fd00::1", 6, "ip6")])
+def test_each_firewall_has_its_command(tmp_path: Path, member: str, version: int, ip: str) -> None:
+    for program in ("firewall-cmd", "ufw", "nft"):
+        (tmp_path / program).symlink_to("/bin/echo")
+
+    def calls(seen: Filter) -> list[str]:
+        command = open_command(seen, ("2377/tcp", "4789/udp"), [member])
+        return subprocess.check_output(["/bin/sh", "-c", command], env={"PATH": str(tmp_path)}, text=True).splitlines()
+
+    assert calls(Filter("firewalld", "public")) == [
+        f"--zone=public --add-rich-rule=rule family=ipv{version} source address={member} {part} accept{lasting}"
+        for part in ("port port=2377 protocol=tcp", "port port=4789 protocol=udp", "protocol value=esp")
+        for lasting in (" --permanent", "")
+    ]
+    assert calls(Filter("ufw")) == [
+        f"allow proto {protocol} from {member} to any{port}"
+        for protocol, port in (("tcp", " port 2377"), ("udp", " port 4789"), ("esp", ""))
+    ]
+    assert calls(Filter("nft", "inet filter input")) == [
+        f"insert rule inet filter input {ip} saddr {member} {part} accept"
+        for part in ("tcp dport { 2377 }", "udp dport { 4789 }", "meta l4proto esp")
+    ]
+    assert calls(Filter()) == []
+
+
+def test_the_firewall_of_the_configuration_is_repaired_by_an_update() -> None:
+    advice = open_advice(Filter(managed=True), PORTS, ["10.0.0.1"], host="n2", peer="n1")
+    assert advice.startswith("run `pulumi up --refresh`")
 
 
 def test_ports_follow_the_role_of_a_host(tmp_path: Path) -> None:

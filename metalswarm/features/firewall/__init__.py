@@ -1,0 +1,1 @@
+"""The feature `firewall`: one nftables table that follows from the configuration."""

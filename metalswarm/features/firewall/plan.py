@@ -1,0 +1,87 @@
+"""Decisions about the firewall of a host."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from typing import Any
+
+from metalswarm.actions import Line
+from metalswarm.advice import on_host
+from metalswarm.features.contract import Feature, Plan
+from metalswarm.features.firewall.rules import render_rules
+from metalswarm.features.firewall.spec import BOOT_PORTS, NAME, FirewallSpec, covers, digest
+from metalswarm.settings.codec import decode
+
+Seen = Mapping[str, list[str]]
+"""The lines that `firewall.sh` prints, by their first word. Any other word has an empty list."""
+
+_DOCKER_BRIDGE = re.compile(r"docker0|docker_gwbridge|br-[0-9a-f]{12}")
+_DHCP = ("68/udp", "546/udp")
+
+
+class Firewall(Feature[FirewallSpec, Seen]):
+    name = NAME
+    removable = True
+
+    def stored(self, props: Mapping[str, Any]) -> FirewallSpec | None:
+        value = props.get(self.key, {}).get(NAME)
+        return decode(FirewallSpec, value) if value else None
+
+    def describe(self, old: FirewallSpec | None, new: FirewallSpec | None, *, first: bool) -> Line | None:
+        if new is None:
+            return Line("the firewall is removed")
+        if old and replace(old, peers=new.peers) == new:
+            return Line("the firewall's list of members is updated")
+        ports = {", ".join(str(port) for port in new.apis if f"{port}/tcp" not in new.ports): new.admins, **new.ports}
+        parts = [f"{port} from {', '.join(sources)}" for port, sources in ports.items() if port]
+        parts += [f"the boot service on {name}" for name in new.boot]
+        parts += ["other published ports from all", f"all ports from {', '.join(('members', *new.members))}"]
+        how = "" if old else "nftables is installed, its service is masked, and "
+        return Line(f"{how}the firewall admits only ({'; '.join(parts)}), tried on one host first")
+
+    def plan(self, spec: FirewallSpec | None, seen: Seen) -> Plan:
+        if spec is None:
+            return Plan(("firewall: installed; wanted: none",) if seen.get("installed") else ())
+        if not seen["rules"]:
+            return Plan(("firewall: it is not installed",), trial=True)
+        same = seen["rules"] == [hashlib.sha256(render_rules(spec).encode()).hexdigest()]
+        rules = [*seen["fault"], *([] if same else ["its rules differ from the configuration"])]
+        members = [] if digest(seen["member"]) == spec.peers else ["its members differ from the cluster's hosts"]
+        return Plan(tuple(f"firewall: {line}" for line in (*rules, *members)), trial=bool(rules))
+
+
+def objections(host: str, spec: FirewallSpec, survey: Seen) -> Iterator[tuple[str, str]]:
+    """Yield the reasons against new rules on a host, each with its cure."""
+    for rival in survey["rival"]:
+        command = "ufw disable" if rival == "ufw" else f"systemctl disable --now {rival}"
+        yield (
+            f"{rival} also manages its packet filter",
+            f"run {on_host(host, command)}, then `pulumi up --refresh`, which restores Docker's rules if they are lost",
+        )
+    for name in survey["link"]:
+        if name.startswith("br-") and not _DOCKER_BRIDGE.fullmatch(name) and name not in survey["bridge"]:
+            yield f"its interface {name} would be trusted like a Docker bridge", "give it a name without `br-`"
+    for name in survey["bridge"]:
+        if not (name.startswith("br-") or _DOCKER_BRIDGE.fullmatch(name)):
+            yield f"the containers on the bridge {name} would be cut off", "give it a name that begins with `br-`"
+    if not survey["ssh"]:
+        yield "the address of this SSH client is unknown", "let the login shell keep the variable SSH_CONNECTION"
+    for client, _, _, number in map(str.split, survey["ssh"]):
+        if not spec.admits(client, port := f"{number}/tcp"):
+            usual = int(number) in spec.apis and not any(covers(entry, port) for entry in spec.ports)
+            yield (
+                f"it would lock out this SSH connection, which comes from {client} to port {number}",
+                f"add {client} to `firewall.{'admins' if usual else f'ports.{number}'}` in the stack file",
+            )
+
+
+def closed_listeners(spec: FirewallSpec, survey: Seen) -> list[str]:
+    """Return the ports of other programs that only members will reach."""
+    known = (*spec.sources, *spec.cluster_ports, *_DHCP, *(BOOT_PORTS if spec.boot else ()))
+    return sorted({port for port in survey["listens"] if not any(covers(entry, port) for entry in known)})
+
+
+FEATURE = Firewall()

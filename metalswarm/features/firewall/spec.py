@@ -1,0 +1,99 @@
+"""The firewall of a host, as it follows from the configuration. No I/O."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from ipaddress import ip_address, ip_network
+from typing import Any
+
+from metalswarm.settings.layout import NetworkSpec
+from metalswarm.settings.spec import Fleet
+
+NAME = "firewall"
+GROUPS = ("all", "admins", "members")
+CLUSTER_PORTS = ("2377/tcp", "7946/tcp", "7946/udp", "8300/tcp", "8301/tcp", "8301/udp")
+BOOT_PORTS = ("67/udp", "69/udp", "4011/udp", "8067/tcp")
+_SSH, _ENGINE, _CONSUL, _PORTAINER, _STACKENGINE = 22, 2376, 8501, 9443, (8000, 8001, 8443)
+
+
+@dataclass(frozen=True)
+class FirewallSpec:
+    """The first three fields are those of the configuration.
+
+    :ivar apis: TCP ports for `admins`, unless `ports` names them.
+    :ivar peers: digest of the addresses of the cluster's hosts. A list would grow the state quadratically.
+    :ivar overlay: port of the overlay networks; 0 without a cluster.
+    :ivar interface: `swarm.interface`.
+    :ivar boot: interfaces on which the host runs a boot service.
+    """
+
+    admins: tuple[str, ...]
+    members: tuple[str, ...] = ()
+    ports: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    apis: tuple[int, ...] = ()
+    peers: str = ""
+    overlay: int = 0
+    interface: str = ""
+    boot: tuple[str, ...] = ()
+
+    @property
+    def cluster_ports(self) -> tuple[str, ...]:
+        return (*CLUSTER_PORTS, f"{self.overlay}/udp") if self.overlay else ()
+
+    @property
+    def sources(self) -> dict[str, list[str]]:
+        """The networks that reach each listed port, besides the members."""
+        groups = {"all": ("0.0.0.0/0", "::/0"), "admins": self.admins, "members": ()}
+        ports = {**{f"{port}/tcp": ("admins",) for port in self.apis}, **self.ports}
+        return {port: [each for one in ports[port] for each in groups.get(one, (one,))] for port in sorted(ports)}
+
+    def admits(self, address: str, port: str) -> bool:
+        """Return True if an address reaches a port of the host itself, without being a host of the cluster."""
+        entries = [within(address, sources) for entry, sources in self.sources.items() if covers(entry, port)]
+        return within(address, (*self.members, "127.0.0.0/8", "::1")) or (bool(entries) and all(entries))
+
+
+def covers(entry: str, port: str) -> bool:
+    """Return True if an entry like `9100-9110/tcp` contains a port like `9100/tcp`."""
+    (numbers, protocol), (number, kind) = entry.split("/"), port.split("/")
+    ends = numbers.split("-")
+    return protocol == kind and int(ends[0]) <= int(number) <= int(ends[-1])
+
+
+def within(address: str, networks: Iterable[str]) -> bool:
+    return any(ip_address(address) in ip_network(network) for network in networks)
+
+
+def addresses_of(address: str, network: NetworkSpec | None) -> frozenset[str]:
+    """Return a host's inventory address, and those of its VLANs and links."""
+    return frozenset((address, *(each.address.partition("/")[0] for each in (network.further if network else ()))))
+
+
+def cluster_addresses(fleet: Fleet, cluster: str) -> frozenset[str]:
+    return frozenset(
+        each for host in fleet.members(cluster) for each in addresses_of(host.access.address, host.network)
+    )
+
+
+def digest(addresses: Iterable[str]) -> str:
+    text = " ".join(sorted(addresses))
+    return text and hashlib.sha256(text.encode()).hexdigest()[:16]
+
+
+def derive(fleet: Fleet, hosts: Iterable[str]) -> dict[str, dict[str, Any]]:
+    """Return the fields of each host's spec that follow from other keys."""
+    peers = {name: digest(cluster_addresses(fleet, name)) for name in fleet.clusters}
+    found: dict[str, dict[str, Any]] = {}
+    for name in hosts:
+        host = fleet.hosts[name]
+        apis = {_SSH, host.access.port, *([_ENGINE] if host.purpose.has_docker else [])}
+        found[name] = {"boot": [boot.interface for boot in fleet.boot if boot.place == name]}
+        if cluster := fleet.clusters.get(host.cluster or ""):
+            swarm, manager = cluster.swarm, cluster.manager
+            apis |= {_CONSUL, swarm.port, *(_STACKENGINE if manager.driver.on_hosts else ())}
+            apis |= {_PORTAINER} if manager.portainer else set()
+            found[name].update(peers=peers[cluster.id], overlay=swarm.data_path_port, interface=swarm.interface or "")
+        found[name]["apis"] = sorted(apis)
+    return found
