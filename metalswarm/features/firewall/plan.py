@@ -46,7 +46,7 @@ class Firewall(Feature[FirewallSpec, Seen]):
         if spec is None:
             return Plan(("firewall: installed; wanted: none",) if seen.get("installed") else ())
         if not seen["rules"]:
-            return Plan(("firewall: it is not installed",), trial=True)
+            return Plan(("firewall: none; wanted: installed",), trial=True)
         same = seen["rules"] == [hashlib.sha256(render_rules(spec).encode()).hexdigest()]
         rules = [*seen["fault"], *([] if same else ["its rules differ from the configuration"])]
         members = [] if digest(seen["member"]) == spec.peers else ["its members differ from the cluster's hosts"]
