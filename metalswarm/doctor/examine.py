@@ -20,6 +20,7 @@ from metalswarm.context import Context
 from metalswarm.docker.packet_filter import find_lost_rules, find_no_forwarding
 from metalswarm.docker.spec import TLS_PORT
 from metalswarm.doctor.certificates import observe_expiries
+from metalswarm.doctor.exposure import find_exposed
 from metalswarm.doctor.findings import judge
 from metalswarm.doctor.hardware import version_findings
 from metalswarm.doctor.overlay import check_overlay
@@ -248,6 +249,7 @@ def observe_host(ctx: Context, facts: HostFacts, *, timeout: float = LOOK_SECOND
         found = {"ip-forwarding": find_no_forwarding(ssh), "overlay": None if blocked else check_overlay(ctx, ssh)}
         found["cluster-address"] = address
         expiries = observe_expiries(ssh, wanted)
+        exposed = find_exposed(ctx.fleet, ssh)
     except (HostError, SettingsError) as error:
         return SshStatus(trouble=Trouble.of(error))
     spec, mismatch = _spec(ctx, facts), None
@@ -270,6 +272,7 @@ def observe_host(ctx: Context, facts: HostFacts, *, timeout: float = LOOK_SECOND
         blocked=_trouble(blocked),
         data_path={code: Trouble(each.seen, each.next_step) for code, each in found.items() if each},
         expiries=expiries,
+        exposed=exposed,
     )
 
 
