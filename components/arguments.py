@@ -15,6 +15,7 @@ __all__ = [
     "DiskArgs",
     "DockerHostArgs",
     "DockerStackArgs",
+    "FirewallArgs",
     "HookArgs",
     "HostArgs",
     "HostNetworkArgs",
@@ -57,6 +58,7 @@ class BmcArgs(TypedDict, total=False):
 class ClusterArgs(TypedDict, total=False):
     backup: Input[BackupArgs]
     consul: Input[ConsulArgs]
+    firewall: Input[FirewallArgs | None]
     id: Input[str | None]
     identity: Input[IdentityArgs]
     manager: Input[ManagerArgs]
@@ -93,6 +95,7 @@ class DockerHostArgs(TypedDict, total=False):
     disk: Input[DiskArgs | None]
     engine: Input[Literal["managed", "keep"]]
     evict: Input[bool]
+    firewall: Input[FirewallArgs | None]
     generation: Input[int]
     hold: Input[str | None]
     hooks: Input[Mapping[str, HookArgs | Literal["none"]]]
@@ -129,6 +132,12 @@ class DockerStackArgs(TypedDict, total=False):
     environment: Input[Mapping[str, str | int]]
     files: Required[Input[str | Sequence[str]]]
     secrets: Input[Mapping[str, str]]
+
+
+class FirewallArgs(TypedDict, total=False):
+    admins: Required[Input[Sequence[str]]]
+    members: Input[Sequence[str]]
+    ports: Input[Mapping[str, Literal["all", "admins", "members"] | Sequence[str]]]
 
 
 class HookArgs(TypedDict, total=False):
@@ -216,6 +225,7 @@ class PoolArgs(TypedDict, total=False):
     boot_mode: Input[Literal["uefi", "legacy"] | None]
     disk: Input[DiskArgs | None]
     engine: Input[Literal["managed", "keep"]]
+    firewall: Input[FirewallArgs | None]
     generation: Input[int]
     hooks: Input[Mapping[str, HookArgs | Literal["none"]]]
     hosts: Required[Input[Sequence[str]]]
@@ -253,6 +263,7 @@ class ReadyArgs(TypedDict, total=False):
 
 
 class SshArgs(TypedDict, total=False):
+    address: Input[str | None]
     jump: Input[str | None]
     key: Input[str | None]
     port: Input[int | None]
@@ -286,6 +297,7 @@ class SwarmClusterArgs(TypedDict, total=False):
     address_pool: Input[str]
     backup: Input[BackupArgs]
     data_path_port: Input[int]
+    firewall: Input[FirewallArgs | None]
     id: Input[str | None]
     identity: Input[IdentityArgs]
     interface: Input[str | None]

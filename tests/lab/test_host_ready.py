@@ -122,7 +122,7 @@ def test_a_host_gets_its_settings_again_after_a_manual_change(
     assert seen == Findings({"timezone": "timezone: UTC; wanted: Europe/Berlin"})
     lines.clear()
     change_features(ctx, access, berlin, pytest.fail)
-    assert [line for line in lines if "changed" in line] == ["n1: changed timezone: UTC; wanted: Europe/Berlin"]
+    assert [line for line in lines if "corrected" in line] == ["n1: corrected timezone: UTC; wanted: Europe/Berlin"]
     with pytest.raises(HostError, match="its timezone cannot be changed to Europe/Berlyn") as error:
         change_features(ctx, access, berlyn, pytest.fail)
     assert "correct `settings.timezone`" in str(error.value)

@@ -57,7 +57,13 @@ def stack(small_stack):
     public = shell(stack, "ssh-keygen -q -t ed25519 -N '' -f team; cat team.pub")
     for host in HOSTS:
         stack.ssh(host, f"echo '{public}' >>.ssh/authorized_keys")
-    shell(stack, "pulumi stack select dev; pulumi config set --secret metalswarm:ssh-default <team")
+        # sshd would drop all connections from here after a few refused logins.
+        stack.ssh(
+            host, "echo PerSourcePenalties no >/etc/ssh/sshd_config.d/tests.conf; systemctl try-reload-or-restart ssh"
+        )
+    # Stacks of tests begin with a key that needs no passphrase.
+    shell(stack, "pulumi stack select dev; pulumi stack change-secrets-provider passphrase")
+    shell(stack, "pulumi config set --secret metalswarm:ssh-default <team")
     return stack
 
 

@@ -13,7 +13,9 @@ class Host(OnHost[Values, Values]):
         if not self.spec:
             return {}
         # `echo` makes one line of each value. Without `set -f`, a `*` in it would become names of files.
-        done = self.ssh.script("\n".join(["set -f", *(f"echo $({SETTINGS[name].read})" for name in self.spec)]))
+        done = self.ssh.script(
+            "\n".join(["set -f", *(f"value=$({SETTINGS[name].read}); echo $value" for name in self.spec)])
+        )
         return dict(zip(self.spec, done.stdout.splitlines(), strict=True))
 
     def apply(self) -> str:

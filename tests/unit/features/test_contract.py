@@ -11,7 +11,8 @@ import pytest
 from metalswarm.features.network.plan import FILE
 from metalswarm.features.plan import FEATURES
 from metalswarm.runtime.server.unfinished import Unfinished
-from tests.unit.features.machine import RULES, SWAPPINESS, TIMER, ZONE
+from tests.unit.features.machine import KEYS, LOGIN, RULES, SWAPPINESS, TIMER, ZONE
+from tests.unit.features.test_ssh_keys import listing
 
 
 def pool(**keys):
@@ -38,6 +39,7 @@ def file(path):
 
 UPGRADED, REBOOTED = "/var/lib/metalswarm/upgraded", "/var/lib/metalswarm/reboot.json"
 CASES = {
+    "ssh_keys": Case(listing, ("alice", "bobby"), file(KEYS), lambda machine: machine.write(KEYS, LOGIN)),
     "timezone": Case(
         lambda value: {"settings": {"timezone": value}},
         ("Europe/Oslo", "Asia/Tokyo"),

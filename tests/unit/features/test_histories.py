@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shutil
+import subprocess
 from unittest.mock import Mock
 
 import pytest
@@ -15,6 +16,7 @@ from metalswarm.rollout.drain import undrain
 from metalswarm.rollout.note import DrainNote, read_drain, write_drain
 from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.server.unfinished import Unfinished
+from tests.unit.features.machine import ZONE
 from tests.unit.features.test_contract import pool
 from tests.unit.small_fleet import OWNER
 
@@ -101,3 +103,10 @@ def test_a_reboot_after_a_lost_state_is_announced(stack, machine):
     stack.state = {}
     stack.up(pool(reboot="april"))
     assert "reboot" in machine.events
+
+
+def test_a_time_zone_that_cannot_be_read_is_not_an_empty_one(stack, machine):
+    stack.up({"settings": {"timezone": "Europe/Oslo"}})
+    machine.remove(ZONE)
+    with pytest.raises(subprocess.CalledProcessError):  # stands for the error of a real connection
+        stack.status()
