@@ -261,12 +261,19 @@ class _Summary:
                 *([Line("the host is reinstalled")] if change in again and len(again) > 1 else []),
             ):
                 reasons.setdefault((reason, change.host in members), []).append(change.host)
+        features = {line for change in self._changes if change.resource == "HostReady" for line in change.disrupts}
+        sharing: set[str] = set()
         # Hooks run before the reboot.
         for reason, drained in sorted(reasons, key=lambda key: Action(Verb.REBOOT) in key[0].will):
             hosts = reasons[reason, drained]
             self._name(hosts)
             waves = plan_waves(slot for host in {*hosts} if (slot := slot_of(self._new, host)))
             text = f"{reason}; {_order(waves, drained=drained)}"
+            if drained and reason in features:
+                text = (
+                    f"{reason}, in the same drain: {names_in_short(sorted({*hosts}))}" if sharing >= {*hosts} else text
+                )
+                sharing.update(hosts)
             # A swarm without a leader cannot drain a host.
             yield Line(reason, reason.will, [*reason.may, *([Action(Verb.DRAIN)] if drained else [])]).about(
                 hosts, text

@@ -9,10 +9,12 @@ from metalswarm.features.network.plan import FEATURE as NETWORK
 from metalswarm.features.network.plan import FILE
 from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.server.unfinished import Unfinished
+from tests.lab.scenario import patched
 from tests.unit.features.test_contract import CASES, pool
+from tests.unit.previewing import preview_of
 from tests.unit.settings.test_layout import NETWORK as BONDED
 from tests.unit.settings.test_layout import fleet
-from tests.unit.small_fleet import OWNER
+from tests.unit.small_fleet import OWNER, document
 
 ALL = pool(network={"mtu": 9000}, upgrade="march", reboot="march", bios={"BootMode": "Bios"})
 
@@ -88,3 +90,10 @@ def test_the_hosts_of_a_pool_share_a_network_edit_and_another_gateway_is_another
     fleets = [fleet(tmp_path, edit={"boot": {"gateway": f"10.0.0.{last}"}}, network=BONDED) for last in (254, 245)]
     one, other = ({NETWORK.edit(NETWORK.spec(each, host)) for host in ("n1", "n2")} for each in fleets)
     assert (len(one), len(one | other)) == (1, 2)
+
+
+def test_the_preview_names_one_drain_for_an_upgrade_and_a_reboot(begin):
+    old, new = begin(), begin(patched(document(), pool(upgrade="march", reboot="k2")))
+    upgrade, reboot = (line for line in preview_of(old, new).lines if "drain" in line)
+    assert "drained in turn" in upgrade
+    assert reboot.startswith("the host reboots (k2), in the same drain: n1, n2")
