@@ -25,6 +25,7 @@ from metalswarm.deployment.plan import (
     newest_managers,
     plan_stacks,
 )
+from metalswarm.deployment.prefetch import images_before_deployment
 from metalswarm.deployment.values import read_values
 from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent, EngineUnready
 from metalswarm.errors import ClusterError, HostError, PlanRefused
@@ -111,6 +112,7 @@ def deploy_stacks(
             f"the Docker stacks of {cluster} cannot be deployed:\n  " + "\n  ".join(one.what for one in plan.refused),
             next_step="\n    ".join(one.next_step for one in plan.refused),
         )
+    images_before_deployment(ctx, cluster, managers, wanted, found.services)
     names = [stack.name for stack in wanted]
     for stack, prepare in (before or {}).items():
         if stack in names:

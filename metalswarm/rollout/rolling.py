@@ -98,7 +98,9 @@ def rolling(ctx: Context, host: str, access: Access, layer: Layer) -> Iterator[D
 def _stopping_others_on_failure(node: RolledNode) -> Iterator[None]:
     try:
         yield
-    except Cancelled:
+    except Cancelled as error:
+        if node.drained_here:
+            error.next_step = f"run `pulumi up` again, which continues. Until then, {node.host} may stay drained"
         raise
     except MetalError as error:
         node.ctx.slots.stop(node.host, error.brief, error.next_step)

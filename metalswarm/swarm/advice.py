@@ -18,7 +18,7 @@ from metalswarm.swarm.listing import read_candidates, service_of
 from metalswarm.swarm.placement import NodeCandidate, Service, Task, fits
 from metalswarm.swarm.spec import NAMESPACE
 
-__all__ = ["SwarmServices", "advise", "missing_hosts", "pull_advice", "read_swarm", "settings_of"]
+__all__ = ["SwarmServices", "advise", "missing_hosts", "needs_login", "pull_advice", "read_swarm", "settings_of"]
 
 # An answer of Docker, not of the registry. Sources: Go's packages net, net/http and crypto/tls.
 _NO_REGISTRY = r"dial |lookup |timeout|refused|no route|unreachable|EOF|reset by peer|handshake|certificate|exceeded"
@@ -78,6 +78,11 @@ def advise(seen: SwarmServices, name: str, error: str) -> str:
     """
     entry = next((entry for entry in seen.entries if entry["Spec"]["Name"] == name), None)
     return _Case(seen, name, error, entry).next_step()
+
+
+def needs_login(answer: str) -> bool:
+    """Return True if Docker's error says that the registry wants a login."""
+    return bool(re.search(f"{_NO_LOGIN}|no basic auth", answer)) and not re.search(_LIMITED, answer)
 
 
 def pull_advice(image: str, answer: str, host: str = "the host") -> str:

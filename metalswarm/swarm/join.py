@@ -342,11 +342,13 @@ class _Member:
             with cluster_lock("swarm", self.spec.cluster, host=self.host, deadline=deadline):
                 self._prune(manager, stale, deadline)
         copy_recorded(self.ctx, self.ssh, self.api, view, self.record.images())
+        labels = merged_labels(node.labels, self.spec.labels, self.host)
         if self.spec.availability == "drain" and node.availability != "drain":
             images_before_drain(self.ctx, self.spec.cluster, manager, node.id, host=self.host)
+        elif node.labels and labels != node.labels:
+            images_before_drain(self.ctx, self.spec.cluster, manager, node.id, host=self.host, labels=labels)
         # Copying may have taken longer than the rest of the time.
         deadline = self.ctx.run.deadline(self.ctx.fleet.deadlines.swarm)
-        labels = merged_labels(node.labels, self.spec.labels, self.host)
         wanted = {"Labels": dict(labels), "Availability": self.spec.availability}
         change(manager, node.id, wanted, deadline=deadline, host=self.host)
         endpoint = ""

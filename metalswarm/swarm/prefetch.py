@@ -1,12 +1,13 @@
-"""Images for the hosts that will take over tasks, before a drain or a move stops those tasks."""
+"""Images for the hosts that will take over tasks, before a drain, a move or an update stops those tasks."""
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
+from metalswarm.compose.volumes import with_volumes
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi, EngineRefused
 from metalswarm.docker.image import full_name
@@ -16,11 +17,11 @@ from metalswarm.settings.spec import OnStuck
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.advice import pull_advice
 from metalswarm.swarm.images import AT_ONCE, connect, copy_from, on_engines
-from metalswarm.swarm.listing import read_candidates, service_of, task_of
+from metalswarm.swarm.listing import read_candidates, read_tasks, service_of, task_of
 from metalswarm.swarm.placement import NodeCandidate, Task, fits, stuck_policy
 from metalswarm.swarm.steady import read_steady
 
-__all__ = ["ImageMissing", "images_before_drain", "images_before_move", "likely_nodes"]
+__all__ = ["ImageMissing", "images_before_drain", "images_before_move", "images_before_update", "likely_nodes"]
 
 # Hosts that get an image while its registry works. Each pull counts against the registry's rate limit.
 _FIRST = 3
@@ -49,11 +50,19 @@ class _Memory:
 
 
 def images_before_drain(
-    ctx: Context, cluster: str, manager: DockerApi, node: str, *, host: str, on_stuck: OnStuck = OnStuck.WAIT
+    ctx: Context,
+    cluster: str,
+    manager: DockerApi,
+    node: str,
+    *,
+    host: str,
+    on_stuck: OnStuck = OnStuck.WAIT,
+    labels: Mapping[str, str] | None = None,
 ) -> None:
     """Give the images of the services that work on a node to the nodes that will take over their tasks.
 
     :param on_stuck: setting of the host's previous pool, if it has left that pool.
+    :param labels: the node gets these instead of a drain, so it loses only the services that no longer fit it.
     :raises ImageMissing: unless `on_stuck` is force.
     """
     steady = read_steady(manager, node)
@@ -62,8 +71,10 @@ def images_before_drain(
     source = next((one for one in nodes if one.id == node), None)
     if source is None:
         return
+    if labels is not None:
+        entries = [one for one in entries if not fits(service_of(one), replace(source, labels=labels))]
     others = [one for one in nodes if one.open and one is not source and _may_ask(ctx, one.host)]
-    tasks = [*map(task_of, manager.all_tasks())] if len(others) > _FIRST else []
+    tasks = [*map(task_of, manager.all_tasks())] if entries and len(others) > _FIRST else []
     for entry in entries:
         try:
             _Supply(ctx, entry, source).to(likely_nodes(entry, others, tasks, node))
@@ -71,7 +82,7 @@ def images_before_drain(
             if stuck_policy(ctx.fleet.facts(host), cluster, on_stuck) is OnStuck.FORCE:
                 ctx.run.progress(f"{host}: warning: continuing (on_stuck: force), although {error.brief}")
                 continue
-            error.what = f"not drained: {error.what}"
+            error.what = f"{'not drained' if labels is None else 'labels not changed'}: {error.what}"
             error.next_step += (
                 f". To interrupt {entry['Spec']['Name']} instead, set `hosts.{host}.on_stuck: force` in the stack file"
             )
@@ -92,6 +103,24 @@ def images_before_move(
         except ImageMissing as error:
             error.what = f"volumes not moved: {error.what}"
             raise
+
+
+def images_before_update(ctx: Context, manager: DockerApi, entry: Mapping[str, Any], *, new_image: bool) -> None:
+    """Give a service's next image to the nodes that may run it, unless the service is down already.
+
+    :param entry: as the API lists it, but with its next image and constraints.
+    :raises ImageMissing: also with `on_stuck: force`.
+    """
+    nodes = [one for one in read_candidates(manager) if one.open]
+    running = {task.node for task in read_tasks(manager, [entry["ID"]]) if task.state == task.wanted == "running"}
+    if source := next((one for one in nodes if one.id in running), None):
+        service = service_of(entry)
+        if not new_image and fits(service, source):  # Swarm keeps that task
+            return
+        if not any(fits(service, one) for one in nodes):  # its volumes will move
+            service = replace(service, constraints=with_volumes(service.constraints))
+        fitting = [one for one in nodes if fits(service, one) and _may_ask(ctx, one.host)]
+        _Supply(ctx, entry, source).to(sorted(fitting, key=lambda one: one.id not in running))
 
 
 def likely_nodes(
@@ -212,13 +241,15 @@ class _Supply:
     def _copy(self, node: NodeCandidate, ssh: Ssh, api: DockerApi) -> str:
         """Return why the copy from the source failed, or an empty string."""
         ctx, source = self._ctx, self._source
+        if node.id == source.id:
+            return "it does not have the image"
         if not _may_ask(ctx, source.host):
             return "that host is on hold, or not in the inventory"
         if source.arch != node.arch:
             return "that host has another CPU architecture"
         try:
             if not copy_from(ctx, ssh, api, source.host, self._image):
-                return "that host no longer has an image of this name"
+                return "that host has no image of this name"
             if self._digest and not api.image_ids(self._image):
                 self._restore_digest(ssh, api)
         except (HostError, ClusterError) as error:

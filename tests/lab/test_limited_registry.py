@@ -134,3 +134,12 @@ def test_an_upgrade_drains_a_host_only_when_another_one_has_the_image(stack: Lab
     check_nothing_stops_without_a_peer(stack, source, "not drained")
     stack.up().expect()
     assert [*containers(stack, "shop_api")] == [OTHER[source]]
+
+
+def test_a_database_keeps_running_if_its_new_image_cannot_be_pulled(stack: LabStack) -> None:
+    before, file = containers(stack, "shop_"), stack.project.folder / "shop.yml"
+    file.write_text(file.read_text().replace("/db:1", "/db:2"))
+    output = stack.up().expect(ok=False).output
+    assert "nothing was deployed: n3 cannot get the image" in output
+    assert "next: wait until the rate limit of the registry" in output
+    assert containers(stack, "shop_") == before

@@ -7,14 +7,14 @@ from types import SimpleNamespace
 
 import pytest
 
-from metalswarm.errors import HostError
+from metalswarm.errors import Cancelled, HostError
 from metalswarm.features.upgrade.host import Host as Upgrade
 from metalswarm.rollout import rolling, system
 from metalswarm.swarm import prefetch
 from metalswarm.volumes import move
 from tests.simulator.histories import Result, play
 from tests.simulator.simulation import Simulation
-from tests.simulator.steps import Operator
+from tests.simulator.steps import Operator, started
 
 LATE = "services stop before a step that could have failed earlier"
 # The database and the service `front_api` run on n2.
@@ -73,8 +73,38 @@ def test_force_drains_a_host_without_the_image_and_moves_no_volume() -> None:
     assert "n2: volumes not moved" in last_update(f"{forced}; avoid a; up")
 
 
+@pytest.mark.parametrize("edit", ["image a", "image a; avoid a", "image a; start-first a"])
+def test_a_database_keeps_running_if_its_new_image_cannot_be_pulled(edit: str) -> None:
+    trace = last_update(f"registry-fails; {edit}; up")
+    assert "nothing was deployed" in trace
+    assert "next: wait until the rate limit" in trace
+    assert "has stopped" not in trace
+    assert last_update(f"registry-fails; {edit}; up; repair; up; status").endswith("status: good")
+
+
+@pytest.mark.parametrize("edit", ["label", "constraint"])
+def test_a_service_that_no_longer_fits_its_host_finds_its_image_on_the_next(edit: str) -> None:
+    with started().running() as simulation:
+        Operator(simulation).do("stateless n2")
+        placement = simulation.stacks["front"]["services"]["api"]["deploy"]["placement"]
+        placement["constraints"] = ["node.labels.busy != yes"]
+        assert simulation.up().ok
+        ((before, _),) = simulation.world.containers("front_api")
+        for host in simulation.world.hosts.values():
+            if host is not before:
+                host.images.discard("api:1")
+        simulation.world.registry = False
+        if edit == "label":
+            simulation.fleet.setdefault("hosts", {})[before.name] = {"labels": {"busy": "yes"}}
+        else:
+            placement["constraints"] = [f"node.hostname != {before.name}"]
+        assert simulation.up().ok
+        ((after, _),) = simulation.world.containers("front_api")
+        assert after is not before
+
+
 def test_a_service_that_lacks_its_image_already_does_not_hold_up_a_rollout() -> None:
-    trace = last_update("registry-fails; image a; up; patch web; up")
+    trace = last_update("replicas a 0; up; registry-fails; image a; replicas a 1; up; patch web; up")
     assert all(f"{host}: upgrade packages" in trace for host in ("n2", "n3", "n4"))
     assert "pull db:" not in trace
 
@@ -150,3 +180,15 @@ def test_a_drain_for_each_feature_is_noticed(monkeypatch: pytest.MonkeyPatch) ->
 
     monkeypatch.setattr(system, "roll", roll_each)
     assert result_of("patch web; reboot web; up").violation.kind == "a host is drained twice in one update"
+
+
+def test_an_interrupted_update_names_the_host_that_stays_drained(monkeypatch: pytest.MonkeyPatch) -> None:
+    def interrupted(step):
+        raise Cancelled("cancelled while waiting", host=step.host)
+
+    with started().running() as simulation:
+        monkeypatch.setattr(Upgrade, "apply", interrupted)
+        Operator(simulation).do("patch web")
+        errors = simulation.up().errors
+        drained = [one.host for one in simulation.world.swarm.nodes.values() if one.spec["Availability"] == "drain"]
+        assert f"Until then, {drained[0]} may stay drained" in str(errors[0])

@@ -1,0 +1,66 @@
+"""Images for the services that a deployment stops completely before their new tasks start."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from metalswarm.compose.deployment import Deployment
+from metalswarm.compose.volumes import bound_volumes, with_volumes
+from metalswarm.context import Context
+from metalswarm.deployment.objects import Entry, name_of
+from metalswarm.docker.image import full_name
+from metalswarm.swarm.advice import advise, needs_login, read_swarm
+from metalswarm.swarm.listing import service_of
+from metalswarm.swarm.prefetch import ImageMissing, images_before_update
+from metalswarm.swarm.services import Managers
+
+__all__ = ["images_before_deployment", "interrupted"]
+
+
+def images_before_deployment(
+    ctx: Context, cluster: str, managers: Managers, stacks: Sequence[Deployment], services: Sequence[Entry]
+) -> None:
+    """Supply the hosts while the services still run.
+
+    :raises ImageMissing: a service would not start again.
+    """
+    for entry, new_image in interrupted(stacks, services):
+        image = entry["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"]
+        with managers() as api:
+            try:
+                images_before_update(ctx, api, entry, new_image=new_image)
+            except ImageMissing as error:
+                # Swarm may have a login from `--with-registry-auth`, which its API does not show.
+                if needs_login(error.seen or "") and full_name(image).partition("/")[0] not in ctx.fleet.registries:
+                    ctx.run.progress(f"{cluster}: warning: {error.brief}; Swarm tries the service's own login")
+                    continue
+                error.what = f"nothing was deployed: {error.what}"
+                if error.tried and "@" not in image:  # the name may be wrong
+                    cause = f"No such image: {image} ({error.seen})"
+                    error.next_step = advise(read_swarm(api, ctx.fleet, cluster), name_of(entry), cause)
+                raise
+
+
+def interrupted(stacks: Sequence[Deployment], services: Sequence[Entry]) -> Iterator[tuple[Entry, bool]]:
+    """Yield the services that lose all tasks at once for a new image or place, with that image and those constraints.
+
+    The flag tells whether the image is new. Any other update stops at its first failure, and old tasks keep running.
+    """
+    wanted = {f"{one.name}_{name}": new for one in stacks for name, new in (one.document.get("services") or {}).items()}
+    for entry in services:
+        if (new := wanted.get(name_of(entry))) is None:
+            continue
+        old, template, deploy = service_of(entry), entry["Spec"]["TaskTemplate"], new.get("deploy") or {}
+        update, volumes = deploy.get("update_config") or {}, bound_volumes(old.constraints)
+        replicas = min(old.replicas or 0, int(deploy.get("replicas", 1)))
+        at_once = 0 < replicas <= (int(update.get("parallelism", 1)) or replicas)
+        if not at_once or (update.get("order") == "start-first" and not volumes):
+            continue
+        constraints = with_volumes((deploy.get("placement") or {}).get("constraints") or (), volumes)
+        image = template["ContainerSpec"]["Image"]
+        if new_image := full_name(new["image"]) not in (full_name(image), full_name(image.partition("@")[0])):
+            image = new["image"]
+        elif volumes or {*constraints} == {*old.constraints}:  # a move fetches the present image itself
+            continue
+        template = {**template, "ContainerSpec": {"Image": image}, "Placement": {"Constraints": constraints}}
+        yield {**entry, "Spec": {**entry["Spec"], "TaskTemplate": template}}, new_image
