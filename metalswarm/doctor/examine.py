@@ -23,6 +23,7 @@ from metalswarm.doctor.certificates import observe_expiries
 from metalswarm.doctor.exposure import find_exposed
 from metalswarm.doctor.findings import judge
 from metalswarm.doctor.hardware import version_findings
+from metalswarm.doctor.keys import find_other_keys
 from metalswarm.doctor.overlay import check_overlay
 from metalswarm.doctor.report import (
     BmcStatus,
@@ -249,7 +250,7 @@ def observe_host(ctx: Context, facts: HostFacts, *, timeout: float = LOOK_SECOND
         found = {"ip-forwarding": find_no_forwarding(ssh), "overlay": None if blocked else check_overlay(ctx, ssh)}
         found["cluster-address"] = address
         expiries = observe_expiries(ssh, wanted)
-        exposed = find_exposed(ctx.fleet, ssh)
+        warnings = {"ports-public": find_exposed(ctx.fleet, ssh), "other-keys": find_other_keys(ctx, ssh)}
     except (HostError, SettingsError) as error:
         return SshStatus(trouble=Trouble.of(error))
     spec, mismatch = _spec(ctx, facts), None
@@ -272,7 +273,7 @@ def observe_host(ctx: Context, facts: HostFacts, *, timeout: float = LOOK_SECOND
         blocked=_trouble(blocked),
         data_path={code: Trouble(each.seen, each.next_step) for code, each in found.items() if each},
         expiries=expiries,
-        exposed=exposed,
+        warnings={code: each for code, each in warnings.items() if each},
     )
 
 

@@ -62,6 +62,7 @@ CODES = frozenset(
         "no-key-file",
         "no-mailbox",
         "no-power",
+        "other-keys",
         "other-machine",
         "overlay",
         "packages-locked",

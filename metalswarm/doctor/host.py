@@ -105,6 +105,6 @@ def host_findings(machine: Machine, seen: HostState) -> Iterator[Finding]:
         yield Finding("ssh", "ports-blocked", ssh.blocked.what, ssh.blocked.next_step)
     for code, trouble in ssh.data_path.items():
         yield Finding("ssh", code, trouble.what, trouble.next_step)
-    if ssh.exposed is not None:
-        yield Finding("ssh", "ports-public", ssh.exposed.what, ssh.exposed.next_step, warning=True)
+    for code, trouble in ssh.warnings.items():
+        yield Finding("ssh", code, trouble.what, trouble.next_step, warning=True)
     yield from certificate_findings(ssh.expiries)

@@ -138,7 +138,7 @@ class SshStatus:
     :ivar root_advice: what lets commands run as root.
     :ivar data_path: faults that keep packets from containers, by the code of their finding.
     :ivar expiries: of the certificates of its engine and its Consul agent.
-    :ivar exposed: cluster ports that listen on a public address.
+    :ivar warnings: risks that break nothing, by the code of their finding.
     """
 
     seconds: float = 0.0
@@ -157,7 +157,7 @@ class SshStatus:
     root_advice: str = ""
     data_path: Mapping[str, Trouble] = field(default_factory=dict)
     expiries: tuple[Expiry, ...] = ()
-    exposed: Trouble | None = None
+    warnings: Mapping[str, Trouble] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)

@@ -14,6 +14,13 @@ LOCK = "(umask 077; : >>/run/metalswarm-keys.lock); exec 9</run/metalswarm-keys.
 
 KEY_FILES = r"""
 home_of() { getent passwd "$1" | cut -d : -f 6; }
+append_key() (
+  case $2 in "$(home_of "$1")"/*) owner=$1 mode=u=rwX ;; *) owner=root mode=u=rwX,go=rX ;; esac
+  [ -d "${2%/*}" ] || install -d -m "$mode" -o "$owner" "${2%/*}"
+  [ -e "$2" ] || install -m "$mode" -o "$owner" /dev/null "$2"
+  [ -z "$(tail -c 1 "$2")" ] || echo >>"$2"
+  printf '%s\n' "$3" >>"$2"
+)
 key_files() (
   settings=$(PATH=$PATH:/usr/sbin sshd -T -C "user=$1${2:+,$2}") || exit
   printf '%s\n' "$settings" | sed -n 's/^authorizedkeysfile //Ip' | tr ' ' '\n' |
@@ -26,7 +33,11 @@ key_files() (
       }'
 )
 """
-"""Shell functions. `key_files USER [CONNECTION]` prints the paths; CONNECTION has the format of `sshd -C`."""
+"""Shell functions. `key_files USER [CONNECTION]` prints the paths; CONNECTION has the format of `sshd -C`.
+
+`append_key USER FILE LINES` also creates the file. sshd reads it as the user, who must not become the owner of anything
+outside the home directory.
+"""
 
 # Prints for each file whether it is `present`, `absent` or `read-only`, and its path.
 _FIND = f"""

@@ -46,19 +46,14 @@ cat key.pub
 """
 
 # Arguments: name, seconds until it expires, user, key file, command prefix, public key. Standard input: the script.
-# sshd reads the file as the user, who must not become the owner of anything outside the home directory.
 _AUTHORIZE = f"""
 # authorize a temporary key
 {_COMMON}
 enter "$1" "$2"
 cat >serve
 printf '%s\\n' "$4" >key-file
-case $4 in "$(home_of "$3")"/*) owner=$3 mode=u=rwX ;; *) owner=root mode=u=rwX,go=rX ;; esac
-[ -d "${{4%/*}}" ] || install -d -m "$mode" -o "$owner" "${{4%/*}}"
-[ -e "$4" ] || install -m "$mode" -o "$owner" /dev/null "$4"
-[ -z "$(tail -c 1 "$4")" ] || echo >>"$4"
-printf 'restrict,expiry-time="%s",command="%ssh %s/serve" %s\\n' \\
-  "$(date -r key-expires +%Y%m%d%H%M%S)" "$5" "$PWD" "$6" >>"$4"
+append_key "$3" "$4" "$(printf 'restrict,expiry-time="%s",command="%ssh %s/serve" %s' \\
+  "$(date -r key-expires +%Y%m%d%H%M%S)" "$5" "$PWD" "$6")"
 """
 
 # Arguments: address of the source, options of ssh. A pipe hides the status of its first command.

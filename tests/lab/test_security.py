@@ -202,6 +202,7 @@ def follow_guide(stack, running):
     shell(stack, passphrase, "another passphrase\n")
     stack.project.environment["PULUMI_CONFIG_PASSPHRASE"] = "another passphrase"
 
+    assert "are neither in the profile nor in `ssh_keys`" in stack.metalswarm("doctor", "n3", "--stack", "dev").stdout
     shell(stack, create_key)
     stack.fleet["ssh_keys"] = {"old": shell(stack, "cat team.pub"), "new": shell(stack, "cat metalswarm-2.pub")}
     assert len(warnings(stack.up().expect(), "are not in `ssh_keys`, and stay valid")) == len(HOSTS)

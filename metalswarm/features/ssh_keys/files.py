@@ -5,18 +5,25 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from metalswarm.ssh.key_file import KEY_FILES, LOCK
+from metalswarm.ssh.server_end import CONNECTION
 from metalswarm.ssh.session import Ssh
+
+# Argument: user. A `Match` block may give this connection other files than the usual ones.
+_LIST = f"""
+# list the authorized keys files
+{KEY_FILES}
+{CONNECTION}
+set -- "$1" $connection
+[ $# -ne 5 ] || key_files "$1" "addr=$2,host=$2,laddr=$4,lport=$5"
+key_files "$1"
+"""
 
 # Arguments: user, file, lines.
 _APPEND = f"""
 # authorize keys
 {LOCK}
 {KEY_FILES}
-case $2 in "$(home_of "$1")"/*) owner=$1 mode=u=rwX ;; *) owner=root mode=u=rwX,go=rX ;; esac
-[ -d "${{2%/*}}" ] || install -d -m "$mode" -o "$owner" "${{2%/*}}"
-[ -e "$2" ] || install -m "$mode" -o "$owner" /dev/null "$2"
-[ -z "$(tail -c 1 "$2")" ] || echo >>"$2"
-printf '%s\\n' "$3" >>"$2"
+append_key "$@"
 sync "$2"
 """
 
@@ -31,7 +38,7 @@ sync "$1"
 
 def read_key_files(ssh: Ssh) -> dict[str, str]:
     """Return the content of each file that sshd reads for the user, by path."""
-    paths = ssh.script(f'{KEY_FILES}key_files "$1"', ssh.access.user).stdout.splitlines()
+    paths = [*dict.fromkeys(ssh.script(_LIST, ssh.access.user).stdout.splitlines())]
     contents = ssh.read_all(*paths) if paths else ()
     return {path: (content or b"").decode(errors="replace") for path, content in zip(paths, contents, strict=True)}
 

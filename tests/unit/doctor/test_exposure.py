@@ -16,7 +16,9 @@ from metalswarm.host.firewall import Filter
 def test_only_a_cluster_port_on_a_public_address_is_a_warning(address, bound, warns):
     seen = Filter(sockets=[("4789/udp", bound), ("22/tcp", "*")], addresses=["10.0.0.1", address])
     exposed = judge_exposure(seen, ["2377/tcp", "4789/udp"])
-    found = judge(Machine("n1", "10.0.0.1"), HostState(ssh=SshStatus(exposed=exposed)))
+    found = judge(
+        Machine("n1", "10.0.0.1"), HostState(ssh=SshStatus(warnings={"ports-public": exposed} if exposed else {}))
+    )
     warning = f"cluster ports listen on a public address: 4789/udp on {address}"
     assert [one.what for one in found.findings if one.code in CODES] == [warning] * warns
     assert found.good

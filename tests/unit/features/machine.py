@@ -92,7 +92,7 @@ class Machine:
 
     def script(self, text, *arguments, check=True):
         words = ("sh", "-ec", _PROGRAMS + text, "sh", *arguments)
-        argv = [re.sub(r"(?<![\w.])/(?=(proc|run|sys|etc|var)/)", f"{self.root}/", word) for word in words]
+        argv = [re.sub(r"(?<![\w.])/(?=(proc|run|sys|etc|var)/(?!\$pid))", f"{self.root}/", word) for word in words]
         done = subprocess.run(argv, capture_output=True, text=True, check=check)
         return Completed(done.returncode, done.stdout.replace(str(self.root), ""), done.stderr)
 
