@@ -17,24 +17,26 @@ _locks: dict[tuple[str, str], threading.Lock] = {}
 
 
 @contextmanager
-def cluster_lock(layer: str, cluster: str, *, host: str, deadline: Deadline) -> Iterator[None]:
+def cluster_lock(layer: str, cluster: str, *, host: str, deadline: Deadline, what: str = "") -> Iterator[None]:
     """Hold the lock for changes of one layer ("consul", "swarm", ...) of a cluster. Not reentrant.
 
     All resources of a stack run as threads of one process. Pulumi's stack lock keeps other processes out.
 
     :param host: host that waits for the lock; named in messages.
     :param deadline: limits the wait for the lock, not the block.
+    :param what: the awaited condition for messages, if the block may change nothing.
     :raises ClusterError: the other hosts did not finish in time.
     """
     with _guard:
         lock = _locks.setdefault((layer, cluster), threading.Lock())
 
     def take() -> bool | Pending:
-        return lock.acquire(blocking=False) or Pending("another host of the cluster is being changed")
+        return lock.acquire(blocking=False) or Pending(
+            "in progress" if what else "another host of the cluster is being changed"
+        )
 
-    what = f"the lock for {layer} changes in {cluster} is free"
     wait_until(
-        what,
+        what or f"the lock for {layer} changes in {cluster} is free",
         take,
         deadline=deadline,
         next_step="run `pulumi up` again, which continues after the other hosts of the cluster",

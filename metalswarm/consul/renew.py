@@ -67,7 +67,8 @@ def renew_expired(ctx: Context, cluster: str, host: str = "") -> None:
         return [name for name in _in_service(ctx, spec.consul_servers) if looks.get(name, now) <= now]
 
     if unasked():
-        with cluster_lock("certificate", cluster, host=host, deadline=ctx.run.deadline(timeout(ctx, cluster))):
+        what, deadline = "Consul's certificates are checked", ctx.run.deadline(timeout(ctx, cluster))
+        with cluster_lock("certificate", cluster, host=host, deadline=deadline, what=what):
             for name, renewed in _renew_cluster(ctx, spec, unasked()).items():
                 looks[name] = ctx.run.clock() + _AGAIN_SECONDS if renewed is None else math.inf
     if host in spec.hosts and _in_service(ctx, [host]):

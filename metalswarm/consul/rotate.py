@@ -124,7 +124,7 @@ def observe_certificates(ctx: Context, spec: MemberSpec, ssh: Ssh) -> CaMember:
 def rotate_authority(ctx: Context, spec: MemberSpec, api: ConsulApi, *, deadline: Deadline) -> str:
     """Move every member that gossip sees to the wanted CA. Return what is unfinished, or an empty string.
 
-    Offline members and members on hold get new certificates in their own next update. If a running member cannot be
+    Offline members get new certificates in their own next update. If a running member is on hold or cannot be
     reached, the old CA stays in use everywhere.
 
     :param api: of a server that knows a leader.
@@ -133,12 +133,14 @@ def rotate_authority(ctx: Context, spec: MemberSpec, api: ConsulApi, *, deadline
     rotation = _Rotation(ctx, spec, deadline)
     goal = spec.wanted(ctx).ca
     for round_ in range(_ROUNDS):
-        members, silent = rotation.look(_alive(api))
+        members, silent = rotation.look(alive := _alive(api))
         # Reload all agents in the first round, because an interrupted run may have written files without a reload.
         silent |= rotation.reload(members if round_ == 0 else rotation.outdated)
         step = ca_step(goal, members, silent)
         if step.phase is CaPhase.DONE:
             return ""
+        if held := [one.name for one in ctx.fleet.members(spec.cluster) if one.hold and one.name in alive]:
+            return f"the old CA stays in use: a new one would cut off {', '.join(held)} (on hold and running)"
         if step.phase is CaPhase.BLOCKED:
             return f"the old CA stays in use: cannot reach or reload {', '.join(step.hosts)} ({rotation.failures})"
         ctx.run.progress(

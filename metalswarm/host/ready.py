@@ -92,7 +92,9 @@ def await_booted(ssh: Ssh, deadline: Deadline) -> None:
     if state is BootState.DEGRADED:
         failed = ssh.run(["systemctl", "list-units", "--failed", "--plain", "--no-legend", "--no-pager"], check=False)
         names = ", ".join(line.split()[0] for line in failed.stdout.splitlines() if line.strip()) or "none listed"
-        deadline.run.progress(f"{host}: booted with failed units, continuing: {names}")
+        # This one fails until Consul has a leader, and its timer repeats it.
+        if names != "metalswarm-node-entry.service":
+            deadline.run.progress(f"{host}: booted with failed units, continuing: {names}")
 
 
 def _pending_if_unreachable(probe: Callable[[], T | Pending]) -> T | Pending:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
+import re
 import shlex
 from datetime import UTC, datetime, timedelta
 from typing import Any
@@ -42,6 +43,17 @@ def age(stack: LabStack, host: str, unit: str, days: int) -> None:
         )
         stack.ssh(host, f"sed -i s/{was}/{now}/ {STARTED}")
     stack.ssh(host, f"systemctl restart {unit}")
+
+
+def age_state(stack: LabStack) -> None:
+    """Give the state the dates that it would have after that time."""
+    file = stack.project.folder / "state.json"
+    stack.project.run("stack", "export", "--stack", "dev", "--file", str(file)).expect()
+    past = (datetime.now(UTC) - timedelta(days=5)).isoformat()
+    text, count = re.subn(r'("not_after": ")[^"]+', rf"\g<1>{past}", file.read_text())
+    assert count == 2 * len(HOSTS)
+    file.write_text(text)
+    stack.project.run("stack", "import", "--stack", "dev", "--file", str(file)).expect()
 
 
 def await_swarm(stack: LabStack) -> None:
@@ -91,8 +103,11 @@ def test_the_advice_of_the_first_warning_renews_the_certificates(stack: LabStack
     assert min(days_left(stack)) > 90
 
 
-@pytest.mark.job("repair")
-def test_one_update_repairs_a_cluster_whose_certificates_have_all_expired(stack: LabStack) -> None:
+@pytest.mark.parametrize(
+    "options",
+    [pytest.param(["--refresh"], marks=pytest.mark.job("repair")), pytest.param([], marks=pytest.mark.job("plain"))],
+)
+def test_one_update_repairs_a_cluster_whose_certificates_have_all_expired(stack: LabStack, options: list[str]) -> None:
     for host in reversed(HOSTS):
         age(stack, host, "docker", 370)
         age(stack, host, "consul", 740)
@@ -107,7 +122,9 @@ def test_one_update_repairs_a_cluster_whose_certificates_have_all_expired(stack:
     assert "has expired on n1, n2, n3" in refused.stderr
     agents = [stack.ssh(host, "systemctl show -P InvocationID consul") for host in HOSTS]
 
-    stack.up("--refresh").expect()
+    if not options:
+        age_state(stack)
+    stack.up(*options).expect()
     nodes = stack.swarm_nodes().values()
     assert [(node["state"], node["availability"]) for node in nodes] == [("ready", "active")] * len(HOSTS)
     assert [stack.ssh(host, "systemctl show -P InvocationID consul") for host in HOSTS] == agents

@@ -247,6 +247,18 @@ def test_a_member_that_cannot_be_reached_keeps_the_old_authority_in_use(members:
     assert not rpc(members, "n1", shown=was, trusted=was + 2)
 
 
+def test_a_hold_that_begins_during_a_rotation_keeps_the_old_authority_in_use(members: Members) -> None:
+    was, file = members.identity["ca"], members.folder / "inventory.yaml"
+    text = file.read_text()
+    file.write_text(text.replace("  n4:\n", "  n4:\n    hold: repair\n"))
+    try:
+        assert all("would cut off n4" in report.unfinished for report in rotate(members, SERVERS, ca=was + 1))
+    finally:
+        file.write_text(text)
+    assert rpc(members, "n1", shown=was, trusted=was)
+    assert [report.unfinished for report in rotate(members)] == [""] * 4
+
+
 def test_a_certificate_near_its_end_is_renewed_without_a_restart(members: Members) -> None:
     before, ssh, now = pids(members), members.ssh("n3"), datetime.now(UTC)
     request = ssh.run(["openssl", "req", "-new", "-key", "/etc/consul.d/tls/key.pem", "-subj", "/CN=x"]).stdout

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from metalswarm.consul.spec import ENTRY_UNIT
 from metalswarm.errors import HostError, HostFault
 from metalswarm.host.ready import await_booted, await_set_up
 from metalswarm.ssh.process import Completed
@@ -76,3 +77,10 @@ def test_a_first_boot_that_ends_in_another_one_is_only_away(tmp_path: Path) -> N
     host.program("systemctl", "#!/bin/sh\necho running\n")
     await_set_up(host.ssh, Run(progress=lines.append).deadline(30))
     assert "connection lost" in lines[0]
+
+
+def test_our_own_unit_that_waits_for_consul_is_no_failure(tmp_path: Path) -> None:
+    host, lines = Replay(tmp_path), list[str]()
+    host.program("systemctl", f"#!/bin/sh\n[ $1 = list-units ] && echo {ENTRY_UNIT} || echo degraded\n")
+    await_booted(host.ssh, Run(progress=lines.append).deadline(5))
+    assert lines == []
