@@ -49,7 +49,7 @@ def roll(node: RolledNode, why: str, steps: Sequence[Step] = (), edits: Sequence
 
     # 2. Check the quorum, and wait for the host's turn. One host tries each edit for those with the same checks.
     checks = "services" if node.health.in_swarm else "container" if had_engine else ""
-    edits = tuple(replace(edit, checks=checks) for edit in edits or edits_of(ctx.fleet, host, node.layer, why))
+    edits = tuple(edit._replace(checks=checks) for edit in edits or edits_of(ctx.fleet, host, node.layer, why))
     untried = [edit.layer for edit in edits if not slots.trials.is_unchecked(host, edit.layer)]
     quorum = Quorum(node, repairs=isinstance(why, Repair))
     await_slot(ctx, replace(slot, edits=edits), quorum.look)

@@ -104,7 +104,7 @@ def away_hosts(ctx: Context, host: str, view: View) -> frozenset[str]:
     """
     pool = ctx.fleet.hosts[host].pool
     mates = [one for one in ctx.fleet.hosts.values() if one.pool == pool and not one.hold and not one.lost]
-    return frozenset(one.name for one in mates if not any(map(_serves, view.incarnations_of(one.name))))
+    return frozenset(one.name for one in mates) - {node.host for node in view.nodes if _serves(node)}
 
 
 class _Idle:

@@ -82,9 +82,13 @@ class Node:
     def down(self) -> bool:
         return self.state == "down"
 
+    @property
+    def host(self) -> str:
+        """The host of the node, by its label or else by its host name."""
+        return self.labels.get(HOST_LABEL, self.name.partition(".")[0])
+
     def is_of(self, host: str) -> bool:
-        """Return True if the node belongs to `host`, by its label or else by its host name."""
-        return self.labels.get(HOST_LABEL, self.name.partition(".")[0]) == host
+        return self.host == host
 
 
 @dataclass(frozen=True)

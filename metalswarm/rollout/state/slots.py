@@ -7,6 +7,8 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
+from functools import cached_property
+from typing import NamedTuple
 
 from metalswarm.cluster.verdict import Wait
 from metalswarm.errors import ClusterError
@@ -29,8 +31,7 @@ __all__ = [
 ]
 
 
-@dataclass(frozen=True)
-class Group:
+class Group(NamedTuple):
     """Hosts of which only a limited number may be out of service at once.
 
     :ivar name: for messages, for example "pool web".
@@ -58,7 +59,7 @@ class Slot:
     edits: tuple[Edit, ...] = ()
     dependents: frozenset[str] = frozenset()
 
-    @property
+    @cached_property
     def groups(self) -> tuple[Group, ...]:
         return (self.pool,) if self.voters is None else (self.voters, self.pool)
 
@@ -132,6 +133,7 @@ def decide_slot(
     neighbours: Neighbours,
     stopped: Mapping[str, str],
     failed: Mapping[str, str],
+    is_held_up: Callable[[Slot], bool] = lambda _: False,
 ) -> Go | Wait | Stop:
     """Decide if a host may be taken out of service now.
 
@@ -139,6 +141,7 @@ def decide_slot(
     :param waiting: hosts that wait for a slot; may include this host.
     :param stopped: errors of hosts whose change failed, by host.
     :param failed: errors of any other kind, by host. They count only if the host is unavailable.
+    :param is_held_up: True for a waiting host that cannot go first. Every host polls, so few of them are asked.
     """
     others = {name: one for name, one in held.items() if name != slot.host}
     missing = sorted(neighbours.away - {slot.host})
@@ -162,7 +165,7 @@ def decide_slot(
                 return Stop(failures[0], stopped[failures[0]])
             return Wait(f"{_describe(hosts, others)}; no other host runs {service}")
     for name, one in waiting.items():
-        if one.rank < slot.rank and set(one.groups) & set(slot.groups) and _could_go(one, held):
+        if one.rank < slot.rank and set(one.groups) & set(slot.groups) and _could_go(one, held) and not is_held_up(one):
             return Wait(f"{name} is changed first")
     return Go()
 
@@ -256,9 +259,8 @@ class RolloutSlots:
             verdict = self._trial(slot) or decide_slot(
                 slot,
                 held={name: one.slot for name, one in self._held.items()},
-                waiting={
-                    name: one for name, one in self._waiting.items() if not (name in self._blocked or self.ahead(one))
-                },
+                waiting=self._waiting,
+                is_held_up=lambda one: one.host in self._blocked or bool(self.ahead(one)),
                 neighbours=neighbours,
                 stopped=self._stopped,
                 failed=self._failed,

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Collection
-from dataclasses import dataclass
 from enum import StrEnum
 from pathlib import Path
+from typing import NamedTuple
 
 __all__ = ["Edit", "Layer", "Trials"]
 
@@ -22,8 +22,7 @@ class Layer(StrEnum):
     SWARM = "swarm"
 
 
-@dataclass(frozen=True)
-class Edit:
+class Edit(NamedTuple):
     """A change that several hosts may get.
 
     :ivar content: differs between hosts that get different settings, so that each variant has a trial of its own.
@@ -63,9 +62,8 @@ class Trials:
             found = {name: one for (name, layer), one in self._unchecked.items() if layer == edit.layer}
             if host in found:  # the edit may repair it
                 return []
-            return sorted(
-                name for name, one in found.items() if name not in changing or not {one, edit} <= self._proven
-            )
+            proven = self._proven if edit in self._proven else ()
+            return sorted(name for name, one in found.items() if name not in changing or one not in proven)
 
     def begin(self, host: str, edit: Edit) -> None:
         """Record that a host gets an edit."""
