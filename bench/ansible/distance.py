@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import os
 import shutil
-import signal
 import socket
 import subprocess
+import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
+from pathlib import Path
 
 from lab.network import BRIDGE
 from lab.process import output, run
@@ -18,7 +18,7 @@ from tests.waiting import wait_for
 
 __all__ = ["distance", "round_trip"]
 
-_PACKAGES = ("vde-wirefilter", "vdeplug")
+_PACKAGES = ("vde-wirefilter", "vde-switch")
 _TABLE = "4343"
 
 
@@ -30,11 +30,18 @@ def distance(spec: LabSpec, milliseconds: int) -> Iterator[None]:
     """
     _install()
     near, far, own = f"{spec.interface}-n", f"{spec.interface}-f", str(spec.mirror_address + 1)
-    wire = f"dpipe vde_plug tap://{near} = wirefilter -d {milliseconds / 2} = vde_plug tap://{far}"
     with ExitStack() as undo:
-        process = undo.enter_context(subprocess.Popen(wire.split(), stdin=subprocess.DEVNULL, process_group=0))
-        # The interfaces and their route end with these processes.
-        undo.callback(os.killpg, process.pid, signal.SIGKILL)
+
+        def start(*argv: str) -> None:
+            # Both programs end when their input closes, and the interfaces and their route end with them.
+            process = undo.enter_context(subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL))
+            undo.callback(process.kill)
+
+        # A pipe between the programs would not keep the boundaries of packets.
+        hub = Path(undo.enter_context(tempfile.TemporaryDirectory()), "hub")
+        start("vde_switch", "--hub", "--tap", near, "--sock", str(hub))
+        wait_for("the hub runs", (hub / "ctl").exists)
+        start("wirefilter", "-v", f"{hub}:tap://{far}", "-d", str(milliseconds / 2))
         wait_for("the wire has both ends", lambda: {near, far} <= {name for _, name in socket.if_nameindex()})
         for name in (near, spec.interface):
             # Otherwise both interfaces would answer for both addresses.
@@ -71,6 +78,6 @@ def round_trip(spec: LabSpec) -> float:
 
 
 def _install() -> None:
-    if not all(map(shutil.which, ("dpipe", "vde_plug", "wirefilter"))):
+    if not all(map(shutil.which, ("vde_switch", "wirefilter"))):
         install = ["apt-get", "-qq", "install", "--yes", "--no-install-recommends", *_PACKAGES]
         output(install, env={"DEBIAN_FRONTEND": "noninteractive"})
