@@ -70,9 +70,14 @@ def test_each_released_component_takes_its_arguments(offered: Mapping[str, Any])
 
 
 def test_each_released_setting_is_in_the_schema(offered: Mapping[str, Any]) -> None:
-    for name, paths in offered["settings"].items():
-        today = setting_paths(json.loads((CHECKOUT / "schema" / f"{name}.json").read_text()))
-        assert set(paths) - today == set(), name
+    schemas = {path.stem: json.loads(path.read_text()) for path in CHECKOUT.glob("schema/*.json")}
+    if isinstance(offered["settings"], list):  # as `Model.key`
+        models = [each for name, one in schemas.items() for each in ((name, one), *one.get("$defs", {}).items())]
+        today = {f"{name}.{key}" for name, model in models for key in model.get("properties", ())}
+        assert set(offered["settings"]) - today == set()
+    else:
+        for name, paths in offered["settings"].items():
+            assert set(paths) - setting_paths(schemas[name]) == set(), name
 
 
 def test_each_released_make_target_exists(offered: Mapping[str, Any]) -> None:
