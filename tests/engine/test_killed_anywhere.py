@@ -2,18 +2,20 @@
 
 The engine, the provider server, the provider classes and every decision are the real ones; metal, engines, Consul and
 swarm are a file (`tests/engine/fakemetal`). The engine writes its state only at the end of a run, so after a killed one
-the next run begins with the state from before. Integration tests walk a fixed seed, long tests new ones and every
-boundary.
+the next run begins with the state from before. Every boundary is replayed in one process (`fakemetal/replay.py`). Each
+pair of change and victim is also killed for real; with METALSWARM_TEST_KILLS=all, at every boundary, which takes hours.
 """
 
 from __future__ import annotations
 
 import json
+import os
 import random
 import shutil
 import subprocess
+import sys
 from collections.abc import Callable
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -21,69 +23,21 @@ from typing import Any
 import pytest
 
 from metalswarm.policy import REINSTALLS
+from tests.engine.fakemetal.changes import BLUE, CHANGES, TAKEN_BACK, Cluster, check, check_members, victims
 from tests.engine.fakemetal.stack import create_stack
 from tests.engine.project import CHECKOUT, Outcome, Project
-from tests.unit.small_fleet import document, write_inventory
+from tests.unit.small_fleet import write_inventory
 from tests.waiting import gone, wait_for
 
 pytestmark = [pytest.mark.engine]
 
-VICTIMS = ("engine", "server", "program", "interrupted engine")
-ROTATIONS = ("ca", "gossip", "acl", "join", "swarm")
 
-
-@dataclass(frozen=True)
-class Cluster:
-    """What the settings ask for.
-
-    :ivar generations: those above 1.
-    :ivar identity: the rotation number of every secret.
-    """
-
-    managers: tuple[str, ...]
-    workers: tuple[str, ...]
-    generations: dict[str, int] = field(default_factory=dict)
-    identity: int = 1
-
-    @property
-    def hosts(self) -> list[str]:
-        return sorted((*self.managers, *self.workers))
-
-    def document(self) -> dict[str, Any]:
-        fleet = document()
-        fleet["clusters"]["blue"] |= {
-            "managers": list(self.managers),
-            "identity": dict.fromkeys(ROTATIONS, self.identity),
-            "backup": {"automatic": False},
-        }
-        fleet["pools"] = {"core": {**fleet["pools"]["core"], "hosts": self.hosts}}
-        fleet["hosts"] = {name: {"generation": generation} for name, generation in self.generations.items()}
-        return fleet
-
-
-BLUE = Cluster(("n1", "n2", "n3"), ("n4",))
-CHANGES = {
-    "birth": BLUE,
-    "join": replace(BLUE, workers=("n4", "n5")),
-    "reinstall": replace(BLUE, generations={"n4": 2}),
-    "reinstall of a manager": replace(BLUE, generations={"n2": 2}),
-    "removal": replace(BLUE, workers=()),
-    "demotion": Cluster(("n1", "n3", "n4"), ("n2",)),
-    "rotation": replace(BLUE, identity=2),
-}
-
-
-def parts(change: str) -> range:
-    """Number the jobs that share the boundaries of a change. Each boundary takes two updates."""
-    return range(8 if change == "birth" else 4)
-
-
-def victims(change: str) -> tuple[str, ...]:
-    """Who may be killed. A `runner` is an engine whose machine is gone with it, and the host records on its disk.
-
-    It may not die during an install: nobody else knows whose the new system is.
-    """
-    return VICTIMS if change in ("birth", "join") or "reinstall" in change else (*VICTIMS, "runner")
+def sample(walk: Walk, victim: str) -> list[str]:
+    """Choose the boundaries for real kills. Each commit gets others."""
+    if os.environ.get("METALSWARM_TEST_KILLS") == "all":
+        return walk.boundaries
+    head = subprocess.run(["git", "rev-parse", "--short", "HEAD"], cwd=CHECKOUT, capture_output=True, text=True)
+    return random.Random(f"{head.stdout} {walk.change} {victim}").sample(walk.boundaries, 2)
 
 
 @dataclass
@@ -161,37 +115,10 @@ def walks(pulumi_bin: Path, tmp_path_factory: pytest.TempPathFactory) -> Callabl
         found = (nothing() if change == "birth" else trial("birth")).copy(tmp_path_factory.mktemp("walk") / "tried")
         found.want(CHANGES[change])
         found.up().expect()
-        check(found, change)
+        check(found.world, change)
         return found
 
     return walk
-
-
-def check(walker: Walker, change: str) -> None:
-    """The world is as wanted, and nothing was done to it twice."""
-    world, wanted = walker.world, CHANGES[change]
-    roles = {**dict.fromkeys(wanted.managers, "manager"), **dict.fromkeys(wanted.workers, "worker")}
-    assert {node["host"]: node["role"] for node in world["nodes"].values()} == roles
-    assert len(world["nodes"]) == len(roles), "no node of a first attempt is left"
-    secrets = dict.fromkeys(("ca", "gossip", "acl"), wanted.identity)
-    for name, role in roles.items():
-        member = world["consul"][name]
-        assert {"server": member["server"], **{kind: member[kind] for kind in secrets}} == {
-            "server": role == "manager",
-            **secrets,
-        }, name
-    assert (sorted(world["consul"]), world["ring"]) == (wanted.hosts, wanted.hosts)
-    assert world["swarm"] == ({"join": 2, "ca": 2} if wanted.identity == 2 else {})
-    assert (world["births"], world["records"]["blue"]["swarm"]) == (1, "swarm-blue")
-    for name in {*BLUE.hosts, *wanted.hosts}:
-        host, times = world["hosts"][name], wanted.generations.get(name, 1)
-        assert (host["installs"], host["joins"]) == (times, times), name
-        assert host["acts"] == ["on", *["off", "on"] * (times - 1)], name
-        assert (host["target"], host["power"]) == ("default", "on"), name
-        is_here = name in wanted.hosts
-        assert host["disk"]["marker"]["state"] == ("claimed" if is_here else "released"), name
-        assert bool(host["disk"]["node"]) == is_here, name
-        assert host["disk"]["engine"] == (wanted.identity if is_here else None), name
 
 
 def unlock(project: Project) -> None:
@@ -217,7 +144,7 @@ def cut_short(walk: Walk, boundary: str, victim: str, folder: Path) -> Walker:
         shutil.rmtree(walker.project.folder / ".metalswarm")
     assert "Traceback" not in killed.output
     walker.up().expect()
-    check(walker, walk.change)
+    check(walker.world, walk.change)
     # So the next run finds what it would find after a run that nobody cut short.
     assert walker.chains() == walk.chains
     return walker
@@ -254,26 +181,11 @@ def take_back(walk: Walk, boundary: str, folder: Path) -> Walker:
     else:
         assert "next: " not in outcome.output, "there is nothing that a person has to do"
     outcome.expect()
-    check_members(walker)
+    check_members(walker.world)
     again = walker.up().expect()
     assert set(again.changes) == {"same"}
     assert "killed" not in again.output
     return walker
-
-
-def check_members(walker: Walker) -> None:
-    """Exactly the hosts of the settings are members, and every other host has left everything."""
-    world = walker.world
-    roles = sorted((node["host"], node["role"]) for node in world["nodes"].values())
-    assert roles == [("n1", "manager"), ("n2", "manager"), ("n3", "manager"), ("n4", "worker")]
-    assert (sorted(world["consul"]), world["ring"]) == (BLUE.hosts, BLUE.hosts)
-    for name, host in world["hosts"].items():
-        if name in BLUE.hosts:
-            assert (host["power"], host["target"], host["disk"]["marker"]["state"]) == ("on", "default", "claimed"), (
-                name
-            )
-        elif host["disk"]:
-            assert (host["disk"]["node"], host["disk"]["engine"]) == (None, None), name
 
 
 def test_a_killed_run_that_finished_a_reinstall_loses_no_output(walks: Callable[[str], Walk], tmp_path: Path) -> None:
@@ -287,22 +199,12 @@ def test_a_join_that_was_killed_and_taken_back(walks: Callable[[str], Walk], tmp
 
 @pytest.mark.full
 @pytest.mark.job
-@pytest.mark.parametrize(
-    ("change", "part"),
-    [(change, part) for change in ("join", "removal", "demotion", "reinstall") for part in parts(change)],
-)
-def test_every_boundary_of_a_change_that_is_taken_back(
-    walks: Callable[[str], Walk], tmp_path: Path, change: str, part: int
-) -> None:
-    failed = {}
-    for boundary in walks(change).boundaries[part :: len(parts(change))]:
-        try:
-            take_back(walks(change), boundary, tmp_path / "cut")
-        except AssertionError as error:
-            failed[boundary] = str(error)[-2000:]
-        print(f"{change}: taken back at: {boundary}: {'failed' if boundary in failed else 'converged'}", flush=True)
-        shutil.rmtree(tmp_path / "cut", ignore_errors=True)
-    assert not failed, json.dumps(failed, indent=1)
+@pytest.mark.parametrize("change", TAKEN_BACK)
+def test_taken_back(walks: Callable[[str], Walk], tmp_path: Path, change: str) -> None:
+    for boundary in sample(walks(change), "taken back"):
+        print(f"{change}: taken back at: {boundary}", flush=True)
+        take_back(walks(change), boundary, tmp_path / "cut")
+        shutil.rmtree(tmp_path / "cut")
 
 
 def test_an_install_that_was_killed_together_with_the_disk(walks: Callable[[str], Walk], tmp_path: Path) -> None:
@@ -321,26 +223,23 @@ def test_an_install_that_was_killed_together_with_the_disk(walks: Callable[[str]
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("number", range(10))
-def test_new_seeds_of_each_commit(walks: Callable[[str], Walk], tmp_path: Path, number: int) -> None:
-    head = subprocess.run(["git", "rev-parse", "--short", "HEAD"], cwd=CHECKOUT, capture_output=True, text=True)
-    kill_at_random(walks, tmp_path / "cut", f"{head.stdout.strip()}-{number}")
+@pytest.mark.job
+@pytest.mark.parametrize("change", CHANGES)
+def test_every_victim(walks: Callable[[str], Walk], tmp_path: Path, change: str) -> None:
+    for victim in victims(change):
+        for boundary in sample(walks(change), victim):
+            print(f"{change}: {victim} killed at: {boundary}", flush=True)
+            shutil.rmtree(tmp_path / "cut", ignore_errors=True)
+            walker = cut_short(walks(change), boundary, victim, tmp_path / "cut")
+        assert set(walker.up().expect().changes) == {"same"}
 
 
 @pytest.mark.full
 @pytest.mark.job
-@pytest.mark.parametrize(
-    ("change", "victim", "part"),
-    [(change, victim, part) for change in CHANGES for victim in victims(change) for part in parts(change)],
-)
-def test_every_boundary(walks: Callable[[str], Walk], tmp_path: Path, change: str, victim: str, part: int) -> None:
-    failed = {}
-    for boundary in walks(change).boundaries[part :: len(parts(change))]:
-        try:
-            cut_short(walks(change), boundary, victim, tmp_path / "cut")
-        except AssertionError as error:
-            failed[boundary] = str(error)[-2000:]
-        ended = "failed" if boundary in failed else "converged"
-        print(f"{change}: {victim} killed at: {boundary}: {ended}", flush=True)
-        shutil.rmtree(tmp_path / "cut", ignore_errors=True)
-    assert not failed, json.dumps(failed, indent=1)
+@pytest.mark.parametrize("change", CHANGES)
+def test_every_boundary(walks: Callable[[str], Walk], change: str) -> None:
+    """The replay must pass the same boundaries as the real engine, and end with the same resources."""
+    argv = [sys.executable, "-m", "tests.engine.fakemetal.replay", change]
+    replayed = json.loads(subprocess.check_output(argv, cwd=CHECKOUT, timeout=1800))
+    assert replayed["boundaries"] == walks(change).boundaries
+    assert replayed["resources"] == sorted(" ".join(urn.split(":")[-3::2]) for urn in walks(change).chains)
