@@ -17,9 +17,9 @@ import pytest
 import yaml
 
 from metalswarm.actions import Action, Verb
-from tests.engine.project import CHECKOUT, SERVER
 from tests.lab.actions import differences, recorded, report_of
 from tests.lab.labs import small_lab
+from tests.lab.other_commit import use_commit
 from tests.lab.random_edits.clients import Clients
 from tests.lab.random_edits.edits import EDITS, HOSTS, IMAGE, PORTS, REPLICAS, Shop, kinds
 from tests.lab.random_edits.image import redis_root
@@ -96,16 +96,6 @@ class Operator:
                 self.problems.append(f"{service} was down for {seconds:.1f} s, which no preview had named")
         assert not self.problems, "\n".join(self.problems)
         self.announced.clear()
-
-
-def use_commit(stack: LabStack, commit: str, folder: Path) -> None:
-    """Let the stack run the program and the provider of another commit."""
-    folder.mkdir()
-    archive = subprocess.run(["git", "archive", commit], cwd=CHECKOUT, check=True, capture_output=True).stdout
-    subprocess.run(["tar", "-x"], cwd=folder, input=archive, check=True)
-    stack.project.environment["PYTHONPATH"] = str(folder)
-    project = stack.project.folder / "Pulumi.yaml"
-    project.write_text(project.read_text().replace(str(SERVER), str(folder / SERVER.relative_to(CHECKOUT))))
 
 
 @pytest.fixture

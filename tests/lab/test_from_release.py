@@ -1,0 +1,51 @@
+"""A running cluster of release 0.3 with a database, upgraded as docs/upgrade.md says."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.lab.database import Database, placed
+from tests.lab.labs import small_lab
+from tests.lab.other_commit import use_checkout, use_commit
+from tests.lab.stack import LabStack, busybox_image
+
+pytestmark = [pytest.mark.lab, pytest.mark.engine]
+COVERS = ("metalswarm/compat", "metalswarm/volumes", "metalswarm/features")
+
+HOSTS = ("n1", "n2")
+
+
+def test_the_upgrade_restarts_nothing_and_the_database_moves_afterwards(pulumi_bin: Path, tmp_path: Path) -> None:
+    with small_lab(hosts=len(HOSTS)) as lab:
+        stack = LabStack(tmp_path / "project", pulumi_bin, lab)
+        cluster, db, stack.compares = stack.fleet["clusters"]["blue"], Database(stack), False
+        cluster |= {"managers": ["n1"], "manager": {"driver": "none"}, "stacks": {}}
+        stack.fleet["pools"] = {"core": {"cluster": "blue", "generation": 1, "hosts": [*HOSTS]}}
+        use_commit(stack, "54d4e9f", tmp_path / "release")
+        stack.up().expect()
+        image = busybox_image(tmp_path)
+        for host in HOSTS:
+            stack.load_image(host, image)
+        db.write(placed("node.hostname == n2"))
+        stack.up().expect()
+
+        def running() -> list[str]:
+            return [db.task(), *(stack.ssh(host, "systemctl show -p InvocationID docker consul") for host in HOSTS)]
+
+        use_checkout(stack)
+        before, stack.compares = running(), True
+        assert "docker.refuse_host_certificates" in stack.preview().expect().output
+        assert stack.up().expect().changes["update"] == 1
+        stack.up("--refresh").expect()
+        assert (running(), db.copies()) == (before, {("n2", "current")})
+
+        with db.keeping_rows():
+            stack.fleet["docker"]["refuse_host_certificates"] = True
+            stack.up().expect()
+            db.write(placed("node.hostname == n1"))
+            stack.up().expect()
+        status = stack.metalswarm("status", "--stack", "dev")
+        assert (db.host(), status.returncode) == ("n1", 0), status.stdout
+        assert "refuse_host_certificates" not in status.stdout
