@@ -34,6 +34,7 @@ class Verb(StrEnum):
     REBALANCE = "rebalance"
     MOVE_VOLUME = "move volume"
     GIVE_UP_VOLUME = "give up volume"
+    RESTORE_VOLUME = "restore volume"
     # A result of other actions, so no update records it. Only a client of the service can see it.
     OUTAGE = "outage"
 

@@ -39,6 +39,7 @@ from metalswarm.cluster.fleet_plan import (
 from metalswarm.cluster.quorum import Judgement
 from metalswarm.compat.plan import read_plan
 from metalswarm.errors import PlanRefused
+from metalswarm.features.backups.plan import erased_backups
 from metalswarm.policy import REINSTALLS
 from metalswarm.providers.resource import HostResource
 from metalswarm.rollout.disks import reinstalled_hosts
@@ -88,6 +89,7 @@ class FleetPlanProvider(HostResource):
             rules = (*override, *(refusal.rule for refusal in judged.refused))
             refused += [CheckFailure("", refusal_text(name, refusal, rules)) for refusal in judged.refused]
         again = reinstalled_hosts(old, new)
+        refused += [CheckFailure("", reason) for reason in erased_backups(*fleets, again)]
         kept: dict[str, Any] = {name: news[name] for name in ("owner", "secrecy") if name in news}
         # For policy packs, which see only the inputs.
         return CheckResult({**kept, **encode(new), **({REINSTALLS: again} if again else {})}, refused)

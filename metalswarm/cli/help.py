@@ -36,7 +36,7 @@ GROUPS = {
     },
     "Maintain": {
         "image": "Send images to hosts without a registry",
-        "volume": "List the copies of volumes, and delete outdated ones",
+        "volume": "List, back up and restore volumes",
         "power": "Switch the power of a server in an emergency",
         "bmc": "Change BMC passwords",
         "backup": "Back up a cluster's Consul and Swarm state",
@@ -95,6 +95,10 @@ EXAMPLES = (
     "validate Pulumi.prod.yaml",
     "volume ls shop_data",
     "volume prune --dry-run",
+    "volume backup shop_data",
+    "volume snapshots shop_data",
+    "volume restore shop_data --time latest",
+    "volume password",
 )
 
 

@@ -4,6 +4,7 @@ NAMES = (
     "ssh_keys",
     "timezone",
     "firewall",
+    "backups",
     "network",
     "upgrade",
     "bios",

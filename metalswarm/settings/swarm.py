@@ -8,6 +8,7 @@ from typing import Annotated
 from metalswarm.settings.codec import LOCAL
 from metalswarm.settings.fields import Cidr, Flag, Interface, Mtu, Port, Positive
 from metalswarm.settings.rules import Rules, Setting
+from metalswarm.settings.volume_backups import VolumeBackups
 
 __all__ = ["BackupSpec", "Identity", "SwarmSpec"]
 
@@ -59,8 +60,10 @@ class BackupSpec(Setting):
     :ivar automatic: make these backups.
     :ivar folder: folder for the files; default: `backups/<project>.<stack>` in the data folder.
     :ivar keep: number of backups to keep.
+    :ivar volumes: scheduled backups of the bound volumes; default: none.
     """
 
     automatic: bool = True
     folder: str | None = None
     keep: Positive = 10
+    volumes: VolumeBackups | None = None

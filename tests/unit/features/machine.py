@@ -132,6 +132,11 @@ class Machine:
             seen.update(installed=["yes"], rules=[hashlib.sha256(rules).hexdigest()], member=members)
         return seen
 
+    def _backups(self, ssh, verb, **_):
+        if verb == "remove":
+            self.script("rm -r /etc/metalswarm-backup /etc/systemd/system/metalswarm-backup*")
+        return ""
+
     def _drain(self, node, why):
         self._does("drain")
 
@@ -145,6 +150,7 @@ class Machine:
         engine = SimpleNamespace(version="20.10.24", endpoint="", certificate="", not_after="", accepts_hosts=False)
         monkeypatch.setattr(Context, "ssh", self)
         for path, function in {
+            "features.backups.host.run_script": self._backups,
             "features.bios.host.read_bios": lambda ctx, bmc, wanted: {name: self.bios[name] for name in wanted},
             "features.bios.host.stage_bios": self._stage,
             "features.firewall.host.control": self._firewall,
@@ -172,6 +178,7 @@ class Machine:
             "docker.config.observe_engine": EngineStatus(True, True),
             "docker.engine.ensure_engine": engine,
             "docker.engine.remove_engine": None,
+            "features.backups.host.install_programs": None,
             "features.firewall.host.check_ports": (),
             "features.firewall.host.ensure_units": None,
             "features.firewall.host.remove_unit": None,

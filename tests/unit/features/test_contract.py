@@ -52,6 +52,12 @@ CASES = {
         file(RULES),
         lambda machine: machine.write(RULES, "other rules"),
     ),
+    "backups": Case(
+        lambda value: {"clusters": {"blue": {"backup": {"volumes": {"to": f"rest:https://{value}/"}}}}},
+        ("one.example.net", "two.example.net"),
+        file("/etc/metalswarm-backup/settings"),
+        lambda machine: machine.remove("/etc/systemd/system/metalswarm-backup.timer"),
+    ),
     "network": Case(
         lambda value: pool(network={"mtu": value}),
         (9000, 4000),
