@@ -5,7 +5,7 @@ from __future__ import annotations
 import signal
 import sys
 
-from lab.machine.system import remove_cgroups
+from lab.machine.system import remove_cgroups, thaw_cgroups
 from lab.process import ProcessId, namespaced, replace_file
 from lab.spec import CHECKOUT, HostSpec, LabError, LabSpec
 from metalswarm.wait import Pending, Run, wait_until
@@ -34,6 +34,7 @@ def pull_power(lab: LabSpec, host: HostSpec, run: Run) -> bool:
         leader = _leader(host)
         if not (leader and leader.signal(signal.SIGKILL)):
             power.signal(signal.SIGKILL)
+        thaw_cgroups(lab.cgroup, host.name)
         wait_until(
             "power is off",
             lambda: Pending(f"process {power.pid} runs") if power.alive else True,

@@ -152,6 +152,13 @@ def remove_cgroups(lab: str, machine: str | None = None) -> bool:
     return removed
 
 
+def thaw_cgroups(lab: str, machine: str) -> None:
+    """Wake the paused containers of a machine. With cgroup v1, not even SIGKILL ends them."""
+    for directory, _, _ in os.walk(_CGROUPS / "freezer" / lab / machine):
+        with contextlib.suppress(OSError):  # the group has just ended
+            Path(directory, "freezer.state").write_text("THAWED")
+
+
 def _hierarchies() -> list[Path]:
     """List the mount points of all hierarchies: cgroup v2 has one, cgroup v1 one for each controller."""
     found = []
