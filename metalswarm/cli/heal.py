@@ -40,6 +40,8 @@ def heal_command(
 ) -> None:
     """Replace dead hosts by free servers, and enlarge pools that are too small for their services.
 
+    The volumes of a dead host are restored from their last backups only if you name it, without --pull-request.
+
     Only the configuration is edited. `pulumi up` then carries it out. Exit code 1 means that no edit heals a fault,
     or that you must make the printed edits in your program.
     """
@@ -49,7 +51,7 @@ def heal_command(
         return
     settings = StackSettings.open(stack)
     _, found = observe_stack(stack)
-    findings = heal(settings.draft, found, hosts or ())
+    findings = heal(settings.draft, found, hosts or (), restores=not pull_request)
     has_fault = bool(found.unreadable) or not found.good
     for finding in findings:
         typer.echo(finding.what)

@@ -187,10 +187,13 @@ def _stacks(stacks: Sequence[StackStatus]) -> Table:
 
 def _volumes(volumes: Sequence[VolumeStatus]) -> Table:
     table = _table("volume", "cluster", "hosts", "services", "state", "stale copies")
+    if any(one.backup for one in volumes):
+        table.add_column("last backup")
     for one in volumes:
         hosts, services, stale = (", ".join(names) or "-" for names in (one.hosts, one.services, one.stale))
-        good = False if any(one.problems()) else one.state is VolumeState.BOUND or None
-        table.add_row(one.name, one.cluster, hosts, services, _cell(Check(one.state, good)), stale)
+        good = False if one.fault else one.state is VolumeState.BOUND or None
+        backup = [_cell(Check(str(one.backup), not one.backup.fault))] if one.backup else []
+        table.add_row(one.name, one.cluster, hosts, services, _cell(Check(one.state, good)), stale, *backup)
     return table
 
 

@@ -12,6 +12,7 @@ import typer
 from rich.console import Console
 from rich.table import Table
 
+from metalswarm.cli import volume_backups
 from metalswarm.cli.interrupt import begin_run
 from metalswarm.errors import InputError, PlanRefused
 from metalswarm.settings.requirements import spell_size
@@ -22,7 +23,8 @@ if TYPE_CHECKING:
 
 __all__ = ["app"]
 
-app = typer.Typer(no_args_is_help=True, help="List the copies of volumes, and delete outdated ones.")
+app = typer.Typer(no_args_is_help=True, help="List, back up and restore volumes.")
+app.add_typer(volume_backups.app)
 
 _Volumes = Annotated[list[str] | None, typer.Argument(metavar="VOLUME", help="Names in Docker; default: all.")]
 _Stack = Annotated[str | None, typer.Option(help="Stack; default: the selected one.")]

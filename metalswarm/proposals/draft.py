@@ -160,7 +160,8 @@ class Draft:
 
     def named_hosts(self, cluster: ClusterSpec) -> set[str]:
         """Return the hosts in those lists of a cluster that :meth:`replace_manager` has edited."""
-        return {name for path, names in self.more.items() if path[:2] == ("clusters", cluster.name) for name in names}
+        paths = (path for path in self.more if path[:2] == ("clusters", cluster.name) and path[2] != "backup")
+        return {name for path in paths for name in self.more[path]}
 
     def manager_racks(self, cluster: ClusterSpec, dead: HostSpec) -> dict[str | None, float]:
         """Return the number of managers in each rack, for the choice of a new one.
@@ -176,4 +177,5 @@ def _named(cluster: ClusterSpec) -> set[str]:
     """Return the hosts that the settings of a cluster name besides its pools."""
     portainer = cluster.manager.portainer
     named = {*cluster.managers, *cluster.consul_servers, *cluster.container_managers}
+    named |= {*cluster.backup.volumes.keepers} if cluster.backup.volumes else set()
     return named | ({portainer.host} if portainer else set())

@@ -8,11 +8,11 @@ from math import ceil
 
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.errors import InputError, PlanRefused
+from metalswarm.proposals.backups import is_leaving, replace_keeper, restore_volumes, volumes_on, without_backup
 from metalswarm.proposals.draft import Draft
 from metalswarm.settings.spec import ClusterSpec, Purpose
 from metalswarm.settings.validate import natural
 from metalswarm.status.report import NO_JUMP, FleetStatus, HostStatus
-from metalswarm.status.volumes import VolumeState
 
 __all__ = ["Finding", "heal"]
 
@@ -31,12 +31,13 @@ class Finding:
     edits: tuple[str, ...] = ()
 
 
-def heal(draft: Draft, found: FleetStatus, named: Collection[str] = ()) -> list[Finding]:
+def heal(draft: Draft, found: FleetStatus, named: Collection[str] = (), *, restores: bool = False) -> list[Finding]:
     """Edit the draft, and return the reasons.
 
     Nothing is proposed while an update runs, or if most running hosts are unreachable: then the network is the fault.
 
     :param named: replace only these hosts, whatever their state.
+    :param restores: the operator has named them, so their volumes may be restored from backups.
     :raises InputError: one of them is not in service.
     :raises PlanRefused: they cannot be replaced now.
     """
@@ -51,8 +52,13 @@ def heal(draft: Draft, found: FleetStatus, named: Collection[str] = ()) -> list[
     draft.faulty = [name for name, host in found.hosts.items() if not host.good or name in named]
     draft.hardware = {name: host.hardware.state for name, host in found.hosts.items()}
     if named:
-        _check_named(draft, found, named, obstacle)
-        return [_replaced(draft, found, found.hosts[name]) for name in sorted({*named}, key=natural)]
+        # An update has refused to strand the volumes of these.
+        gone = {name for name in named if restores and is_leaving(draft, name) and volumes_on(found, name)}
+        _check_named(draft, found, sorted({*named} - gone), obstacle)
+        return [
+            _restored(draft, found, name) if name in gone else _replaced(draft, found, found.hosts[name], restores)
+            for name in sorted({*named}, key=natural)
+        ]
     if obstacle:
         return []
     dead.sort(key=lambda host: natural(host.host))
@@ -87,7 +93,14 @@ def _should_answer(host: HostStatus) -> bool:
     return host.ready.good is not None and host.power.state != "off"
 
 
-def _replaced(draft: Draft, found: FleetStatus, dead: HostStatus) -> Finding:
+def _restored(draft: Draft, found: FleetStatus, name: str) -> Finding:
+    data = volumes_on(found, name)
+    if (lacking := without_backup(data, name)) == [one.name for one in data]:
+        return Finding(f"{name} is out of service, and no backup can replace {names_in_short(lacking)}")
+    return Finding(f"{name} is out of service", tuple(restore_volumes(draft, data, name)))
+
+
+def _replaced(draft: Draft, found: FleetStatus, dead: HostStatus, restores: bool = False) -> Finding:
     name, spec = dead.host, draft.fleet.hosts.get(dead.host)
     answers = dead.power.state != "off" and dead.ready.state != "unreachable"
     what = f"{name} still runs" if answers else f"{name} does not answer, power: {dead.power.state}"
@@ -97,11 +110,17 @@ def _replaced(draft: Draft, found: FleetStatus, dead: HostStatus) -> Finding:
         return Finding(f"{what}. It is protected, so it stays")
     if dead.swarm.state == "no answer":
         return Finding(f"{what}. No Swarm manager reports which volumes it has, so it stays")
-    data = [one.name for one in found.volumes if name in one.hosts and one.state is not VolumeState.NOT_BOUND]
-    if data and not answers:
+    volumes = [] if answers else volumes_on(found, name)
+    lacking = without_backup(volumes, name)
+    if data := [one for one in lacking if not (restores and f"{name}/{one}" in draft.fleet.limits.abandon)]:
         return Finding(
             f"{what}. It has the only current copy of {names_in_short(data)}, so it stays. If it cannot be repaired, "
             "set `hold: dead` and `evict: true` for it, and run `pulumi up`, which shows the choices for its data"
+        )
+    if volumes and not restores:
+        return Finding(
+            f"{what}. It has the only current copy of {names_in_short([one.name for one in volumes])}, so it stays. "
+            f"To restore the last backup on another host, and lose later writes, run `metalswarm heal {name}`"
         )
     hold = ("hosts", name)
     if spec.purpose is Purpose.FREE:
@@ -117,8 +136,10 @@ def _replaced(draft: Draft, found: FleetStatus, dead: HostStatus) -> Finding:
             return Finding(f"{what}. No other host can become a manager of {cluster.name}")
         draft.replace_manager(cluster, name, new)
         edits.append(f"{cluster.name}: {new} replaces {name} as manager")
-    elif not joining:
+    elif not (joining or volumes):
         return Finding(f"{what}. No free server fits into {spec.pool}")
+    edits += replace_keeper(draft, name, [one.host.name for one in joining])
+    edits += restore_volumes(draft, volumes, name)
     if answers:
         # Eviction would neither drain it nor move its volumes.
         leaves = (

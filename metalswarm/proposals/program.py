@@ -58,6 +58,9 @@ class Program:
                 if hosts[name].pool != pool:
                     yield from self._move(hosts[name], pool)
         for (section, name, *keys), value in self.draft.more.items():
+            if section == "limits":
+                yield f"stack file: set `limits.{name}: {json.dumps(value)}` under `metalswarm:fleet`"
+                continue
             if section == "clusters":
                 yield self._roles(name, keys, value)
                 continue
@@ -111,5 +114,6 @@ class Program:
         return {
             "managers": f"SwarmCluster {cluster}: set `managers` to {names}; its other hosts are `workers`",
             "consul": f"ConsulCluster of {cluster}: set `servers` to {names}; its other hosts are `clients`",
+            "backup": f"SwarmCluster {cluster}: set `backup.volumes.to` to {names}",
             "manager": f"StackEngine of {cluster}: set `managers` to {names}",
         }[keys[0]]

@@ -32,6 +32,12 @@ def _abandoned(value: str) -> str:
     return value
 
 
+def _restored(value: str) -> str:
+    if not re.fullmatch(r"[\w.-]+/[\w.-]+@\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ", value):
+        raise problem("is no backup of a volume", "host, volume and time, like n4/shop_data@2026-12-27T20:00:04Z")
+    return value
+
+
 @dataclass(frozen=True)
 class Limits(Setting):
     """Limits of one run.
@@ -45,6 +51,8 @@ class Limits(Setting):
     :ivar abandon: `HOST/VOLUME` for each volume whose data on that host is given up if it cannot move, is missing,
         or differs from another copy.
     :ivar fall_back: `HOST/VOLUME` for each older copy that replaces data which is given up.
+    :ivar restore: `HOST/VOLUME@TIME` for each backup that replaces a volume which must leave a host that does not
+        answer.
     """
 
     destroy: DestroyRule = DestroyRule.ALLOW
@@ -54,6 +62,11 @@ class Limits(Setting):
     max_unavailable: Positive = 1
     abandon: tuple[Annotated[str, Rules(_abandoned)], ...] = ()
     fall_back: tuple[Annotated[str, Rules(_abandoned)], ...] = ()
+    restore: tuple[Annotated[str, Rules(_restored)], ...] = ()
+
+    def restore_time(self, host: str, volume: str) -> str:
+        """Return the time of the backup that may replace a volume of a host; empty without consent."""
+        return max((one.partition("@")[2] for one in self.restore if one.startswith(f"{host}/{volume}@")), default="")
 
 
 @dataclass(frozen=True)

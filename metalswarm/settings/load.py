@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from metalswarm.errors import SettingsError
+from metalswarm.settings.backup_roles import with_backups
 from metalswarm.settings.boot import resolve_boot, resolve_install, resolve_systems, with_boot_files
 from metalswarm.settings.checks import check, purpose_of
 from metalswarm.settings.features import feature_values, with_derived
@@ -240,7 +241,7 @@ def load_fleet(
     if inventory.complete and inventory.files:
         check(intent, inventory, problems)
     problems.raise_if_any()
-    fleet = resolve(intent, inventory, owner)
+    fleet = with_backups(resolve(intent, inventory, owner), problems)
     if warnings is not None:
         warnings += network_warnings(intent, fleet)
     return fleet

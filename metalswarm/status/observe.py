@@ -22,6 +22,7 @@ from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec
 from metalswarm.stackengine.driver import RingNode
 from metalswarm.stackengine.ring import read_nodes
 from metalswarm.status.ask_host import SILENT, Answer, HostAnswers, ask_host, presence_of, show_installation, try_ask
+from metalswarm.status.backups import observe_backups
 from metalswarm.status.hardware import QUICK_SECONDS, complete_health
 from metalswarm.status.host_certificates import accepting_check, expired_check
 from metalswarm.status.last_update import DeployedService
@@ -130,8 +131,12 @@ def observe_fleet(
     stacks = tuple(stack for name in clusters if name in answers for stack in answers[name].stacks)
     lost = {clusters[name].name: _lost_voters(clusters[name], hosts, seen) for name, seen in answers.items()}
     lost = {name: gone for name, gone in lost.items() if gone}
-    volumes = tuple(volume for name in clusters if name in answers for volume in answers[name].volumes)
-    return FleetStatus(found, tuple(strangers), stacks, lost=lost, updating=updating, volumes=volumes)
+    status = FleetStatus(found, tuple(strangers), stacks, lost=lost, updating=updating)
+    for name in (name for name in clusters if name in answers):
+        not_silent = _only(ctx, answering | (fleet.hosts.keys() - asked.keys()))
+        volumes, faults = observe_backups(not_silent, clusters[name], answers[name].volumes)
+        status = replace(status, volumes=status.volumes + volumes, repositories=status.repositories + faults)
+    return status
 
 
 def _control_plane(cluster: ClusterSpec) -> tuple[str, ...]:

@@ -27,6 +27,7 @@ def format_metrics(found: FleetStatus, stack: str) -> str:
         for each in found.stacks
         for service in each.services
     ]
+    backups = [({"cluster": one.cluster, "volume": one.name}, one.backup) for one in found.volumes if one.backup]
 
     def gauge(name: str, meaning: str, samples: Iterable[tuple[Mapping[str, str], int]]) -> str:
         name = f"metalswarm_{name}"
@@ -70,6 +71,17 @@ def format_metrics(found: FleetStatus, stack: str) -> str:
             ),
             gauge("service_tasks_running", "Number of running tasks.", ((own, one.running) for own, one in services)),
             gauge("service_tasks_desired", "Number of desired tasks.", ((own, one.wanted) for own, one in services)),
+            gauge(
+                "volume_backup_age_seconds",
+                "Age of the volume's last backup.",
+                ((own, one.age) for own, one in backups if one.age is not None),
+            ),
+            gauge("volume_backup_good", "1 unless it is overdue.", ((own, not one.fault) for own, one in backups)),
+            gauge(
+                "backup_repository_faults",
+                "Number of backup repositories that are unreachable, full or damaged.",
+                [({}, len(found.repositories))] if backups or found.repositories else [],
+            ),
         )
     )
 

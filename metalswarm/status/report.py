@@ -132,6 +132,7 @@ class FleetStatus:
     :ivar unreadable: what to do about a state that cannot be read; empty if it can.
     :ivar stack: its name, if commands must name it; empty for the selected one.
     :ivar reminder: of consent to lose data that is still in the settings; empty without any.
+    :ivar repositories: faults of the repositories for volume backups.
     """
 
     hosts: dict[str, HostStatus]
@@ -147,6 +148,7 @@ class FleetStatus:
     stack: str = ""
     volumes: tuple[VolumeStatus, ...] = ()
     reminder: str = ""
+    repositories: tuple[Problem, ...] = ()
 
     @property
     def good(self) -> bool:
@@ -156,7 +158,7 @@ class FleetStatus:
     def problems(self) -> tuple[Problem, ...]:
         """Problems of volumes, and of services in the settings."""
         of_volumes = (problem for volume in self.volumes for problem in volume.problems())
-        return (*of_volumes, *(problem for stack in self.stacks for problem in stack.problems()))
+        return (*of_volumes, *(problem for stack in self.stacks for problem in stack.problems()), *self.repositories)
 
     @property
     def next_step(self) -> str:

@@ -18,7 +18,7 @@ from metalswarm.volumes.doubts import refusal
 from metalswarm.volumes.observe import observe
 from metalswarm.volumes.review import Review, review
 
-__all__ = ["VolumeState", "VolumeStatus", "compare_volumes", "observe_volumes"]
+__all__ = ["BackupStatus", "VolumeState", "VolumeStatus", "compare_volumes", "observe_volumes"]
 
 
 class VolumeState(StrEnum):
@@ -33,12 +33,37 @@ class VolumeState(StrEnum):
 
 
 @dataclass(frozen=True)
+class BackupStatus:
+    """The last backup of a volume's current data that is not on its own host.
+
+    :ivar time: empty without one.
+    :ivar age: in seconds.
+    :ivar error: of the last attempt.
+    :ivar unasked: places that have not answered, and may have a newer one.
+    """
+
+    time: str = ""
+    age: int | None = None
+    fault: str = ""
+    error: str = ""
+    unasked: tuple[str, ...] = ()
+
+    def __str__(self) -> str:
+        if self.age is None:
+            return "unknown" if self.unasked else "none yet"
+        size, unit = (86400, "days") if self.age >= 2 * 86400 else (3600, "h") if self.age >= 7200 else (60, "min")
+        return f"{self.age // size} {unit} ago{', last attempt failed' if self.error else ''}"
+
+
+@dataclass(frozen=True)
 class VolumeStatus:
     """A named local volume.
 
     :ivar hosts: those that have its current data, or may have it.
     :ivar stale: hosts with a copy that no container can mount.
     :ivar fault: follows the volume's name; empty without one.
+    :ivar home, copy: host and ID of the current copy; empty if it is not bound.
+    :ivar backup: None if the configuration wants none.
     """
 
     name: str
@@ -49,13 +74,20 @@ class VolumeStatus:
     stale: tuple[str, ...] = ()
     fault: str = ""
     next_step: str = ""
+    home: str = ""
+    copy: str = ""
+    backup: BackupStatus | None = None
 
     def problems(self) -> Iterator[Problem]:
         if self.fault:
             yield Problem(f"volume {self.name} in {self.cluster}: {self.fault}", self.next_step)
+        if self.backup and self.backup.fault:
+            what = ": ".join(filter(None, (self.backup.fault, self.backup.error)))
+            step = f"run `metalswarm volume backup {self.name}`, which names the cause if it fails"
+            yield Problem(f"volume {self.name} in {self.cluster}: {what}", step)
 
     def to_dict(self) -> dict[str, Any]:
-        return asdict(self)
+        return {key: value for key, value in asdict(self).items() if key not in ("home", "copy") and value is not None}
 
 
 def observe_volumes(ctx: Context, cluster: ClusterSpec, api: DockerApi) -> tuple[VolumeStatus, ...]:
@@ -91,6 +123,8 @@ def compare_volumes(cluster: str, now: Review, *, can_bind: bool = True) -> Iter
         having = {one.host for one in census.copies(name, DATA) if one.filled}
         hosts = doubt.hosts if doubt else (found.host,) if found else tuple(sorted(having | seen.used_on(services)))
         status = VolumeStatus(name, cluster, hosts, services, VolumeState.NOT_BOUND, stale)
+        if binding and not census.is_remote(name, [binding.host]):
+            status = replace(status, home=binding.host, copy=binding.copy)
         if binding and binding.is_moving:
             fault = f"its move has not finished; the data is on {binding.host}"
             yield replace(

@@ -103,9 +103,9 @@ def describe_binding(outputs: Mapping[str, Any], plans: Plans) -> Iterator[Line]
 
 def remind_of_limits(limits: Limits) -> str:
     """Return the reminder of consent that is still in the settings; empty without any."""
-    if not (entries := [*limits.abandon, *limits.fall_back]):
+    if not (entries := [*limits.abandon, *limits.fall_back, *limits.restore]):
         return ""
-    keys = [f"`limits.{key}`" for key in ("abandon", "fall_back") if getattr(limits, key)]
+    keys = [f"`limits.{key}`" for key in ("abandon", "fall_back", "restore") if getattr(limits, key)]
     return f"{', '.join(entries)}: remove {' and '.join(keys)} from the stack file once the update is done"
 
 
@@ -117,4 +117,15 @@ def describe_limits(fleet: Fleet) -> Iterator[Line]:
             f"{remind_of_limits(fleet.limits)}. Until then, this data MAY BE GIVEN UP if it is missing, differs from "
             "another copy or cannot move, and its services then restart, empty or with another copy",
             may=[*may, *(Action(Verb.OUTAGE, id_, "*") for id_ in fleet.clusters)],
+        )
+    for entry in fleet.limits.restore:
+        host, name, time = entry.replace("@", "/").split("/")
+        yield Line(
+            f"volume {name} IS RESTORED from its backup of {time} if it must leave {host} and {host} does not answer; "
+            "LATER WRITES ARE LOST. Remove `limits.restore` from the stack file once the update is done",
+            may=[
+                Action(verb, id_, what)
+                for id_ in fleet.clusters
+                for verb, what in ((Verb.RESTORE_VOLUME, name), (Verb.OUTAGE, "*"))
+            ],
         )

@@ -117,7 +117,7 @@ def restart(
         volume.set_aside(DATA, Kind.KEPT)
     if older:
         # A new ID, because later writes are not in the copies that came from it before.
-        marker = (older.marker or Marker()).successor()
+        marker = (older.marker or Marker()).fork()
         volume.mark(older.directory, marker)
         volume.rename(older.directory, DATA)
     copy_id = marker.id if older else start_copy(ctx, group, name, host)

@@ -11,14 +11,14 @@ from functools import cached_property
 
 from metalswarm.settings.requirements import spell_size
 
-__all__ = ["DATA", "UNREACHABLE", "Census", "Copy", "Kind", "Marker", "Stock", "Usage"]
+__all__ = ["DATA", "UNREACHABLE", "Census", "Copy", "Kind", "Marker", "Stock", "Usage", "series_of"]
 
 
 class Kind(StrEnum):
     """Name of a copy's directory, up to the first hyphen. Docker mounts only `_data`."""
 
     DATA = "_data"
-    INCOMING = "incoming"  # a move writes it
+    INCOMING = "incoming"  # a move or a restore writes it
     STALE = "stale"  # a move has left it behind
     ABANDONED = "abandoned"  # given up by `limits.abandon`
     KEPT = "kept"  # of unknown origin, and was in the way
@@ -26,6 +26,11 @@ class Kind(StrEnum):
 
 DATA = Kind.DATA
 UNREACHABLE = "unreachable"
+
+
+def series_of(copy: str) -> str:
+    """Return the part of a copy's ID that moves keep. It names the backups of this data."""
+    return copy.partition(".")[0]
 
 
 @dataclass(frozen=True)
@@ -45,7 +50,12 @@ class Marker:
 
     def successor(self, origin: str = "") -> Marker:
         """Return the marker of a copy that starts with all data of this one. That of `Marker()` is new data."""
-        return Marker((*self.lineage, secrets.token_hex(6)), origin or self.origin)
+        series = f"{series_of(self.id)}." if self.lineage else ""
+        return Marker((*self.lineage, series + secrets.token_hex(6)), origin or self.origin)
+
+    def fork(self) -> Marker:
+        """Return the marker of an older copy that is used again. Backups of the later copies are not its own."""
+        return Marker((*self.lineage, secrets.token_hex(6)), self.origin)
 
 
 @dataclass(frozen=True)

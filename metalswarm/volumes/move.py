@@ -30,7 +30,7 @@ from metalswarm.volumes.spec import Binding, Group
 from metalswarm.volumes.transfer import Paths, Transfer, end_transfer
 from metalswarm.wait import Pending, wait_until
 
-__all__ = ["await_running", "find_obstacle", "finish_moves", "move"]
+__all__ = ["await_running", "clean_up", "find_obstacle", "finish_moves", "move", "stop_services"]
 
 # The data may grow during the move.
 _MARGIN = 1.1
@@ -93,7 +93,7 @@ def move(record: Record, census: Census, group: Group, volumes: Sequence[str], t
         record.write({name: replace(one, target=target.host) for name, one in before.items()})
         transfer = _open(ctx, originals, target.host)
         transfer.copy_live()
-        _stop(record, seen, originals)
+        stop_services(record, seen, originals)
         ctx.run.progress(f"{source}: services stopped; copying the rest of {', '.join(volumes)}")
         transfer.copy_rest()
         after = {}
@@ -112,7 +112,7 @@ def move(record: Record, census: Census, group: Group, volumes: Sequence[str], t
                 record.constrain(consumer.name, own=consumer.constraints)
         finish_moves(record)
     except Exception as error:
-        _clean_up(record, discard=not isinstance(error, Cancelled))
+        clean_up(record, discard=not isinstance(error, Cancelled))
         raise
     await_running(record, running, target.host)
     _delete(ctx, outdated)
@@ -132,7 +132,7 @@ def _renew(volume: Volume, copy: Copy | None) -> Marker:
     return marker
 
 
-def _clean_up(record: Record, *, discard: bool) -> None:
+def clean_up(record: Record, *, discard: bool) -> None:
     """Start the services again after a failure, also in a cancelled run."""
     ctx = record.ctx
     if ctx.run.orphaned():  # the next update may have begun
@@ -159,7 +159,7 @@ def _open(ctx: Context, originals: Sequence[Volume], target: str) -> Transfer:
     return transfer
 
 
-def _stop(record: Record, seen: Seen, volumes: Sequence[Volume]) -> None:
+def stop_services(record: Record, seen: Seen, volumes: Sequence[Volume]) -> None:
     """Remove the labels of the volumes, and wait until no container can write to them."""
     ctx, names = record.ctx, [volume.name for volume in volumes]
     binding = seen.bindings[names[0]]
@@ -224,12 +224,12 @@ def _roll_forward(ctx: Context, census: Census, name: str, binding: Binding) -> 
         old = Volume(ctx, binding.source, name)  # release 0.3 renamed the source after the switch
         old.set_aside(Kind.STALE, Kind.STALE)
         old.rename(DATA, Kind.STALE)
-    incoming = (one for one in census.copies(name) if (one.host, one.directory) == (binding.host, Kind.INCOMING))
-    if any(one.id == binding.copy for one in incoming):
+    incoming = (one for one in census.copies(name, Kind.INCOMING) if (one.host, one.id) == (binding.host, binding.copy))
+    if copy := next((one for one in incoming if one.id or one.directory == Kind.INCOMING), None):
         new = Volume(ctx, binding.host, name)
         if census.usable(name, binding.host):
             new.set_aside(DATA, Kind.KEPT)
-        new.rename(Kind.INCOMING, DATA)
+        new.rename(copy.directory, DATA)
 
 
 def _roll_back(ctx: Context, census: Census, name: str, binding: Binding, *, discard: bool) -> None:

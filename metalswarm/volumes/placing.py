@@ -12,6 +12,7 @@ from metalswarm.swarm.prefetch import images_before_move
 from metalswarm.volumes.binding import restart, start_copy
 from metalswarm.volumes.census import take_census
 from metalswarm.volumes.census_spec import Census, Copy
+from metalswarm.volumes.copies import Volume
 from metalswarm.volumes.doubts import Doubt, give_up, is_abandoned
 from metalswarm.volumes.hosts import is_busy, list_hosts
 from metalswarm.volumes.locate import fall_back_choices, older_copies
@@ -19,6 +20,7 @@ from metalswarm.volumes.move import await_running, find_obstacle, move
 from metalswarm.volumes.observe import Seen
 from metalswarm.volumes.plan import choose_hosts
 from metalswarm.volumes.record import Record
+from metalswarm.volumes.restore import restore_lost
 from metalswarm.volumes.review import Review, refuse
 from metalswarm.volumes.spec import Binding, Group, Host
 from metalswarm.wait import Pending
@@ -50,6 +52,12 @@ def _cannot_move(
     return [Doubt(why, cure, (host,), (*choices, give_up([host], kept)), tuple(older), what=what)] if kept else []
 
 
+def _restorable(ctx: Context, census: Census, volumes: Sequence[str], host: str) -> dict[str, str]:
+    """Return the times in `limits.restore`, by volume. No backup replaces the data of a host that answers."""
+    times = {name: ctx.fleet.limits.restore_time(host, name) for name in volumes if host in census.silent}
+    return {name: time for name, time in times.items() if time}
+
+
 def _readable(
     ctx: Context, now: Review, group: Group, volumes: Sequence[str], host: str
 ) -> tuple[list[str], list[Doubt]]:
@@ -59,7 +67,10 @@ def _readable(
     if not census.is_running(host):
         why = f"the host is {census.silent[host]}" if host in census.silent else "its Docker Engine is down"
         cure = f"bring {host} back for one update, in the inventory and in service"
-        return [], doubts + _cannot_move(ctx, census, group, volumes, host, why, cure)
+        if host in census.silent and any(one.backup.volumes for one in ctx.fleet.clusters.values()):
+            cure += f". To restore a backup instead, run `metalswarm heal {host}`"
+        lost = [name for name in volumes if name not in _restorable(ctx, census, volumes, host)]
+        return [], doubts + _cannot_move(ctx, census, group, lost, host, why, cure)
     remote = [name for name in volumes if census.is_remote(name, [host])]
     pins = [name for name in volumes if is_pin(name)]
     for names, why in ((remote, "it has mount options or another driver"), (pins, "it stands for bind mounts")):
@@ -81,6 +92,7 @@ def stranded(record: Record, now: Review, group: Group, *, leaving: str = "") ->
         targets = choose_hosts(group, seen.bindings, hosts, leaving="" if source in staying else source)
         if source not in staying or not targets:
             readable, doubts = _readable(ctx, now, group, volumes, source)
+            readable += _restorable(ctx, now.census, volumes, source)
             found += doubts + ([] if targets else _cannot_move(ctx, now.census, group, readable, source, *_NOWHERE))
     return found
 
@@ -105,6 +117,7 @@ def place_group(record: Record, now: Review, group: Group, *, leaving: str = "")
         return Pending(f"{group.describe()}: {', '.join(back)} has just come back")
     found = {host: _readable(ctx, now, group, volumes, host) for host, volumes in sources.items()}
     older = {one.host for name in group.volumes for one in older_copies(census, name) if _is_chosen(ctx, one)}
+    backups = {host: _restorable(ctx, census, volumes, host) for host, volumes in sources.items()}
     obstacles = []
     for target in sorted(targets, key=lambda host: host.name not in older):
         refuse(ctx, [doubt for host, (_, doubts) in found.items() if host != target.name for doubt in doubts])
@@ -112,7 +125,8 @@ def place_group(record: Record, now: Review, group: Group, *, leaving: str = "")
             return Pending(f"{group.describe()}: {target.name} is not ready yet")
         moves = {host: volumes for host, (volumes, _) in found.items() if volumes and host != target.name}
         reasons = (find_obstacle(ctx, seen, census, volumes, host, target.name) for host, volumes in moves.items())
-        if obstacle := next(filter(None, reasons), ""):
+        times = {name: time for host, each in backups.items() if host != target.name for name, time in each.items()}
+        if obstacle := next(filter(None, reasons), "") or _restore_obstacle(ctx, census, [*times], target.name):
             obstacles.append(obstacle)
             continue
         assert target.node is not None
@@ -122,15 +136,28 @@ def place_group(record: Record, now: Review, group: Group, *, leaving: str = "")
                 images_before_move(ctx, running, node, target.node)
         for volumes in moves.values():
             move(record, census, group, volumes, target.node)
+        if times:
+            restore_lost(record, group, times, target.node)
         _give_up_rest(record, census, group, target)
         return None
     reason = ("; ".join(dict.fromkeys(obstacles)), "correct that, or undo the change") if obstacles else _NOWHERE
     stuck = (doubts + _cannot_move(ctx, census, group, names, host, *reason) for host, (names, doubts) in found.items())
     refuse(ctx, [doubt for doubts in stuck for doubt in doubts])
+    if waiting := [name for times in backups.values() for name in times]:
+        raise PlanRefused(f"{group.describe(waiting)} cannot be restored: {reason[0]}", next_step=reason[1])
     # Without a target, the bindings stay. So the data is found again if the host keeps it after all.
     if targets:
         _give_up_rest(record, census, group, targets[0])
     return None
+
+
+def _restore_obstacle(ctx: Context, census: Census, volumes: Sequence[str], target: str) -> str:
+    for name in volumes:
+        if not census.is_running(target):
+            return f"{target} does not answer"
+        if census.is_remote(name, [target]) or Volume(ctx, target, name).writers():
+            return f"{target} uses another volume {name}"
+    return ""
 
 
 def _is_chosen(ctx: Context, older: Copy) -> bool:

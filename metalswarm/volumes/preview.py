@@ -20,6 +20,7 @@ from metalswarm.volumes.spec import Binding, Group, Host
 
 __all__ = ["VolumesUpdate"]
 
+_OUT_OF_SERVICE = "the host is out of service"
 _DOWN = ", with downtime during the last part of the copy"
 
 
@@ -57,6 +58,10 @@ class VolumesUpdate:
             yield Line(
                 f"volume {name} is no longer bound to {bound[name]}; tasks on other hosts start without its data"
             )
+        backups = self.old.clusters[self.cluster].backup.volumes
+        for host in backups.keepers if backups else ():
+            if host in self.erased and host in self.new.hosts and self._is_installed(host):
+                yield Line(f"the volume backups on {host} WILL BE ERASED; other hosts keep their own")
         yield from self._unbound({name for group in groups for name in group.volumes})
 
     @cached_property
@@ -92,6 +97,9 @@ class VolumesUpdate:
             for host in self.new.members(self.cluster)
         }
 
+    def _is_installed(self, host: str) -> bool:
+        return self.new.hosts[host].generation > self.old.hosts[host].generation
+
     def _loses(self, name: str, group: Group) -> bool:
         if (host := self._hosts.get(name)) is None:
             return self.old.facts(name) is not None  # otherwise a node that was joined by hand
@@ -105,7 +113,7 @@ class VolumesUpdate:
         """Return why a group cannot move from a host, or an empty string."""
         facts = self.new.facts(source)
         if facts is None or facts.lost or facts.hold:
-            return "the host is out of service"
+            return _OUT_OF_SERVICE
         if source in self.unrecorded:
             return "the state does not have the host"
         if any(map(is_pin, group.volumes)):
@@ -133,6 +141,11 @@ class VolumesUpdate:
                     yield Line(f"{group.services} may {waits}", may=outage)
                 continue
             targets, why = self._targets(group, source), self._obstacle(group, source)
+            if why == _OUT_OF_SERVICE and targets:  # `limits.restore` has its own line
+                volumes = [name for name in volumes if not self.new.limits.restore_time(source, name)]
+                what = group.describe(volumes)
+            if not volumes:
+                continue
             if is_abandoned(abandon, source, volumes):
                 text = f"{what} on {source} WILL BE GIVEN UP{'' if why else ' if it cannot move'} (limits.abandon)"
                 lost = [*named(volumes, Verb.GIVE_UP_VOLUME), *outage]

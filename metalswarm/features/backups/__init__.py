@@ -1,0 +1,1 @@
+"""Scheduled backups of bound volumes. `metalswarm.volumes` lists and restores them."""

@@ -1,0 +1,71 @@
+#!/bin/bash
+# Volume backups of Metalswarm: backup.sh COMMAND [ARGUMENT...] runs the function do_COMMAND.
+set -euo pipefail
+shopt -s nullglob inherit_errexit
+export TZ=UTC LC_ALL=C RESTIC_CACHE_DIR=/var/cache/metalswarm-backup
+here=${0%/*} name=metalswarm-backup
+state=/var/lib/$name
+
+fail() { echo "$*" >&2; exit 1; }
+docker() { timeout 60 docker --host unix:///var/run/docker.sock "$@"; }
+# Asking a stopped engine would start it, through its socket.
+has_engine() { systemctl -q is-active docker.service; }
+enter() { root=$(docker info --format '{{.DockerRootDir}}'); cd -- "${root:?}/volumes"; }
+free_bytes() { echo $(($(stat -f -c '%a*%S' -- "$1"))); }
+modified() { stat -c %Y -- "$1" 2>/dev/null || echo 0; }
+brief() { sed -E 's|//[^/@ ]*:[^/@ ]*@|//|g; /^\s*$/d' | tail -n 4 | cut -c -300 | paste -sd ' '; }
+
+# guarded SECONDS COMMAND...: runs a command of this script. It is killed after that time, or before it fills the disk.
+guarded() {
+    timeout -s KILL "$1" bash "$0" "${@:2}" &
+    local job=$!
+    while kill -0 $job 2>/dev/null; do
+        if (($(free_bytes .) < reserve)); then
+            kill -KILL -- -$job $job 2>/dev/null || :
+            echo "less than $(numfmt --to=iec-i "$reserve")B are free in $PWD (backup.volumes.reserve)" >&2
+            return 1
+        fi
+        sleep 0.1
+    done
+    wait $job 2>/dev/null
+}
+
+units() { echo ${member:+$name.timer} ${maintains:+$name-check.timer} ${listen:+$name-keeper.service}; }
+
+do_observe() {
+    [[ -e $here/applied && $(<"$here/applied") == "$(<"$here/settings")" ]] || echo "their setup has not finished"
+    for program in restic rsync ${listen:+rclone}; do command -v $program >/dev/null || echo "$program is missing"; done
+    for unit in $(units); do
+        systemctl -q is-enabled "$unit" && systemctl -q is-active "$unit" || echo "$unit is stopped or disabled"
+    done
+    [ -z "$listen" ] || [ -e $state/repository/config ] || echo "$state/repository is missing"
+}
+
+do_start() {
+    systemctl daemon-reload
+    systemctl -q disable --now $name.timer $name-check.timer $name-keeper.service
+    systemctl -q enable --now $(units)
+    [ -z "$listen" ] || await_server
+    cp -p "$here/settings" "$here/applied"
+}
+
+# The repository of a keeper stays, with its user.
+do_remove() {
+    systemctl stop "$name*"
+    if has_engine; then enter; rm -rf --one-file-system -- */staging */.backup; fi
+    rm -f /etc/systemd/system/{,*.wants/}$name{,-check,-keeper}.{service,timer}
+    systemctl daemon-reload
+    systemctl reset-failed "$name*"
+    rm -rf $RESTIC_CACHE_DIR $state/check.* "$here"
+}
+
+# job NAME SECONDS COMMAND...: runs a command of this script as a unit, which replaces that of an interrupted run.
+do_job() {
+    systemctl stop "$name-job-$1.service" 2>/dev/null || :
+    systemd-run --quiet --wait --pipe --collect --unit="$name-job-$1" -p "RuntimeMaxSec=$2" \
+        -p "ExecStopPost=/bin/bash $0 resume" /bin/bash "$0" "${@:3}" </dev/null 2>&1 | brief >&2
+}
+
+# A removal must also work after an installation that was interrupted.
+[ "$1" = remove ] || for part in settings repository.sh save.sh; do . "$here/$part"; done
+"do_$1" "${@:2}"

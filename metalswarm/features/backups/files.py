@@ -1,0 +1,130 @@
+"""The files of the backups on one host. They follow from the configuration and the secrets alone."""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import shlex
+from collections.abc import Mapping
+from importlib.resources import files
+from urllib.parse import quote, urlsplit
+
+from metalswarm.features.backups.keys import Login, keeper_certificate, keeper_password, repository_password
+from metalswarm.host.service import UNIT_FOLDER
+from metalswarm.settings.access import with_port
+from metalswarm.settings.volume_backups import BackupRole, VolumeBackups
+from metalswarm.ssh.session import File
+from metalswarm.volumes.repositories import FOLDER, SCRIPT
+
+_SCRIPTS = {name: (files(__package__) / name).read_text() for name in ("backup.sh", "save.sh", "repository.sh")}
+_TIMER = "[Timer]\nOnCalendar={}\nAccuracySec=5s\n\n[Install]\nWantedBy=timers.target\n"
+# A failed unit would make the system degraded, so `-` ignores errors. `metalswarm status` shows them.
+_UNITS = {
+    "metalswarm-backup.timer": _TIMER.format("minutely"),
+    "metalswarm-backup.service": f"""\
+[Unit]
+Description=Volume backups that are due
+After=docker.service
+
+[Service]
+Type=oneshot
+ExecStart=-/bin/bash {SCRIPT} due
+# Also after SIGKILL. Swarm never notices a task that stays paused.
+ExecStopPost=/bin/bash {SCRIPT} resume
+TimeoutStartSec=24h
+# Most runs have nothing to do, so systemd's own messages are left out.
+LogLevelMax=notice
+SyslogLevel=notice
+""",
+    "metalswarm-backup-check.timer": _TIMER.format("*:37:30"),
+    "metalswarm-backup-check.service": f"""\
+[Unit]
+Description=Daily check and retention of volume backups
+
+[Service]
+Type=oneshot
+ExecStart=-/bin/bash {SCRIPT} maintain
+ExecStopPost=-/bin/bash {SCRIPT} unlock
+TimeoutStartSec=12h
+TimeoutStopSec=150
+""",
+    "metalswarm-backup-keeper.service": f"""\
+[Unit]
+Description=Append-only repository for volume backups
+After=network.target
+
+[Service]
+ExecStart=/bin/bash {SCRIPT} serve
+RuntimeDirectory=metalswarm-backup-keeper
+NoNewPrivileges=yes
+Restart=always
+RestartSec=5
+
+[Install]
+WantedBy=multi-user.target
+""",
+}
+
+
+def render_files(role: BackupRole, host: str, seed: bytes, login: Login) -> list[File]:
+    wanted, password = role.settings, keeper_password(seed, role.cluster)
+    pairs = {name: keeper_certificate(seed, role.cluster, role.addresses[name]) for name in wanted.keepers}
+    ends = {name: with_port(role.addresses[name], wanted.port) for name in wanted.keepers}
+    urls = {name: f"rest:https://member:{password}@{end}/" for name, end in ends.items()}
+    trusted = "".join(certificate for certificate, _ in pairs.values()) or login.certificates
+    values = {
+        "export RESTIC_PASSWORD": repository_password(seed, role.cluster),
+        **{f"export {name}": value for name, value in login.variables.items() if name.startswith("AWS_")},
+        "self": host,
+        "member": "yes" * role.member,
+        "maintains": "yes" * role.maintains,
+        "listen": ends.get(host, ""),
+        "interval": wanted.seconds,
+        "keep": wanted.keep if wanted.prune else "",
+        "max_pause": f"{wanted.max_pause:g}",
+        "reserve": wanted.reserve,
+        "excluded": " ".join(wanted.excluded),
+    }
+    settings = [
+        *(f"{name}={shlex.quote(str(value))}" for name, value in values.items()),
+        f"options=({shlex.join([*([f'--cacert={FOLDER}/ca.pem'] if trusted else []), *_sftp_options(wanted)])})",
+        _table("urls", urls or {wanted.server: _with_login(wanted.url, login)}),
+        _table("dumps", {key.partition("/")[0]: command for key, command in wanted.dump.items()}),
+        _table("dump_paths", dict(key.partition("/")[::2] for key in wanted.dump)),
+    ]
+    # The password is random and long, so a slow hash would add nothing.
+    digest = base64.b64encode(hashlib.sha1(password.encode()).digest()).decode()
+    texts = {
+        **_SCRIPTS,
+        "ca.pem": trusted,
+        "keeper.pem": "".join(pairs.get(host, ())),
+        "htpasswd": f"member:{{SHA}}{digest}\n",
+        "ssh_key": login.ssh_key,
+        "known_hosts": f"repository {wanted.host_key}\n" if wanted.host_key else "",
+        "settings": "\n".join([*settings, ""]),
+    }
+    return [
+        *(File(f"{FOLDER}/{name}", text, 0o600) for name, text in texts.items()),
+        *(File(f"{UNIT_FOLDER}/{name}", text, 0o644) for name, text in _UNITS.items()),
+    ]
+
+
+def _table(name: str, values: Mapping[str, str]) -> str:
+    return f"declare -A {name}=({' '.join(f'[{key}]={shlex.quote(values[key])}' for key in sorted(values))})"
+
+
+def _with_login(url: str, login: Login) -> str:
+    """restic reads these variables itself only since 0.16.1."""
+    user, password = (quote(login.variables.get(f"RESTIC_REST_{name}", ""), "") for name in ("USERNAME", "PASSWORD"))
+    return url.replace("//", f"//{user}:{password}@", 1) if user and url.startswith("rest:") else url
+
+
+def _sftp_options(wanted: VolumeBackups) -> list[str]:
+    if not wanted.url.startswith("sftp:"):
+        return []
+    url = urlsplit(wanted.url)
+    return [
+        f"--option=sftp.command=ssh -F /dev/null -i {FOLDER}/ssh_key -oUserKnownHostsFile={FOLDER}/known_hosts "
+        "-oHostKeyAlias=repository -oStrictHostKeyChecking=yes -oUpdateHostKeys=no -oBatchMode=yes "
+        f"-oConnectTimeout=20 -oServerAliveInterval=15 -p {url.port or 22} -l {url.username} {url.hostname} -s sftp"
+    ]

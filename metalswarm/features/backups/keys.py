@@ -1,0 +1,70 @@
+"""Secrets of the backups: those derived from the seed, and the login for a URL. No I/O."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from ipaddress import ip_address
+
+from cryptography import x509
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
+
+from metalswarm.errors import SettingsError
+from metalswarm.pki.secrets import derive
+from metalswarm.settings.credentials import Credentials, correction
+
+_PEM = re.compile(r"-----BEGIN ([A-Z ]+)-----.*?-----END \1-----", re.DOTALL)
+_VARIABLE = re.compile(r"(AWS_[A-Z_]+|RESTIC_(?:REST_USERNAME|REST_PASSWORD|PASSWORD))=(.+)")
+
+
+def repository_password(seed: bytes, cluster: str) -> str:
+    return derive(seed, cluster, "volume backups", "password").hex()
+
+
+def keeper_password(seed: bytes, cluster: str) -> str:
+    """Return the HTTP password with which members read a keeper's repository and add to it."""
+    return derive(seed, cluster, "volume backups", "login").hex()
+
+
+def keeper_certificate(seed: bytes, cluster: str, address: str) -> tuple[str, str]:
+    """Return a self-signed certificate and its key. Each call gives the same, so no host waits for a keeper."""
+    key = Ed25519PrivateKey.from_private_bytes(derive(seed, cluster, "volume backups", "keeper", address))
+    name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, address)])
+    valid = datetime(2020, 1, 1, tzinfo=UTC), datetime(2120, 1, 1, tzinfo=UTC)
+    certificate = (
+        x509.CertificateBuilder(name, name, key.public_key(), 1, *valid)
+        .add_extension(x509.SubjectAlternativeName([x509.IPAddress(ip_address(address))]), critical=False)
+        .sign(key, None)
+    )
+    private = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+    return certificate.public_bytes(Encoding.PEM).decode(), private.decode()
+
+
+@dataclass(frozen=True, repr=False)
+class Login:
+    """The secret that `credentials` names."""
+
+    variables: Mapping[str, str] = field(default_factory=dict)
+    ssh_key: str = ""
+    certificates: str = ""
+
+
+def read_login(credentials: Credentials, profile: str | None) -> Login:
+    """Read lines like `NAME=value`, and PEM blocks.
+
+    :raises SettingsError: the secret is missing, or has other text.
+    """
+    text = credentials.secret(profile) if profile else ""
+    lines = [_VARIABLE.fullmatch(line.strip()) for line in _PEM.sub("", text).splitlines() if line.strip()]
+    if not all(lines):
+        key = f"metalswarm:secret-{profile}"
+        allowed = "NAME=value for AWS_*, RESTIC_REST_USERNAME, RESTIC_REST_PASSWORD and RESTIC_PASSWORD, and PEM blocks"
+        raise SettingsError([f"{key}: is not a login for backups; allowed: {allowed}"], next_step=correction(key))
+    blocks = [*_PEM.finditer(text)]
+    return Login(
+        {line[1]: line[2] for line in lines if line},
+        *("".join(f"{one[0]}\n" for one in blocks if kind in one[1]) for kind in ("PRIVATE KEY", "CERTIFICATE")),
+    )

@@ -1,0 +1,150 @@
+# The commands of backup.sh for repositories.
+
+as_keeper=(setpriv --reuid=$name --regid=$name --clear-groups)
+
+# at PLACE ARGUMENT...: runs restic, for at most $limit seconds. After SIGINT, it removes its lock.
+at() { RESTIC_REPOSITORY=${urls[$1]} timeout --foreground -v -s INT -k 3 "${limit:-0}" restic "${options[@]}" "${@:2}"; }
+
+# Runs restic with the right to delete: on a keeper's own directory, or on the URL.
+own() {
+    if [ -n "$listen" ]; then
+        "${as_keeper[@]}" restic --no-cache --repo $state/repository "$@"
+    else
+        at "${!urls[@]}" "$@"
+    fi
+}
+
+# Repeats a command for 10 minutes while the repository is locked. restic 0.14 has no --retry-lock.
+patiently() {
+    local said end=$((SECONDS + 600))
+    until said=$("$@" 2>&1); do
+        [[ $said == *"already locked"* ]] && ((SECONDS < end)) || { brief <<<"$said" >&2; return 1; }
+        sleep 5
+    done
+}
+
+# Prints the ID of the key that a password opens, or nothing for a wrong password.
+key_of() {
+    local said
+    if said=$(RESTIC_PASSWORD=$1 own key list --no-lock 2>&1); then
+        sed -En 's/^ *\*([0-9a-f]+) .*/\1/p' <<<"$said"
+    else
+        [[ $said == *"wrong password"* ]] || fail "$(brief <<<"$said")"
+    fi
+}
+
+add_key() { RESTIC_PASSWORD=$1 own key add <<<"$2"; }
+
+# Standard input: the user's own password or an empty line, then the passwords of earlier seeds.
+do_open() {
+    local limit=90 passwords password key said
+    mapfile -t passwords
+    cd /
+    if [ -n "$listen" ]; then
+        id $name &>/dev/null || useradd --system --user-group --home-dir $state --shell /usr/sbin/nologin $name
+        install -d -m 700 $state/repository
+        chown -hR $name: $state/repository
+    fi
+    said=$(own init 2>&1) || [[ $said == *already* ]] || fail "$(brief <<<"$said")"
+    key=$(key_of "$RESTIC_PASSWORD")
+    for password in "${passwords[@]}"; do
+        [ -z "$key" ] && [ -n "$password" ] || continue
+        key=$(key_of "$password")
+        [ -z "$key" ] || patiently add_key "$password" "$RESTIC_PASSWORD"
+    done
+    key=$(key_of "$RESTIC_PASSWORD")
+    [ -n "$key" ] || fail "the repository has another password"
+    for password in "${passwords[@]:1}"; do
+        key=$(key_of "$password")
+        if [ -z "$key" ]; then
+            continue
+        elif [ -n "$listen$keep" ]; then
+            do_unlock
+            patiently own key remove "$key"
+        elif [ -n "$maintains" ]; then
+            echo "an earlier seed still opens the backups (prune: false); run \`restic key remove $key\` on their server"
+        fi
+    done
+}
+
+# On a disk that is nearly full, the server cannot write any file. Restores take no lock, so they still work.
+do_serve() {
+    cd "$RUNTIME_DIRECTORY"
+    install -m 400 -o $name "$here/keeper.pem" "$here/htpasswd" .
+    env -i "PATH=$PATH" HOME=$state "${as_keeper[@]}" rclone --config '' serve restic --append-only \
+        --cache-objects=false --addr "$listen" --cert keeper.pem --key keeper.pem --htpasswd htpasswd $state/repository &
+    local server=$! size was=unlimited
+    while sleep 1 && kill -0 $server; do
+        if is_full; then size=0; else size=unlimited; fi
+        [ $size = $was ] || "${as_keeper[@]}" prlimit --pid $server --fsize=$size:
+        was=$size
+    done
+    wait $server
+}
+
+is_full() { (($(free_bytes $state/repository) < reserve)); }
+
+await_server() {
+    local limit=60 said end=$((SECONDS + 60))
+    until said=$(at "$self" cat config --no-lock 2>&1); do
+        ((SECONDS < end)) || fail "$(brief <<<"$said"); $(journalctl -qu $name-keeper -n 4 -o cat | brief)"
+        sleep 1
+    done
+}
+
+# Removes only the locks of ended processes on this host, and those older than 30 minutes.
+do_unlock() { limit=120 own unlock --quiet >/dev/null; }
+
+do_maintain() {
+    local day=$(($(date +%s) / 86400)) said
+    (($(modified $state/check.passed) / 86400 != day)) || return 0
+    mkdir -p $state
+    if ! said=$(bash "$0" check $((day % 30 + 1)) 2>&1); then
+        [[ $said == *"locked"* || $said == *"lock was created"* ]] || brief <<<"failed: $said" >$state/check.error
+        fail "$said"
+    fi
+    touch $state/check.passed
+    rm -f $state/check.error
+}
+
+# Nothing is deleted from a damaged repository. Each series has its own host name, and so its own retention.
+do_check() {
+    do_unlock
+    patiently own check --read-data-subset "$1/30"
+    [ -z "$keep" ] || patiently own forget --group-by host --keep-within 2d --keep-within-daily "${keep}d" \
+        --prune --max-repack-size $((reserve / 2048))k
+}
+
+# list PLACE: prints the snapshots as one line of JSON, then a line for each fault of the repository.
+do_list() {
+    limit=45 at "$1" snapshots --no-lock --json
+    [ -z "$listen" ] || ! is_full || echo "its disk has less free space than backup.volumes.reserve"
+    if [ -z "$maintains" ]; then
+        return
+    elif [ -e $state/check.error ]; then
+        echo "its daily check $(<$state/check.error)"
+    elif [ -z "$(find $state/check.passed "$here/settings" -mtime -3 2>/dev/null)" ]; then
+        echo "it was not checked for 3 days"
+    fi
+}
+
+# fetch VOLUME PLACE SNAPSHOT DIRECTORY: replaces a directory of the volume by the files of a snapshot.
+do_fetch() {
+    enter
+    cd -P -- "$1"
+    rm -rf --one-file-system -- "$4.marker" "$4" incoming-download
+    trap 'rm -rf --one-file-system incoming-download' EXIT
+    guarded 0 download "$@"
+    # Any member can write a snapshot, and a link would give the service a directory of this host.
+    local files=$PWD/incoming-download/$1/staging
+    [ -d "$files" ] && [ "$(realpath "$files")" = "$files" ] || fail "the snapshot has no directory $1/staging"
+    mv -T "$files" "$4"
+    sync -f "$4"
+}
+
+do_download() {
+    local sparse=
+    [[ $(restic restore --help) != *--sparse* ]] || sparse=--sparse
+    limit=60 at "$2" cat config --no-lock >/dev/null
+    at "$2" restore $sparse --quiet --no-lock --verify --include "/$1/staging" --target incoming-download "$3"
+}

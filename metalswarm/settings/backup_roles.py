@@ -1,0 +1,71 @@
+"""The part of each host in the volume backups of a cluster, and the rules that involve other keys."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from ipaddress import ip_address, ip_network
+
+from metalswarm.settings.access import is_loopback
+from metalswarm.settings.codec import encode
+from metalswarm.settings.problems import Problems
+from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec, PowerState, Purpose
+from metalswarm.settings.volume_backups import BackupRole, VolumeBackups
+
+__all__ = ["with_backups"]
+
+
+def with_backups(fleet: Fleet, problems: Problems) -> Fleet:
+    """Give the feature `backups` to the members and keepers of the clusters with `backup.volumes`.
+
+    :raises SettingsError: the backups cannot work.
+    """
+    hosts = dict(fleet.hosts)
+    for cluster in fleet.clusters.values():
+        if not (wanted := cluster.backup.volumes):
+            continue
+        for what, allowed in _url_problems(fleet, cluster, wanted) if wanted.url else _problems(fleet, cluster, wanted):
+            problems.add(("clusters", cluster.name, "backup", "volumes", "to"), what, allowed, value=[*wanted.to])
+        problems.raise_if_any()
+        addresses = {name: hosts[name].access.address for name in wanted.keepers}
+        maintainers = wanted.keepers or sorted(cluster.managers, key=lambda name: bool(hosts[name].hold))[:1]
+        for name in {*cluster.hosts, *wanted.keepers}:
+            member = hosts[name].cluster == cluster.id
+            role = BackupRole(cluster.id, wanted, addresses, fleet.seed_number, member, name in maintainers)
+            hosts[name] = replace(hosts[name], features={**hosts[name].features, "backups": encode(role)})
+    return replace(fleet, hosts=hosts)
+
+
+def _problems(fleet: Fleet, cluster: ClusterSpec, wanted: VolumeBackups) -> Iterator[tuple[str, str]]:
+    if len(wanted.to) == 1 and wanted.to[0] in cluster.hosts:
+        yield "would have the only backup of its own volumes", "two hosts or more, or one outside the cluster"
+    others = [(one, one.backup.volumes) for one in fleet.clusters.values() if one is not cluster]
+    for name in wanted.keepers:
+        host = fleet.hosts.get(name)
+        if host is None or host.purpose is Purpose.FREE or host.power is PowerState.OFF:
+            yield f"has {name}, which is not in service", "hosts of a cluster, or with the purpose ready or docker"
+        elif taken := [one.name for one, theirs in others if theirs and name in (*one.hosts, *theirs.keepers)]:
+            yield f"has {name}, which takes part in the backups of {taken[0]}", "hosts that serve one cluster's backups"
+        elif blocked := [one.access.address for one in fleet.members(cluster.id) if _blocks(host, one, wanted.port)]:
+            allowed = f"a host that admits them; add them to `firewall.ports.{wanted.port}`"
+            yield f"has {name}, whose firewall blocks {', '.join(blocked)}", allowed
+
+
+def _blocks(keeper: HostSpec, member: HostSpec, port: int) -> bool:
+    rules = keeper.features.get("firewall")
+    if not rules or keeper.cluster == member.cluster:
+        return False
+    groups = {"all": ("0.0.0.0/0", "::/0"), "admins": rules["admins"], "members": ()}
+    sources = (each for one in rules["ports"].get(f"{port}/tcp", ()) for each in groups.get(one, (one,)))
+    return not any(ip_address(member.access.address) in ip_network(one) for one in (*rules["members"], *sources))
+
+
+def _url_problems(fleet: Fleet, cluster: ClusterSpec, wanted: VolumeBackups) -> Iterator[tuple[str, str]]:
+    is_sftp = wanted.url.startswith("sftp:")
+    # Every member gets the SSH key, so it must open no host of the stack.
+    hosts = fleet.hosts.values() if is_sftp else fleet.members(cluster.id)
+    own = {each for host in hosts for each in (host.name, host.access.address, host.access.ssh_address)}
+    if wanted.server in own or is_loopback(wanted.server):
+        yield "is on a host of this stack", "the URL of another server, or a list of hosts"
+    if is_sftp and not (wanted.credentials and wanted.host_key):
+        yield "needs an SSH key and the server's host key", "`credentials` and `host_key` beside `to`"

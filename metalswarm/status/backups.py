@@ -1,0 +1,74 @@
+"""The age of each volume's last backup, as the repositories report it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from time import time
+
+from metalswarm.advice import on_host
+from metalswarm.compose.volumes import is_pin
+from metalswarm.context import Context
+from metalswarm.errors import HostError
+from metalswarm.settings.spec import ClusterSpec
+from metalswarm.status.stacks import Problem
+from metalswarm.status.volumes import BackupStatus, VolumeStatus
+from metalswarm.volumes.census import in_parallel
+from metalswarm.volumes.copies import off_limits
+from metalswarm.volumes.repositories import read_attempts, read_catalog
+from metalswarm.volumes.snapshots import Catalog
+
+__all__ = ["compare_backups", "observe_backups"]
+
+_GRACE_SECONDS = 600
+
+
+def observe_backups(
+    ctx: Context, cluster: ClusterSpec, volumes: Sequence[VolumeStatus]
+) -> tuple[tuple[VolumeStatus, ...], tuple[Problem, ...]]:
+    """Return the volumes with their backups, and the faults of the repositories."""
+    if not (wanted := cluster.backup.volumes):
+        return tuple(volumes), ()
+    due = [one for one in volumes if one.home and not is_pin(one.name) and one.name not in wanted.excluded]
+
+    def ask(host: str) -> dict[str, tuple[int, str]]:
+        try:
+            return {} if off_limits(ctx, host) else read_attempts(ctx, host)
+        except HostError as error:
+            return {one.name: (0, error.brief) for one in due}
+
+    attempts, catalog = in_parallel(ask, sorted({one.home for one in due})), read_catalog(ctx, cluster.id)
+    found = {
+        one.name: compare_backups(one, catalog, wanted.seconds, time(), *attempts[one.home].get(one.name, (0, "")))
+        for one in due
+    }
+    return tuple(replace(one, backup=found.get(one.name)) for one in volumes), tuple(_faults(ctx, cluster, catalog))
+
+
+def compare_backups(
+    volume: VolumeStatus, catalog: Catalog, interval: int, now: float, since: int, error: str
+) -> BackupStatus:
+    """Each place but the volume's own host needs a recent backup.
+
+    :param since: when the volume came to its host, or the configuration changed. The next backup may be under way.
+    :param error: of the last attempt.
+    """
+    limit = now - 1.5 * interval - _GRACE_SECONDS
+    own = [one for one in catalog.current(volume.name, volume.copy) if one.place != volume.home]
+    places = [place for place in catalog.asked if place != volume.home]
+    late = [place for place in places if not any(one.place == place and one.taken >= limit for one in own)]
+    fault = "" if places else "no repository on another host answers"
+    if late and (error or since < limit):
+        fault = f"its backup on {', '.join(late)} is overdue"
+    status = BackupStatus(fault=fault, error=error, unasked=tuple(sorted({*catalog.silent} - {volume.home})))
+    return replace(status, time=own[-1].time, age=max(0, int(now - own[-1].taken))) if own else status
+
+
+def _faults(ctx: Context, cluster: ClusterSpec, catalog: Catalog) -> Iterator[Problem]:
+    for place, why in catalog.silent.items():
+        if not (place in ctx.fleet.hosts and off_limits(ctx, place)):  # the row of the host has the fault, or the hold
+            what = f"the backups of {cluster.name} on {place} cannot be listed: {why}"
+            yield Problem(what, f"look at the backup server on {place}, and at the network")
+    for place, fault in catalog.faults.items():
+        check = on_host(catalog.asked[place], "systemctl start metalswarm-backup-check")
+        yield Problem(f"the backup repository of {cluster.name} on {place}: {fault}", f"correct that, then run {check}")
