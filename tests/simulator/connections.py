@@ -14,7 +14,7 @@ from metalswarm.consul.api import ConsulSilent
 from metalswarm.consul.register import SERF_CHECK, SWARM_CHECK
 from metalswarm.errors import BmcError, BmcFault, Cancelled, HostError, HostFault
 from metalswarm.ssh.session import Completed
-from tests.simulator import docker, volumes
+from tests.simulator import backups, docker, volumes
 from tests.simulator.world import World
 
 
@@ -94,6 +94,10 @@ class Ssh:
             self.host.files[path] = data
         return True
 
+    def write_all(self, files: Sequence[Any]) -> None:
+        with self.change(f"write {len(files)} files"):
+            self.host.files |= {file.path: file.content.encode() for file in files}
+
     def remove(self, *paths: str) -> bool:
         found = [path for path in paths if self.read(path) is not None]
         for path in found:
@@ -108,6 +112,8 @@ class Ssh:
             case "systemctl", "show", *options:
                 names = () if "--value" in options else options[options.index("--") + 1 :]
                 output = "\n\n".join(map(self._unit, names))
+            case "bash", "/etc/metalswarm-backup/backup.sh", *words:
+                return backups.run(self, words)
             case "cat", "/proc/sys/kernel/random/boot_id":
                 output = f"boot-{host.boots}"
             case "systemctl", "is-system-running":

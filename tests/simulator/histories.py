@@ -80,6 +80,18 @@ _MOVES = (
     (1, "by-hand S, off H, repair, up"),
     (4, "prune"),
 )
+# For every fourth hundred of seeds, from 100. K is a boundary.
+_WITH_BACKUPS = (
+    *_MOVES,
+    (15, "timers"),
+    (4, "volume-backup"),
+    (25, "die H, heal H, up"),
+    (10, "die H, heal H, up!, follow C"),
+    (8, "die H, heal H, up, repair, timers"),
+    (4, "lose H, up, heal H, up"),
+    (10, "volume-restore S"),
+    (8, "volume-restore S K"),
+)
 
 
 def generate(seed: int) -> list[str]:
@@ -88,6 +100,9 @@ def generate(seed: int) -> list[str]:
     steps = [f"start {pick.choice(['small'] * 5 + ['mixed'] * 2 + ['large'])} {seed}"]
     if pick.random() < 0.25:
         steps.append(f"release {pick.choice(['0.2', '0.3'])}")
+    moves = _WITH_BACKUPS if seed // 100 % 4 == 1 else _MOVES
+    if moves is _WITH_BACKUPS:
+        steps += [f"backups n1 n{pick.randint(2, 4)}", "up", "timers"]
 
     def host(stack: str) -> str:
         return f"@{stack}" if pick.random() < 0.6 else pick.choice(["n2", "n3", "n4", "n5", "n2", "n3", "n4", "n1"])
@@ -101,10 +116,11 @@ def generate(seed: int) -> list[str]:
             options.append(f"{kind}={at}{victim}")
         return " ".join(["up", *options])
 
-    for move in pick.choices([text for _, text in _MOVES], [weight for weight, _ in _MOVES], k=pick.randint(4, 7)):
+    for move in pick.choices([text for _, text in moves], [weight for weight, _ in moves], k=pick.randint(4, 7)):
         stack = pick.choice("aab")
         values = {"S": stack, "H": host(stack), "W": pick.choice(["web", "web", "any", "manager"])}
         values["C"] = str(pick.randint(0, 3))
+        values["K"] = str(pick.randint(1, 30)) if move.endswith("K") else ""
         for step in move.split(", "):
             if step not in ("up", "up!"):
                 steps.append(" ".join(values.get(word, word) for word in step.split()))

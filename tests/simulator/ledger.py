@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+import json
 import re
 from collections import defaultdict
 from collections.abc import Collection, Sequence
@@ -12,7 +13,7 @@ from typing import TYPE_CHECKING
 from metalswarm.actions import Action, Verb
 from metalswarm.compose.volumes import VOLUME_LABEL
 from metalswarm.rollout.state.disrupt import DRAINED_NOTE
-from tests.simulator.hosts import DATA, Container, Host
+from tests.simulator.hosts import DATA, Container, Directory, Host
 from tests.simulator.swarm import Node, replicas_of
 
 if TYPE_CHECKING:
@@ -52,6 +53,7 @@ class Command:
     :ivar disturbed: a host or the registry has failed meanwhile, which may interrupt and move services.
     :ivar serving: services that have run since it began.
     :ivar idle: the settings of the other services when it began.
+    :ivar restores: the volumes of `metalswarm volume restore`.
     :ivar forced: hosts with `on_stuck: force`.
     :ivar drained: hosts that were in service until its rollout drained them.
     :ivar changed: hosts that it has upgraded or restarted.
@@ -66,6 +68,7 @@ class Command:
     idle: dict[str, dict] = field(default_factory=dict)
     has_quorum: bool = False
     forced: Collection[str] = ()
+    restores: Collection[str] = ()
     drained: set[str] = field(default_factory=set)
     changed: set[str] = field(default_factory=set)
     evicted: dict[str, Eviction] = field(default_factory=dict)
@@ -101,6 +104,7 @@ class Ledger:
         self.unknown: set[str] = set()
         self.command: Command | None = None
         self.violations: list[Violation] = []
+        self._restored: list[tuple[str, Directory]] = []
         self._world, self._row = world, 1
 
     def report(self, kind: str, detail: str) -> None:
@@ -138,6 +142,19 @@ class Ledger:
             if f"{host.name}/{volume}" in self.command.abandon:
                 self.give_up(volume, missing & (host.rows(volume) | self.erased.get((host.name, volume), 0)))
         return self.owed[volume] & ~rows
+
+    def note_restore(self, volume: str, time: str, directory: Directory) -> None:
+        """Judge the download of a backup. The rows that it lacks are given up when the swarm switches to it."""
+        if volume not in self.command.restores:
+            if not self.command.says(re.compile(f"{time}.*LATER WRITES ARE LOST"), volume):
+                self.report("a backup is restored unannounced", f"{volume} of {time}")
+            home = self._world.hosts[self._binding(volume)["host"]]
+            if (data := home.volumes.get(volume, {}).get(DATA)) and directory.rows & ~data.rows:
+                self.report("the backup of other data is restored", f"{volume} of {time}")
+        self._restored.append((volume, directory))
+
+    def _binding(self, volume: str) -> dict:
+        return json.loads(self._world.swarm.spec["Labels"].get(f"{VOLUME_LABEL}{volume}", "{}"))
 
     def check_destroyed(self, host: Host, volume: str, rows: int, cause: str) -> None:
         """Judge the deletion of a copy by the product."""
@@ -234,6 +251,10 @@ class Ledger:
     def watch(self) -> None:
         """Look for outages that the preview has not named."""
         command, world = self.command, self._world
+        for volume, directory in [*self._restored]:
+            if f'"{self._binding(volume).get("copy")}"' in directory.marker:
+                self.owed[volume] = directory.rows
+                self._restored.remove((volume, directory))
         if command is None or command.disturbed or not world.swarms:
             return
         running = {one.service for host in world.hosts.values() if not host.cut for one in host.containers.values()}

@@ -10,7 +10,7 @@ import shutil
 import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import chdir, contextmanager, redirect_stderr, redirect_stdout, suppress
-from functools import cache
+from functools import cache, reduce
 from multiprocessing.util import Finalize
 from pathlib import Path
 from typing import Any
@@ -19,9 +19,13 @@ import typer
 
 from metalswarm.cli import status, volume
 from metalswarm.errors import MetalError
+from metalswarm.proposals.draft import Draft
+from metalswarm.proposals.heal import heal
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings import load
 from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.parse import read_intent
+from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import Fleet
 from metalswarm.status.report import FleetStatus
 from metalswarm.volumes.listing import Listing
@@ -196,10 +200,26 @@ class Simulation:
 
     def prune(self) -> None:
         """Run `metalswarm volume prune`."""
-        with self.command(Command()), redirect_stdout(io.StringIO()) as output, redirect_stderr(output):
-            with suppress(typer.Exit, MetalError):
-                volume.prune(None, False, None)
+        self.run(volume.prune, Command())
+
+    def run(self, call: Callable[[], None], command: Command, kill: int = 0) -> None:
+        """Run a command of `metalswarm volume`, and kill it at a boundary."""
+        output = io.StringIO()
+        with self.command(command, {kill: self.world.kill}), redirect_stdout(output), redirect_stderr(output):
+            try:
+                call()
+            except (typer.Exit, MetalError, Killed) as error:
+                print("the command is killed" if self.world.killed else error)
             self.world.log(output.getvalue())
+
+    def heal(self, *hosts: str) -> None:
+        """Run `metalswarm heal`."""
+        with suppress(MetalError):
+            draft = Draft(self.open_stack()[0], read_intent(self.fleet, Problems()), {})
+            for finding in heal(draft, self.status(), hosts, restores=True):
+                self.world.log("; ".join((finding.what, *finding.edits)))
+            for (*path, key), value in draft.changes.items():
+                reduce(lambda place, name: place.setdefault(name, {}), path, self.fleet)[key] = value
 
     @property
     def bound(self) -> dict[str, str]:

@@ -12,10 +12,13 @@ from typing import Any
 
 import yaml
 
+from metalswarm.actions import Action, Verb
+from metalswarm.cli import volume_backups
 from tests.lab.advice import advice_of, parts_of
-from tests.simulator import docker, invariants, releases
+from tests.simulator import backups, docker, invariants, releases
 from tests.simulator.engine import Outcome
 from tests.simulator.hosts import DATA, MIB, Host
+from tests.simulator.ledger import Command
 from tests.simulator.simulation import Simulation, database
 from tests.simulator.swarm import replicas_of
 
@@ -185,6 +188,16 @@ class Operator:
         if self._is_worker(found):
             self._pool_of(found)["hosts"].remove(found.name)
             self.simulation.fleet["hosts"].pop(found.name, None)
+            self._replace_keeper(found.name)
+
+    def backups(self, *keepers: str) -> None:
+        self.simulation.fleet["clusters"]["blue"]["backup"] = {"volumes": {"to": [*keepers]}}
+
+    def _replace_keeper(self, old: str) -> None:
+        cluster = self.simulation.fleet["clusters"]["blue"]
+        if old in (keepers := cluster.get("backup", {}).get("volumes", {}).get("to", ())):
+            left = [name for name in dict.fromkeys((*keepers, *self.world.hosts)) if self._pool_of(self._host(name))]
+            self.backups(*left[:2]) if left[1:] else cluster.pop("backup")
 
     def add(self) -> None:
         for host in self.world.hosts.values():
@@ -294,6 +307,12 @@ class Operator:
         for one in hosts if host == "others" else [self._host(host)]:
             one.capacity -= max(0, one.free - 10 * MIB)
 
+    def timers(self) -> None:
+        """Let each host back up its volumes."""
+        for host in self.world.hosts.values():
+            self.world.clock.spend(1)
+            backups.save(self.world, host, sorted(host.volumes))
+
     def registry_fails(self) -> None:
         self.world.registry = False
 
@@ -384,6 +403,26 @@ class Operator:
 
     def prune(self) -> None:
         self.simulation.prune()
+
+    def heal(self, host: str = "") -> None:
+        """Replace a host, if it is dead or on hold."""
+        if not host:
+            self.simulation.heal()
+        elif not self._host(host).reachable or self.simulation.fleet["hosts"].get(host, {}).get("hold"):
+            self.simulation.heal(self._host(host).name)
+
+    def volume_backup(self) -> None:
+        self.world.clock.spend(1)
+        self.simulation.run(volume_backups.backup, Command())
+
+    def volume_restore(self, stack: str, kill: str = "0") -> None:
+        volumes, ledger = self._volumes(stack), self.world.ledger
+        before = {name: ledger.stored(name) & ledger.owed[name] for name in volumes}
+        command = Command(actions=[Action(Verb.OUTAGE, "blue", "*_db")], restores=volumes)
+        self.simulation.run(partial(volume_backups.restore, volumes, "latest"), command, int(kill))
+        self.drifted |= bool(int(kill))
+        for name in (name for name in volumes if before[name] & ~ledger.stored(name)):
+            ledger.report("a restore does not keep what it replaces", name)
 
     def follow(self, choice: str = "0") -> None:
         """Follow the advice of the last error, or else of `status`, and run `pulumi up`.

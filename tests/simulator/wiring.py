@@ -33,7 +33,7 @@ from metalswarm.volumes.transfer import Transfer
 from metalswarm.wait import Pending, Run, wait_until
 from tests.simulator import docker, volumes
 from tests.simulator.connections import BmcPool, Consul, Ssh, SshPool
-from tests.simulator.swarm import VERSION
+from tests.simulator.swarm import EPOCH, VERSION
 
 # The simulation that runs.
 now = SimpleNamespace(simulation=None, world=None)
@@ -64,6 +64,7 @@ for _path, _result in {
     "docker.data.refuse_lost_membership": None,
     "docker.package.renew_runtime": None,
     "docker.packet_filter.find_lost_rules": None,
+    "features.backups.host.install_programs": None,
     "features.upgrade.packages.left_over": [],
     "host.failure.find_failure": None,
     "machine.console_log.showing_console": nullcontext(),
@@ -378,6 +379,7 @@ def _replacements() -> list[tuple[Any, str, Any]]:
         *((Transfer, name, method) for name, method in volumes.TRANSFER.items()),
         (Context, "ssh", property(lambda ctx: SshPool(now.world))),
         (Context, "bmcs", property(lambda ctx: BmcPool(now.world))),
+        (sys.modules["metalswarm.status.backups"], "time", lambda: EPOCH + _time()),
         (DockerApi, "pull_image", _pull_image),
         (Run, "pause", _pause),
         (Run, "clock", property(lambda run: _time, lambda run, value: None)),

@@ -10,6 +10,7 @@ from unittest.mock import Mock
 from metalswarm.status.prometheus import format_metrics
 from metalswarm.status.report import NOT_ASKED, Check, FleetStatus, HostStatus
 from metalswarm.status.stacks import ServiceStatus, StackStatus
+from metalswarm.status.volumes import BackupStatus, VolumeStatus
 from tests.unit.docs.markdown import CHECKOUT
 
 N1 = HostStatus("n1", "10.0.0.1", "swarm", "blue", Check("off", False), *[NOT_ASKED] * 5, hardware=Check("unknown"))
@@ -48,6 +49,7 @@ def test_label_values_are_escaped() -> None:
 def test_the_manual_lists_every_metric_and_uses_no_other() -> None:
     manual = (CHECKOUT / "docs" / "hardware.md").read_text()
     found = replace(FOUND, hosts={"n1": replace(N1, expiries=(Mock(layer="engine", end=datetime.now(UTC)),))})
+    found = replace(found, volumes=(VolumeStatus("shop_data", "blue", ("n1",), backup=BackupStatus(age=60)),))
     printed = re.findall(r"^# TYPE (\w+) gauge$", format_metrics(found, "dev"), re.MULTILINE)
     assert re.findall(r"^\| `(metalswarm_\w+)`", manual, re.MULTILINE) == printed
     assert set(re.findall(r"metalswarm_\w+", manual)) == set(printed)

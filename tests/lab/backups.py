@@ -1,0 +1,39 @@
+"""Helpers for the tests of volume backups."""
+
+from __future__ import annotations
+
+import json
+
+from lab.mirror import ensure_packages
+from lab.process import put_link
+from metalswarm.wait import Run
+from tests.lab.database import VOLUME
+from tests.lab.two_pools import two_pools
+
+REPOSITORY = "/var/lib/metalswarm-backup/repository"
+HOME = f"/var/lib/docker/volumes/{VOLUME}"
+PAUSED = "docker ps --quiet --filter status=paused"
+
+
+def backup_stack(lab, pulumi):
+    spec, more = lab.spec, ("restic", "rclone", "nftables", "restic-rest-server")
+    put_link(spec.directory / "mirror/www" / spec.system, ensure_packages(spec.cache, spec.system, Run(), more=more))
+    stack = two_pools(lab, pulumi)
+    stack.fleet["clusters"]["blue"] |= {"stacks": {}, "backup": {"automatic": False}}
+    return stack
+
+
+def configure(stack, **keys):
+    stack.fleet["clusters"]["blue"]["backup"].setdefault("volumes", {}).update(keys)
+
+
+def says(stack, command, code=0):
+    done = stack.metalswarm(*command.split(), "--stack", "dev", timeout=400)
+    assert done.returncode == code, done.stdout + done.stderr
+    return done.stdout + done.stderr if code else done.stdout
+
+
+def latest(stack):
+    """Return the time of the last backup in `metalswarm status`."""
+    volumes = json.loads(stack.metalswarm("status", "--json", "--stack", "dev", timeout=400).stdout)["volumes"]
+    return next(one for one in volumes if one["name"] == VOLUME)["backup"]["time"]

@@ -1,0 +1,107 @@
+"""The settings, files and status of volume backups. `tests/lab/test_backups.py` runs them."""
+
+from __future__ import annotations
+
+import mmap
+import subprocess
+from dataclasses import replace
+
+import pytest
+
+from metalswarm.errors import SettingsError
+from metalswarm.features.backups.files import render_files
+from metalswarm.features.backups.keys import Login, read_login
+from metalswarm.features.backups.plan import FEATURE
+from metalswarm.settings.credentials import Credentials
+from metalswarm.status.backups import compare_backups
+from metalswarm.status.prometheus import format_metrics
+from metalswarm.status.report import FleetStatus
+from metalswarm.status.volumes import VolumeStatus
+from metalswarm.volumes.snapshots import Catalog, Snapshot
+from tests.unit.docs.markdown import CHECKOUT
+from tests.unit.small_fleet import document, small_fleet
+
+
+def fleet_with(root, volumes, more=(), **facts):
+    wanted = document() | dict(more)
+    wanted["clusters"]["blue"]["backup"] = {"volumes": volumes}
+    return small_fleet(root, wanted, **facts)
+
+
+@pytest.mark.parametrize(
+    ("volumes", "words"),
+    [
+        ({"to": "n1"}, "only backup of its own volumes"),
+        ({"to": ["n1", "n1"]}, "different hosts"),
+        ({"to": ["n1", "n4"]}, "n4, which is not in service"),
+        ({"to": "/srv/backups"}, "is not a place"),
+        ({"to": "rest:https://me:hunter2@example.net/"}, "without a password"),
+        ({"to": "rest:http://10.0.0.2:8000/"}, "is on a host of this stack"),
+        ({"to": "sftp://root@10.0.0.3//srv"}, "is on a host of this stack"),
+        ({"to": "sftp://me@example.net//srv"}, "`host_key`"),
+        ({"to": "n3", "schedule": "often"}, "is not a schedule"),
+        ({"to": "n3", "dump": {"data/../x": "true"}}, "one for each volume"),
+    ],
+)
+def test_backups_that_cannot_work_are_refused(tmp_path, volumes, words):
+    with pytest.raises(SettingsError, match=r"clusters\.blue\.backup\.volumes") as caught:
+        fleet_with(tmp_path, volumes)
+    assert words in str(caught.value)
+    assert "hunter2" not in str(caught.value)
+
+
+def test_the_firewall_of_a_keeper_outside_the_cluster_must_admit_the_members(tmp_path):
+    firewall = {"admins": ["10.0.9.1"]}
+    with pytest.raises(SettingsError, match=r"blocks 10\.0\.0\.1, 10\.0\.0\.2"):
+        fleet_with(tmp_path, {"to": "n3"}, {"firewall": firewall})
+    fleet_with(tmp_path, {"to": "n3"}, {"firewall": firewall | {"ports": {8477: ["10.0.0.0/24"]}}})
+
+
+def test_a_worker_has_no_private_key_and_reaches_a_keeper_at_its_cluster_address(tmp_path):
+    fleet = fleet_with(tmp_path, {"to": "n3"}, n3={"ssh": {"address": "vault.example.net", "port": 2222}})
+    worker, keeper = (
+        "".join(file.content for file in render_files(FEATURE.spec(fleet, host), host, bytes(32), Login()))
+        for host in ("n2", "n3")
+    )
+    assert ("PRIVATE KEY" in worker, "PRIVATE KEY" in keeper) == (False, True)
+    assert ("@10.0.0.3:8477/" in worker, "vault" in worker + keeper) == (True, False)
+
+
+def test_a_malformed_login_is_refused_and_not_shown():
+    with pytest.raises(SettingsError, match="secret-s3: is not a login") as caught:
+        read_login(Credentials.from_config({"metalswarm:secret-s3": "me:hunter2"}, {}), "s3")
+    assert "hunter2" not in str(caught.value)
+
+
+@pytest.mark.parametrize(
+    ("backups", "since", "error", "age", "good"),
+    [
+        pytest.param([(60, "a", "n1")], 9000, "", 60, True, id="recent"),
+        pytest.param([(4000, "a", "n1")], 9000, "refused", 4000, True, id="one failure"),
+        pytest.param([(7000, "a", "n1")], 9000, "", 7000, False, id="overdue"),
+        pytest.param([(7000, "a", "n1"), (60, "b", "n1")], 9000, "", 7000, False, id="of a host that returned"),
+        pytest.param([(60, "a", "n2")], 9000, "", None, False, id="only on its own host"),
+        pytest.param([], 60, "", None, True, id="new"),
+        pytest.param([], 60, "refused", None, False, id="never worked"),
+    ],
+)
+def test_an_overdue_backup_is_a_fault(backups, since, error, age, good):
+    now, volume = 10**6, VolumeStatus("data", "blue", ("n2",), home="n2", copy="a.moved")
+    catalog = Catalog(tuple(Snapshot(now - ago, "data", *rest, "") for ago, *rest in backups), {"n1": "n1", "n2": "n2"})
+    backup = compare_backups(volume, catalog, 3600, now, now - since, error)
+    found = FleetStatus({}, volumes=(replace(volume, backup=backup),))
+    assert (backup.age, found.good) == (age, good)
+    assert f'backup_good{{stack="dev",cluster="blue",volume="data"}} {good:d}' in format_metrics(found, "dev")
+
+
+@pytest.mark.integration
+def test_a_write_to_a_mapped_file_is_copied_although_its_times_are_the_same(tmp_path):
+    for name in ("_data", ".backup"):
+        (tmp_path / name).mkdir()
+    (tmp_path / "_data/counter").write_text("0")
+    with (tmp_path / "_data/counter").open("r+b") as file, mmap.mmap(file.fileno(), 1) as page:
+        for value in (b"1", b"2"):
+            page[:] = value
+            script = CHECKOUT / "metalswarm/features/backups/save.sh"
+            subprocess.run(["bash", "-ec", '. "$0"; refresh . 0', script], cwd=tmp_path, check=True)
+            assert (tmp_path / "staging/counter").read_bytes() == value
