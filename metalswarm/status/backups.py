@@ -48,7 +48,7 @@ def observe_backups(
 def compare_backups(
     volume: VolumeStatus, catalog: Catalog, interval: int, now: float, since: int, error: str
 ) -> BackupStatus:
-    """Each place but the volume's own host needs a recent backup.
+    """Check that each place but the volume's own host has a recent backup.
 
     :param since: when the volume came to its host, or the configuration changed. The next backup may be under way.
     :param error: of the last attempt.

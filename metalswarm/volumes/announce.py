@@ -119,7 +119,8 @@ def describe_limits(fleet: Fleet) -> Iterator[Line]:
             may=[*may, *(Action(Verb.OUTAGE, id_, "*") for id_ in fleet.clusters)],
         )
     for entry in fleet.limits.restore:
-        host, name, time = entry.replace("@", "/").split("/")
+        host, _, backup = entry.partition("/")
+        name, _, time = backup.partition("@")
         yield Line(
             f"volume {name} IS RESTORED from its backup of {time} if it must leave {host} and {host} does not answer; "
             "LATER WRITES ARE LOST. Remove `limits.restore` from the stack file once the update is done",

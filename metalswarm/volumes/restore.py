@@ -55,7 +55,7 @@ def restore_lost(record: Record, group: Group, times: Mapping[str, str], target:
 
 
 def _await_down(record: Record, host: str) -> None:
-    """A host that is only on hold, or whose SSH server has failed, still has the latest writes."""
+    """Refuse a host that is only on hold, or whose SSH server has failed. It still has the latest writes."""
 
     def probe() -> bool | Pending:
         own = {node.id for node in record.look().nodes if node.host == host}
