@@ -208,7 +208,7 @@ class TestUrls:
         old, show = db.stack, f"cat {HOME}/_data/file"
         wanted, time = old.ssh("n1", show), says(old, f"volume snapshots {VOLUME}").splitlines()[-1].split()[1]
         login = f"{old.project.environment['METALSWARM_SECRET_BACKUP']}\nRESTIC_PASSWORD={says(old, 'volume password')}"
-        reinstall(old.lab, "n1")
+        old.lab.host("n1").kill()
         old.project.folder.rename(old.project.folder.with_name("lost"))
         stack = one_host(old.lab, pulumi_bin).stack
         stack.fleet["clusters"]["blue"] |= {"id": "green", "backup": old.fleet["clusters"]["blue"]["backup"]}
