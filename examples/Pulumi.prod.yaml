@@ -16,6 +16,7 @@ config:
     clusters:
       blue:
         managers: [r1-01, r2-01, r3-01] # also Consul servers
+        floating: {address: 10.80.0.100, ports: [443]} # in a VLAN that spans the racks
         consul: {datacenter: dc1}
         swarm: {address_pool: 172.30.0.0/16, interface: bond0, mtu: 9000}
         backup: {folder: /srv/backup/blue, keep: 30}
@@ -27,7 +28,11 @@ config:
         power_restore: on
         system: debian-12
         storage: {system: {count: 2, size: {at_most: 1TB}}}
-        network: {nics: {count: 2, speed: 25Gb/s}, bond: lacp, mtu: 9000}
+        network:
+          nics: {count: 2, speed: 25Gb/s}
+          bond: lacp
+          mtu: 9000
+          vlans: {front: {id: 40, subnet: 10.80.0.0/16}}
       web:
         cluster: blue
         hosts: [r1-02, r2-02]

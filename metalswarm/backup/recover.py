@@ -29,6 +29,7 @@ from metalswarm.machine.observe import own_power
 from metalswarm.settings.access import with_port
 from metalswarm.settings.seeds import split_number
 from metalswarm.settings.spec import ClusterSpec
+from metalswarm.swarm.addresses import advertise_address
 from metalswarm.swarm.contents import is_empty
 from metalswarm.swarm.engine import control_listen, leave
 from metalswarm.swarm.join import ensure_node
@@ -151,11 +152,12 @@ def force_new(ctx: Context, api: DockerApi, spec: NodeSpec, *, deadline: Deadlin
     """
     ctx.run.progress(f"{spec.host}: making it the only manager of its swarm")
     # Without an address the engine would ask the routing table for one (docker/for-linux#523).
+    advertise = advertise_address(ctx, spec)
     api.swarm_force_new(
         {
             "ListenAddr": control_listen(spec),
-            "AdvertiseAddr": spec.advertise,
-            "DataPathAddr": spec.advertise,
+            "AdvertiseAddr": advertise,
+            "DataPathAddr": advertise,
             "DataPathPort": spec.swarm.data_path_port,
             "Spec": {"EncryptionConfig": {"AutoLockManagers": autolock}},
         }

@@ -19,6 +19,7 @@ import typer
 
 from metalswarm.docker.config import tls_context
 from metalswarm.errors import MetalError
+from metalswarm.features.floating.spec import candidates
 from metalswarm.pki.authority import Authority, trusted
 from metalswarm.pki.certificates import client_certificate
 from metalswarm.pki.expiry import EXPIRED, expiries_of, renewal_step
@@ -51,11 +52,18 @@ def context(
     force: Annotated[bool, typer.Option("--force", help="Replace a context that another program created.")] = False,
     stack: Annotated[str | None, typer.Option(help="Stack; default: the selected one.")] = None,
 ) -> None:
-    """Create a Docker context with a client certificate for one of the cluster's managers."""
+    """Create a Docker context with a client certificate for the cluster's floating address or a manager."""
     fleet, credentials = open_stack(stack)
     spec = named_cluster(fleet, cluster)
     authority = Authority.of(credentials.seeds(), spec.id, spec.identity.ca)
     endpoint, answered = _endpoint(fleet, spec, authority)
+    if floating := next((one for one in candidates(fleet, spec.id).values() if one.api), None):
+        at = with_port(floating.address, floating.api)
+        if why := _silence(at, authority):
+            again = f"run `metalswarm status`. When the address works, run `metalswarm context {cluster}` again"
+            typer.echo(f"warning: the floating address {at} is not used: {why}\n  next: {again}", err=True)
+        else:
+            endpoint, answered = f"tcp://{at}", True
     if not answered:
         first, port = next(fleet.hosts[name] for name in spec.managers if not fleet.hosts[name].hold), spec.swarm.port
         uses = f"the first one: {endpoint}"
@@ -186,6 +194,16 @@ def _endpoint(fleet: Fleet, cluster: ClusterSpec, authority: Authority) -> tuple
     if expired:
         raise _expired(expired)
     return f"tcp://{with_port(managers[0].access.address, cluster.swarm.port)}", False
+
+
+def _silence(at: str, authority: Authority) -> str:
+    """Return why the API does not answer at an address and port; empty if it does."""
+    tls = tls_context(authority, with_certificate=True)
+    try:
+        httpx.get(f"https://{at}/_ping", verify=tls, timeout=_ASK_SECONDS, trust_env=False).raise_for_status()
+    except httpx.HTTPError as error:
+        return str(error) or type(error).__name__
+    return ""
 
 
 def _warn_of_expiry(host: HostSpec, answer: httpx.Response, skipped: list[HostSpec]) -> None:

@@ -46,6 +46,7 @@ class EngineSpec(DockerSpec):
     :ivar authority: cluster whose CA signs the certificate; empty for a host without a cluster.
     :ivar ca: rotation number of that CA.
     :ivar keep: leave package, configuration, unit and port of an existing engine unchanged.
+    :ivar floating: address at which the host may also serve the API; empty without one.
     :ivar known: the last update left an engine on this host, so its data must be there.
     """
 
@@ -54,12 +55,14 @@ class EngineSpec(DockerSpec):
     authority: str
     ca: int = 1
     keep: bool = False
+    floating: str = ""
     known: bool = field(default=False, metadata=LOCAL)
 
     @classmethod
     def of(cls, fleet: Fleet, host: str) -> EngineSpec:
         """Return the spec of a host in a pool."""
         wanted = fleet.hosts[host]
+        floating = wanted.features.get("floating", {})
         return cls(
             host=host,
             access=wanted.access,
@@ -67,6 +70,7 @@ class EngineSpec(DockerSpec):
             **{**vars(fleet.docker), "daemon": {**fleet.docker.daemon, **wanted.daemon}},
             ca=fleet.clusters[wanted.cluster].identity.ca if wanted.cluster else rotation_number(1, fleet.seed_number),
             keep=wanted.engine is EngineRule.KEEP,
+            floating=floating["address"] if floating.get("api") else "",
         )
 
     @property
@@ -75,7 +79,7 @@ class EngineSpec(DockerSpec):
 
     def subjects(self) -> tuple[tuple[str, ...], tuple[str, ...]]:
         """Return the names and addresses of the engine's certificate, without duplicates."""
-        names, addresses = [self.host, "localhost"], ["127.0.0.1"]
+        names, addresses = [self.host, "localhost"], ["127.0.0.1", *filter(None, [self.floating])]
         try:
             addresses.append(str(ipaddress.ip_address(self.access.address)))
         except ValueError:

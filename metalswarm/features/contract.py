@@ -168,3 +168,12 @@ class OnHost(Step, Generic[Spec, Seen]):
 
     def tidy(self) -> None:
         """See :attr:`Plan.tidies`. The host is not drained for it."""
+
+    def before_drain(self) -> None:
+        """Move work away from a host of a cluster that is about to be drained, or to leave.
+
+        Both hooks are called on all hosts of a cluster that uses the feature, so `spec` may be None.
+        """
+
+    def after_return(self) -> None:
+        """Undo :meth:`before_drain`. Also called after a join, and whenever a killed update may have skipped it."""

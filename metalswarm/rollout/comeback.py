@@ -7,6 +7,7 @@ from contextlib import suppress
 
 from metalswarm.consul.renew import renew_expired
 from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
+from metalswarm.features.service import enter_service
 from metalswarm.rollout.check import Unhealthy, await_container, await_restarts, await_tasks, may_collect_logs
 from metalswarm.rollout.node import RolledNode
 from metalswarm.rollout.note import DrainNote, read_drain, write_drain
@@ -69,6 +70,7 @@ def finish(node: RolledNode) -> None:
         if unchecked:
             with node.ctx.slots.guard(node.host):
                 _check_alone(node, has_engine=node.layer is Layer.ENGINE or node.health.learn() is not None)
+        enter_service(node.ctx, node.access, node.health.cluster)
         return
     if not _may_await(node, note):
         return
@@ -130,6 +132,7 @@ def _restore(node: RolledNode) -> None:
         node.ctx.run.progress(f"{node.host}: stays out of service until its {note.by} step has run: {error.brief}")
         return
     node.health.ssh().remove(DRAINED_NOTE)
+    enter_service(node.ctx, node.access, node.health.cluster)
     node.ask_manager("runs its services again", lambda manager, view: _await_whole(node, manager))
     node.note_proven()
 

@@ -7,6 +7,7 @@ from collections.abc import Collection
 from metalswarm.actions import Action, Verb
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import MetalError
+from metalswarm.features.service import enter_service, leave_service
 from metalswarm.rollout.check import await_container
 from metalswarm.rollout.handover import hand_over
 from metalswarm.rollout.node import RolledNode
@@ -60,6 +61,7 @@ def undrain(node: RolledNode) -> None:
                 await_container(node.ctx, node.health.ssh())
             node.ask_manager("is active again", lambda manager, _: node.set_availability(manager, note.availability))
             node.health.ssh().remove(DRAINED_NOTE)
+            enter_service(node.ctx, node.access, node.health.cluster)
             node.ctx.run.progress(f"{node.host}: not changed, and in service again")
     except MetalError as error:  # the caller raises the error that has caused all this
         node.ctx.run.progress(f"{node.host}: may stay drained until the next update: {error.brief}")
@@ -77,6 +79,7 @@ def _drain_by(node: RolledNode, manager: DockerApi, view: View) -> None:
         write_drain(ssh, note)
         node.drained_here = True
     node.whole = whole or node.whole
+    leave_service(node.ctx, node.access, node.health.cluster)  # after the note, by which the next run finds the host
     try:
         # Services that an earlier change broke must not hold up its repair.
         _empty(node, manager, own.id, whole, steady if node.was_unchecked else {*steady, *note.services})

@@ -15,7 +15,7 @@ from metalswarm.swarm.plan import LocalState
 from metalswarm.swarm.spec import NodeSpec
 from metalswarm.wait import LOOK_SECONDS
 
-__all__ = ["NodeAddresses", "find_move", "observe_move", "read_move"]
+__all__ = ["NodeAddresses", "advertise_address", "find_move", "observe_move", "read_move"]
 
 
 # Prints the host's addresses with their interfaces, an empty line, and the state that the engine stored when it joined.
@@ -38,6 +38,16 @@ class NodeAddresses:
     advertised: str
     data_path: str
     present: Mapping[str, str]
+
+
+def advertise_address(ctx: Context, spec: NodeSpec) -> str:
+    """Return the address or interface for a join. Docker refuses an interface that also has a floating address."""
+    host = ctx.fleet.hosts.get(spec.host)
+    if not (spec.swarm.interface and host and "floating" in host.features):
+        return spec.advertise
+    ssh = ctx.ssh.connect(spec.access, deadline=ctx.run.deadline(ctx.fleet.deadlines.ssh))
+    own = ssh.run(["ip", "-o", "-4", "address", "show", "dev", spec.swarm.interface, "scope", "global"]).stdout
+    return own.split()[3].partition("/")[0] if len(own.splitlines()) == 1 else spec.advertise
 
 
 def observe_move(ssh: Ssh, api: DockerApi, spec: NodeSpec) -> str:

@@ -63,13 +63,13 @@ def control_listen(spec: NodeSpec) -> str:
     return f"{every_address(spec.access.address)}:{_CONTROL_PORT}"
 
 
-def initialise(api: DockerApi, spec: NodeSpec) -> None:
+def initialise(api: DockerApi, spec: NodeSpec, advertise: str) -> None:
     """Initialize a swarm. Address pool, subnet size and data port cannot be changed later."""
     api.swarm_init(
         {
             "ListenAddr": control_listen(spec),
-            "AdvertiseAddr": spec.advertise,
-            "DataPathAddr": spec.advertise,
+            "AdvertiseAddr": advertise,
+            "DataPathAddr": advertise,
             "DataPathPort": spec.swarm.data_path_port,
             "DefaultAddrPool": [spec.swarm.address_pool],
             "SubnetSize": spec.swarm.subnet_size,
@@ -79,7 +79,9 @@ def initialise(api: DockerApi, spec: NodeSpec) -> None:
     )
 
 
-def join(api: DockerApi, spec: NodeSpec, manager: DockerApi, view: View, *, lasting: Sequence[str] = ()) -> None:
+def join(
+    api: DockerApi, spec: NodeSpec, manager: DockerApi, view: View, advertise: str, *, lasting: Sequence[str] = ()
+) -> None:
     """Request to join the swarm as a drained node, with a current token from a manager.
 
     :param manager: manager of the swarm; `view` is its current node list.
@@ -90,8 +92,8 @@ def join(api: DockerApi, spec: NodeSpec, manager: DockerApi, view: View, *, last
         api.swarm_join(
             {
                 "ListenAddr": control_listen(spec),
-                "AdvertiseAddr": spec.advertise,
-                "DataPathAddr": spec.advertise,
+                "AdvertiseAddr": advertise,
+                "DataPathAddr": advertise,
                 "RemoteAddrs": join_addresses(view, lasting),
                 "JoinToken": tokens["Manager" if spec.role is Role.MANAGER else "Worker"],
                 # Drained until the node has its labels, because placement depends on them.

@@ -19,7 +19,7 @@ from metalswarm.errors import ClusterError, PlanRefused
 from metalswarm.locks import cluster_lock, timeout
 from metalswarm.rollout.state.disrupt import Disrupt, at_once
 from metalswarm.settings.access import with_port
-from metalswarm.swarm.addresses import observe_move
+from metalswarm.swarm.addresses import advertise_address, observe_move
 from metalswarm.swarm.autolock import unlock
 from metalswarm.swarm.engine import await_local, initialise, join, join_addresses, leave
 from metalswarm.swarm.gates import before_demotion
@@ -305,7 +305,7 @@ class _Member:
                 return Pending("another host initializes the swarm")
             claimed = BirthRecord(self.host)
         self._record(Verb.JOIN)
-        initialise(self.api, self.spec)
+        initialise(self.api, self.spec, advertise_address(self.ctx, self.spec))
         what = "has initialized its swarm"
         born = await_local(self.ssh, self.api, what, lambda local: local.swarm, deadline=deadline)
         if not self.record.complete(self.host, born, replacing=claimed):
@@ -318,7 +318,7 @@ class _Member:
         if self.host not in self.ctx.slots.global_services:
             self.ctx.slots.global_services[self.host] = read_steady_globals(manager)
         self._record(Verb.JOIN)
-        join(self.api, self.spec, manager, view, lasting=lasting)
+        join(self.api, self.spec, manager, view, advertise_address(self.ctx, self.spec), lasting=lasting)
         self.moved = ""
         node = await_local(
             self.ssh,

@@ -108,7 +108,8 @@ class Demo:
             return ""
         services = yaml.safe_load((CHECKOUT / files[0]).read_text(encoding="utf-8"))["services"]
         port = services["web"]["ports"][0]["published"]
-        return f"http://{self.lab.machine(hosts[0]).address}:{port}"
+        floating = (cluster["floating"]["address"] for cluster in self.clusters.values() if cluster.get("floating"))
+        return f"http://{next(floating, self.lab.machine(hosts[0]).address)}:{port}"
 
     @property
     def exists(self) -> bool:

@@ -38,6 +38,7 @@ class Firewall(Feature[FirewallSpec, Seen]):
         ports = {", ".join(str(port) for port in new.apis if f"{port}/tcp" not in new.ports): new.admins, **new.ports}
         parts = [f"{port} from {', '.join(sources)}" for port, sources in ports.items() if port]
         parts += [f"the boot service on {name}" for name in new.boot]
+        parts += ["VRRP from the local network"] if new.vrrp else []
         parts += ["other published ports from all", f"all ports from {', '.join(('members', *new.members))}"]
         how = "" if old else "nftables is installed, its service is masked, and "
         return Line(f"{how}the firewall admits only ({'; '.join(parts)}), tried on one host first")

@@ -44,13 +44,15 @@ table inet metalswarm {{
     }}
 {chains}}}
 """
+# Routers do not forward these groups.
+_VRRP = 'ip daddr 224.0.0.0/24 ip protocol 112 accept comment "VRRP"'
 
 
 def render_rules(spec: FirewallSpec) -> str:
     """Return the commands that replace the table. Its sets are empty."""
     ports = spec.sources
     parts = {
-        "trusted": _from(spec.members, "accept"),
+        "trusted": (*_from(spec.members, "accept"), *([_VRRP] if spec.vrrp else [])),
         "cluster": (f"{_to(port)} drop" for port in spec.cluster_ports),
         "restricted": (f"{_to(port)} jump sources{at}" for at, port in enumerate(ports)),
         "boot": (f'iifname "{name}" {_to(port)} accept' for name in spec.boot for port in BOOT_PORTS),

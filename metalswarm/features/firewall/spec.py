@@ -27,6 +27,7 @@ class FirewallSpec:
     :ivar overlay: port of the overlay networks; 0 without a cluster.
     :ivar interface: `swarm.interface`.
     :ivar boot: interfaces on which the host runs a boot service.
+    :ivar vrrp: its cluster has a floating address, whose network may be one that `members` does not cover.
     """
 
     admins: tuple[str, ...]
@@ -37,6 +38,7 @@ class FirewallSpec:
     overlay: int = 0
     interface: str = ""
     boot: tuple[str, ...] = ()
+    vrrp: bool = False
 
     @property
     def cluster_ports(self) -> tuple[str, ...]:
@@ -95,5 +97,7 @@ def derive(fleet: Fleet, hosts: Iterable[str]) -> dict[str, dict[str, Any]]:
             apis |= {_CONSUL, swarm.port, *(_STACKENGINE if manager.driver.on_hosts else ())}
             apis |= {_PORTAINER} if manager.portainer else set()
             found[name].update(peers=peers[cluster.id], overlay=swarm.data_path_port, interface=swarm.interface or "")
+        if "floating" in host.features:
+            found[name]["vrrp"] = True
         found[name]["apis"] = sorted(apis)
     return found

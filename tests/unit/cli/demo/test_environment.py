@@ -50,7 +50,7 @@ def test_commands_run_in_the_demo_and_with_the_recommended_settings(
 
 
 def test_the_page_at_the_end_is_the_one_of_the_settings(demo: Demo, tmp_path: Path) -> None:
-    assert demo.page == "http://10.77.0.14:8080"
+    assert demo.page == "http://10.77.0.100:8080"
     assert Demo.of_metal().page == ""
 
 

@@ -1,0 +1,48 @@
+"""The files of the floating address on a host."""
+
+from __future__ import annotations
+
+import hashlib
+import shlex
+from importlib.resources import files
+
+from metalswarm.features.floating.spec import FloatingSpec
+
+HOME, UNIT = "/etc/metalswarm-floating", "metalswarm-floating.service"
+AWAY = f"{HOME}/away"
+SCRIPT = files(__package__).joinpath("floating.sh").read_text()
+_RUN = "/run/metalswarm-floating"
+SERVICE = f"""\
+[Unit]
+Description=Metalswarm floating address
+Wants=network-online.target
+# At shutdown, the address leaves before Docker stops.
+After=network-online.target docker.service
+ConditionPathExists=!{AWAY}
+StartLimitIntervalSec=0
+
+[Service]
+Type=notify
+RuntimeDirectory=metalswarm-floating
+ExecStartPre=/bin/sh {HOME}/floating.sh configure
+ExecStartPre=/bin/sh {HOME}/floating.sh translate
+ExecStart=/usr/sbin/keepalived --dont-fork --vrrp -f {_RUN}/keepalived.conf -p {_RUN}/main.pid -r {_RUN}/vrrp.pid
+ExecStopPost=/bin/sh {HOME}/floating.sh release
+KillMode=mixed
+# A busy holder must still send its advertisements in time.
+Nice=-10
+Restart=always
+RestartSec=2
+
+[Install]
+WantedBy=multi-user.target
+"""
+
+
+def render_settings(spec: FloatingSpec) -> str:
+    values = {"address": (spec.address,), "ports": spec.ports, "api": (spec.api,), "peers": spec.peers}
+    return "".join(f"{name}={shlex.quote(' '.join(map(str, words)))}\n" for name, words in values.items())
+
+
+def digest(spec: FloatingSpec) -> str:
+    return hashlib.sha256((render_settings(spec) + SCRIPT + SERVICE).encode()).hexdigest()

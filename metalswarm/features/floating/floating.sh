@@ -1,0 +1,180 @@
+# Metalswarm's floating address. The file `settings` has address, ports, api and peers.
+set -eu
+home=/etc/metalswarm-floating run=/run/metalswarm-floating unit=metalswarm-floating.service
+
+# Sets network, link and own: the host's network with the address, its interface, and its own address there.
+locate() {
+    set -- $(ip -o -4 route show proto kernel scope link match "$address" |
+        awk '$3 !~ /^docker(0|_gwbridge)$/ && $4 == "src" {print $1, $3, $5; exit}')
+    network=${1-} link=${2-} own=${3-}
+}
+holds() { [ -n "$(ip -o -4 address show to "$address/32")" ]; }
+# Prints the MAC of another machine with the address.
+other() {
+    said=$(arping -D -c "$1" -I "$link" "$address") || echo "$said" | grep -q '^Received'
+    echo "$said" | sed -n 's/.*reply from .*\[\(.*\)\].*/other \1/p'
+}
+drop_table() { nft "add table ip $1; delete table ip $1"; }
+# Prints the number of open ports. Arguments: an address, and a word for each attempt.
+served() {
+    at=$1
+    shift
+    for port in $ports; do
+        for _; do
+            if timeout 1 bash -c ': <>"/dev/tcp/$0/$1"' "$at" "$port" 2>/dev/null; then echo; break; fi
+        done &
+    done | wc -l
+}
+# Prints why the host must not hold the address.
+objection() {
+    # A request to the socket would start a stopped engine, and systemd keeps the API's port open without one.
+    systemctl -q is-active docker.service || { echo 'Docker Engine is stopped'; return; }
+    said=$(curl -fsI -m 4 --noproxy '*' --unix-socket /run/docker.sock http://localhost/_ping) ||
+        { echo 'Docker Engine does not answer'; return; }
+    case $said in *'Swarm: active'*) ;; *Swarm:*) echo 'it is not in the swarm'; return ;; esac # Docker 23 and later
+    [ "$api" = 0 ] || [ -n "$(ss -Hltn "sport = :$api")" ] || { echo 'it does not serve the API'; return; }
+    set -- $ports
+    # Not 127.0.0.1, where docker-proxy accepts every connection. In ingress mode, an attempt may reach a dead task.
+    read -r link own <"$run/link"
+    count=$(served "$own" 1 2 3)
+    [ "$count" -lt $# ] || return 0
+    # A port that is closed on all hosts must not take the address away from the other ports and the API.
+    for best in $(for peer in $peers; do served "$peer" 1 & done); do
+        [ "$best" -le "$count" ] || { echo 'another host serves more of its ports'; return; }
+    done
+}
+
+if [ "$1" = survey ]; then # argument: an address that the host does not manage yet
+    address=$2
+    locate
+    ip -o -4 address show scope global | awk '{print "has", $4}'
+    if holds; then echo 'holds yes'; fi
+    [ -z "$link" ] || { echo "network $network"; other 2; }
+    exit
+fi
+
+[ -d "$home" ] || exit 0
+address=
+[ ! -e "$home/settings" ] || . "$home/settings"
+
+case $1 in
+observe) # with an argument, it also asks the network
+    echo 'installed yes'
+    [ -n "$address" ] || exit 0
+    locate
+    echo "address $address"
+    echo "own $own"
+    echo "files $(cat "$home/settings" "$home/floating.sh" "/etc/systemd/system/$unit" | sha256sum | cut -d ' ' -f 1)"
+    if holds; then echo 'holds yes'; fi
+    systemctl -q is-enabled $unit || echo 'fault it does not start at boot'
+    if [ -e "$home/away" ]; then
+        echo 'fault an unfinished update has suspended it'
+    elif ! systemctl -q is-active $unit; then
+        echo 'fault keepalived is stopped'
+    elif [ "$(cat "$run/link")" != "$link $own" ]; then
+        echo 'fault its interface has changed'
+    else
+        echo 'running yes'
+        cat "$run/verdict" 2>/dev/null || true
+    fi
+    [ -z "${2-}" ] || [ -z "$link" ] || other 1
+    ;;
+configure) # before each start, because the interface may have become a bond
+    locate
+    [ -n "$link" ] || { echo "no interface is in the network of $address" >&2; exit 1; }
+    echo "$link $own" >"$run/link"
+    third=${address%.*}
+    # Switches flood 224.0.0.0/24, so no host needs a list of the others. Routers use 224.0.0.18, so their ids do not
+    # conflict. Scope and label keep the address out of the lists of the host's own addresses.
+    cat >"$run/keepalived.conf" <<END
+global_defs {
+    vrrp_version 3
+    vrrp_mcast_group4 224.0.0.$((160 + ${third##*.} % 90))
+    script_user root
+    enable_script_security
+    max_auto_priority -1
+    vrrp_garp_master_refresh 10
+    vrrp_higher_prio_send_advert true
+}
+vrrp_script serves {
+    script "/bin/sh $home/floating.sh check"
+    interval 1
+    timeout 10
+    fall 2
+    rise 1
+    init_fail
+}
+vrrp_instance floating {
+    state BACKUP
+    nopreempt
+    interface $link
+    mcast_src_ip $own
+    virtual_router_id $((${address##*.} % 255 + 1))
+    priority $((254 - ${own##*.} * 5 % 32))
+    advert_int 0.5
+    virtual_ipaddress {
+        $address/32 scope link label floating
+    }
+    track_script {
+        serves
+    }
+}
+END
+    ;;
+translate) # API connections then outlast a handover, like those to published ports
+    locate
+    nft -f - <<END
+table ip metalswarm_floating
+delete table ip metalswarm_floating
+table ip metalswarm_floating {
+    chain api {
+        type nat hook prerouting priority -101
+        $([ "$api" = 0 ] || echo "ip daddr $address tcp dport $api dnat to $own")
+    }
+}
+END
+    ;;
+check)
+    why=$(objection)
+    if [ -z "$why" ]; then echo 'ready yes'; else echo "unfit $why"; fi >"$run/verdict.$$"
+    mv "$run/verdict.$$" "$run/verdict"
+    [ -z "$why" ]
+    ;;
+recheck)
+    echo "unfit $(objection)"
+    ;;
+expect) # arguments: the holder's own address, and `next` or `bystander`
+    # Packets of unknown connections go to the old holder. Bystanders ignore its last advertisement (priority 0), so
+    # that only one host takes over. The rules expire by themselves, also after a killed update.
+    nft -f - <<END
+table ip metalswarm_handover
+delete table ip metalswarm_handover
+table ip metalswarm_handover {
+    set moving { type ipv4_addr; timeout 1m; elements = { $address }; }
+    set leaving { type ipv4_addr; timeout 1m; elements = { $2 }; }
+    chain before_firewall {
+        type filter hook prerouting priority -160
+        ip daddr @moving tcp flags & syn == 0 ct state new,invalid dup to $2 drop
+        $([ "$3" = next ] || echo 'ip saddr @leaving ip protocol 112 @nh,176,8 0 drop')
+    }
+}
+END
+    ;;
+suspend)
+    drop_table metalswarm_handover
+    touch "$home/away"
+    systemctl stop $unit
+    ;;
+connections)
+    said=$(conntrack -L -p tcp --orig-dst "$address")
+    echo "open $(echo "$said" | grep -cE 'SYN_RECV|ESTABLISHED' || true)"
+    ;;
+release) # a killed keepalived leaves the address behind
+    [ -z "$address" ] || ip -4 address flush to "$address/32" scope link
+    ;;
+remove)
+    drop_table metalswarm_handover
+    drop_table metalswarm_floating
+    rm -rf "$home"
+    ;;
+esac

@@ -1,0 +1,145 @@
+"""The guide's HTTPS proxy and the API behind a floating address, on three managers with a firewall."""
+
+from __future__ import annotations
+
+import json
+import re
+import ssl
+import subprocess
+from contextlib import contextmanager
+
+import pytest
+
+from tests.engine.project import CHECKOUT
+from tests.lab.floating import add_floating, holders, no_failed_request, request
+from tests.lab.labs import small_lab
+from tests.lab.random_edits.image import program_root
+from tests.lab.running_up import RunningUp, unlock
+from tests.lab.stack import IMAGE, LabStack
+from tests.lab.test_firewall import says
+from tests.waiting import wait_for
+
+pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
+COVERS = ("metalswarm/features/floating", "metalswarm/features/service.py", "metalswarm/status/floating.py")
+
+HOSTS, API = ("n1", "n2", "n3"), 2475
+
+
+@pytest.fixture(scope="module")
+def stack(pulumi_bin):
+    with small_lab() as lab:
+        stack = LabStack(lab.spec.directory / "stack", pulumi_bin, lab)
+        stack.fleet["pools"] = {"core": stack.fleet["pools"]["core"]}
+        firewall = {"admins": [str(lab.spec.mirror_address)]}
+        stack.fleet["clusters"]["blue"] |= {"manager": {"driver": "none"}, "firewall": firewall}
+        add_floating(stack, ports=[443])
+        stack.up().expect()
+        yield stack
+
+
+@pytest.fixture(scope="module")
+def address(stack):
+    return stack.fleet["clusters"]["blue"]["floating"]["address"]
+
+
+@pytest.fixture(scope="module")
+def site(stack, address, tmp_path_factory):
+    """Deploy the files of the guide with Debian's HAProxy. Return a TLS context that trusts the site."""
+    folder, guide = stack.project.folder, (CHECKOUT / "docs/guides/https-proxy.md").read_text()
+    for name, text in re.findall(r"^# stacks/(\S+)\n(.*?)^```", guide, re.DOTALL | re.MULTILINE):
+        (folder / name).write_text(re.sub(r"haproxy:[\d.]+", IMAGE, text))
+    make = f"openssl req -x509 -newkey ed25519 -nodes -subj /CN=site -addext subjectAltName=IP:{address} -keyout -"
+    (folder / "site.pem").write_bytes(subprocess.run(make.split(), check=True, capture_output=True).stdout)
+    root = program_root(tmp_path_factory.mktemp("image"), "haproxy", "usr/sbin/haproxy", "bin/haproxy")
+    for host in HOSTS:
+        stack.load_image(host, root)
+    stack.fleet["clusters"]["blue"]["stacks"] = {"site": "site.yml"}
+    stack.up().expect()
+    return ssl.create_default_context(cafile=folder / "site.pem")
+
+
+@contextmanager
+def serving(stack, address, site):
+    with no_failed_request(address, 443, tls=site), no_failed_request(address, API, "/_ping", stack.tls()):
+        yield
+
+
+def await_holders(stack, count, hosts=HOSTS):
+    wait_for(f"{count} hosts hold the address", lambda: len(holders(stack, *hosts)) == count, seconds=60)
+
+
+def test_the_api_is_there_before_the_listed_port_has_a_service(stack, address):
+    assert not request(address, API, "/nodes", stack.tls())
+    (holder,) = holders(stack, *HOSTS)
+    assert f"blue: floating address {address} is on {holder}" in says(stack, "status")
+    context = json.loads(stack.metalswarm("context", "blue", "--print", "--stack", "dev").stdout)
+    assert context["Endpoints"]["docker"]["Host"] == f"tcp://{address}:{API}"
+    assert address not in stack.ssh(holder, f"ip address show scope global; ip route get {stack.lab.spec.subnet[1]}")
+    assert set(stack.preview("--refresh").expect().changes) == {"same"}
+
+
+def test_all_engines_restart_without_a_failed_request_also_if_the_update_is_killed(stack, address, site):
+    stack.fleet["docker"]["daemon"]["max-concurrent-downloads"] = 4
+    with serving(stack, address, site):
+        running = RunningUp(stack)
+        running.until(f"handed {address} over", seconds=300)
+        running.kill()
+        unlock(stack)
+        assert "floating address: an unfinished update has suspended it" in says(stack, "status", 1)
+        stack.project.up(timeout=600).expect()
+    says(stack, "status")
+
+
+def test_a_demoted_holder_hands_the_address_over(stack, address, site):
+    (holder,) = holders(stack, *HOSTS)
+    stays = next(host for host in HOSTS if host != holder)
+    stack.fleet["clusters"]["blue"]["managers"] = [stays]
+    with no_failed_request(address, API, "/_ping", stack.tls()):
+        stack.up().expect()
+    assert holders(stack, *HOSTS) == [stays]
+    assert not request(address, 443, tls=site)
+
+
+@pytest.mark.job("faults")
+def test_two_holders_are_a_fault(stack, address):
+    deaf = next(host for host in HOSTS if not holders(stack, host))
+    rules = "iptables -{0} INPUT -p 112 -j DROP; iptables -{0} OUTPUT -p 112 -j DROP"
+    stack.ssh(deaf, rules.format("I"))
+    await_holders(stack, 2)
+    said = says(stack, "status", 1)
+    assert f"is on {' and '.join(holders(stack, *HOSTS))} at once next: let VRRP" in said
+    stack.ssh(deaf, rules.format("D"))
+    await_holders(stack, 1)
+
+
+@pytest.mark.job("faults")
+def test_no_holder_is_a_fault_that_a_refresh_repairs(stack, address):
+    for host in HOSTS:
+        stack.ssh(host, "systemctl disable --now metalswarm-floating")
+    assert f"floating address {address} is on no host (n1: " in says(stack, "status", 1)
+    context = stack.metalswarm("context", "blue", "--print", "--stack", "dev")
+    assert (stack.address("n1") in context.stdout, "is not used" in context.stderr) == (True, True)
+    stack.up("--refresh").expect()
+    says(stack, "status")
+
+
+@pytest.mark.job("faults")
+def test_the_address_leaves_a_stopped_engine_and_does_not_start_it(stack):
+    (holder,) = holders(stack, *HOSTS)
+    stack.ssh(holder, "systemctl stop docker.service")
+    await_holders(stack, 1, {*HOSTS} - {holder})
+    assert stack.ssh(holder, "systemctl is-active docker; systemctl start docker") == "inactive"
+    wait_for("the manager is back", lambda: not stack.metalswarm("status", "--stack", "dev").returncode, seconds=120)
+
+
+@pytest.mark.job("faults")
+@pytest.mark.parametrize("how", [(), ("--hard",)], ids=["shutdown", "cut"])
+def test_the_address_leaves_a_host_without_power_and_does_not_return(stack, address, how):
+    (holder,) = holders(stack, *HOSTS)
+    stack.metalswarm("power", holder, "off", *how, "--yes", "--stack", "dev").check_returncode()
+    assert not request(address, API, "/_ping", stack.tls())
+    (successor,) = holders(stack, *({*HOSTS} - {holder}))
+    assert f"{address} is on {successor}" in says(stack, "status", 1)
+    stack.metalswarm("power", holder, "on", "--yes", "--stack", "dev").check_returncode()
+    wait_for("the host is back", lambda: not stack.metalswarm("status", "--stack", "dev").returncode, seconds=180)
+    assert holders(stack, *HOSTS) == [successor]

@@ -1,0 +1,119 @@
+"""Configuration and decisions of the floating address. `tests/lab/test_floating*.py` have real packets."""
+
+from collections import defaultdict
+
+import pytest
+
+from metalswarm.compose.changes import StacksUpdate
+from metalswarm.docker.spec import EngineSpec
+from metalswarm.errors import SettingsError
+from metalswarm.features.firewall.plan import FEATURE as FIREWALL
+from metalswarm.features.firewall.rules import render_rules
+from metalswarm.features.floating.plan import describe_gaps, objection
+from metalswarm.features.floating.spec import FloatingSpec, candidates
+from metalswarm.netboot.server.dnsmasq import find_address
+from metalswarm.status.floating import count_holders
+from tests.lab.scenario import patched
+from tests.unit.features.conftest import _BASE, _FACTS
+from tests.unit.previewing import preview_of
+from tests.unit.small_fleet import document, small_fleet
+
+ADDRESS, MAC = "10.0.0.100", "52:54:00:00:00:99"
+
+
+def fleet(root, more=None, **keys):
+    edit = {"clusters": {"blue": {"floating": {"address": ADDRESS} | keys}}}
+    return small_fleet(root, patched(patched(document(), more or {}), edit), **(_FACTS if more else {}))
+
+
+def seen(**words):
+    return defaultdict(list, {key: [value] for key, value in words.items()})
+
+
+@pytest.mark.parametrize(
+    ("keys", "said"),
+    [({"address": "10.0.0.100/24"}, "without a prefix length"),
+     ({"address": "fd00::1"}, "an IPv4 address"),
+     ({"address": "224.0.0.18"}, "is not an address for a host"),
+     ({"address": "10.0.0.2"}, "clusters.blue.floating.address = 10.0.0.2: belongs to n2"),
+     ({"address": "10.0.0.5"}, "belongs to n5"),
+     ({"ports": [0]}, "floating.ports"),
+     ({"pools": ["spare"]}, "spare: has no host in blue; allowed: core")],
+)  # fmt: skip
+def test_bad_values_are_refused(tmp_path, keys, said):
+    with pytest.raises(SettingsError, match=said):
+        fleet(tmp_path, **keys)
+
+
+def test_a_configured_network_or_vlan_must_contain_the_address(tmp_path):
+    network = {"vlans": {"front": {"id": 40, "subnet": "10.80.0.0/24"}}}
+    more = patched(_BASE, {"pools": {"core": {"network": network}}})
+    assert candidates(fleet(tmp_path, more, address="10.80.0.100"), "blue")
+    with pytest.raises(SettingsError, match=r"10\.80\.1\.100: is outside the networks of n1"):
+        fleet(tmp_path, more, address="10.80.1.100")
+
+
+def test_only_managers_serve_the_api_and_restart_for_it(tmp_path):
+    before, managers, pool = small_fleet(tmp_path), fleet(tmp_path), fleet(tmp_path, pools=["core"], ports=[443])
+    assert candidates(managers, "blue") == {"n1": FloatingSpec(ADDRESS, api=2475)}
+    assert candidates(pool, "blue")["n1"] == FloatingSpec(ADDRESS, (443,), peers=("10.0.0.2",))
+    assert ADDRESS in EngineSpec.of(managers, "n1").subjects()[1]
+    (line,) = [line for line in preview_of(before, managers).lines if "Docker Engine restarts" in line]
+    assert ("n1" in line, "n2" in line, "floating address" in line) == (True, False, True)
+    assert "restarts" not in "".join(preview_of(before, pool).lines)
+
+
+def test_only_a_cluster_with_an_address_admits_vrrp(tmp_path):
+    more = {"firewall": {"admins": ["10.77.9.0/24"]}}
+    fleets = (fleet(tmp_path, more), small_fleet(tmp_path, document() | more))
+    assert ["VRRP" in render_rules(FIREWALL.spec(one, "n1")) for one in fleets] == [True, False]
+
+
+def test_a_boot_service_does_not_answer_at_the_floating_address(tmp_path):
+    own = [{"local": ADDRESS, "prefixlen": 32, "label": "floating"}, {"local": "10.0.0.1", "prefixlen": 24}]
+    assert str(find_address([{"ifname": "eth0", "addr_info": own}], fleet(tmp_path, _BASE).boot[0])) == "10.0.0.1/24"
+
+
+@pytest.mark.parametrize(
+    ("survey", "ours", "said"),
+    [(seen(network="10.0.0.0/24"), False, None),
+     (seen(network="10.0.0.0/24", other=MAC), True, None),
+     (seen(network="10.0.0.0/24", other=MAC), False, "is in use"),
+     (seen(network="10.0.0.0/24", holds="yes"), True, "is in use"),
+     (seen(network="10.0.0.100/30"), False, "is outside its networks"),
+     (seen(), True, "is outside its networks")],
+)  # fmt: skip
+def test_a_host_refuses_an_address_that_cannot_work(survey, ours, said):
+    found = objection(ADDRESS, survey, ours=ours)
+    assert (found and found[0]) == said
+
+
+@pytest.mark.parametrize(
+    ("answers", "holders", "fault"),
+    [({"n1": {"holds": "yes"}, "n2": {"other": MAC}}, ("n1",), ""),
+     ({"n2": {"other": MAC}}, (MAC,), ""),  # n1 is on hold
+     ({"n1": {"other": MAC}, "n2": {"other": MAC}}, (MAC,), "an unknown machine"),
+     ({"n1": {"holds": "yes", "other": MAC}}, ("n1", MAC), "an unknown machine"),
+     ({"n1": {"holds": "yes", "other": MAC}, "n2": {"holds": "yes"}}, ("n1", "n2"), "on n1 and n2 at once"),
+     ({"n2": {"unfit": "Docker Engine is stopped"}}, (), "no host (n1: not asked; n2: Docker Engine is stopped)")],
+)  # fmt: skip
+def test_status_counts_the_holders(answers, holders, fault):
+    answers = {name: seen(address=ADDRESS, **words) for name, words in answers.items()}
+    found = count_holders("blue", ADDRESS, ("n1", "n2"), answers)
+    assert (found.holders, bool(found.problem)) == (holders, bool(fault))
+    assert not fault or fault in found.problem.what
+
+
+@pytest.mark.parametrize(
+    ("port", "image", "count"),
+    [("443:80/tcp in host mode", "b", 1), ("443:80/tcp in host mode", "a", 0), ("443:80/tcp", "b", 0),
+     ("80:443/tcp in host mode", "b", 0)],
+)  # fmt: skip
+def test_the_preview_announces_the_gap_of_a_service_in_host_mode(tmp_path, port, image, count):
+    def plan(image):
+        service = {"image": image, "ports": [port], "networks": [], "deploy.mode": "global"}
+        service["deploy.update_config.parallelism"] = "1"
+        return {"site": defaultdict(dict, services={"site_proxy": service})}
+
+    lines = describe_gaps(fleet(tmp_path, ports=[443]), {"blue": StacksUpdate(plan("a"), plan(image))})
+    assert [*lines] == [f"blue: {ADDRESS}:443 may fail for a few seconds while service site_proxy is updated"] * count
