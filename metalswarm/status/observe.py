@@ -16,12 +16,14 @@ from metalswarm.context import Context
 from metalswarm.deployment.drift import digest_services
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import ClusterError
+from metalswarm.features.floating.spec import candidates
 from metalswarm.host.spec import ReadyStatus
 from metalswarm.pki.expiry import expiries_of
 from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec
 from metalswarm.stackengine.driver import RingNode
 from metalswarm.stackengine.ring import read_nodes
 from metalswarm.status.ask_host import SILENT, Answer, HostAnswers, ask_host, presence_of, show_installation, try_ask
+from metalswarm.status.floating import FloatingStatus, observe_floating
 from metalswarm.status.hardware import QUICK_SECONDS, complete_health
 from metalswarm.status.host_certificates import accepting_check, expired_check
 from metalswarm.status.last_update import DeployedService
@@ -72,6 +74,7 @@ class _ClusterAnswers:
     swarm: Answer[tuple[Node, ...]] = field(default_factory=Answer)
     manager: Answer[dict[str, RingNode]] = field(default_factory=Answer)
     stacks: tuple[StackStatus, ...] = ()
+    floating: FloatingStatus | None = None
     settings: SwarmState | None = None
     volumes: tuple[VolumeStatus, ...] = ()
 
@@ -100,6 +103,7 @@ def observe_fleet(
     clusters = {host.cluster: fleet.clusters[host.cluster] for host in shown if host.cluster}
     asked = {host.name: host for host in shown}
     asked |= {name: fleet.hosts[name] for cluster in clusters.values() for name in _control_plane(cluster)}
+    asked |= {name: fleet.hosts[name] for cluster in clusters for name in candidates(fleet, cluster)}
     hosts = ask_all(ctx, "all hosts have been checked", asked, ask_host, _HOSTS_SECONDS)
     hosts |= {name: show_installation(hosts[name], updating=updating) for name in hosts.keys() & set(installing)}
     late = HostAnswers(ready=ReadyStatus(None, "unreachable", f"not examined within {_HOSTS_SECONDS:.0f} s"))
@@ -131,7 +135,10 @@ def observe_fleet(
     lost = {clusters[name].name: _lost_voters(clusters[name], hosts, seen) for name, seen in answers.items()}
     lost = {name: gone for name, gone in lost.items() if gone}
     volumes = tuple(volume for name in clusters if name in answers for volume in answers[name].volumes)
-    return FleetStatus(found, tuple(strangers), stacks, lost=lost, updating=updating, volumes=volumes)
+    floating = tuple(seen.floating for seen in answers.values() if seen.floating)
+    return FleetStatus(
+        found, tuple(strangers), stacks, lost=lost, updating=updating, volumes=volumes, floating=floating
+    )
 
 
 def _control_plane(cluster: ClusterSpec) -> tuple[str, ...]:
@@ -191,6 +198,7 @@ def _ask_cluster(
         consul=ask(cluster.consul_servers, catalogue),
         swarm=Answer(view.nodes if view else None, asked.why, asked.error),
         manager=ask(cluster.container_managers, lambda: read_nodes(ctx, cluster.id)) if has_manager else Answer(),
+        floating=observe_floating(ctx, cluster),
         stacks=stacks,
         volumes=volumes,
         settings=view.settings if view else None,

@@ -17,6 +17,7 @@ from metalswarm.host.service import UnitState
 from metalswarm.host.spec import ReadyStatus
 from metalswarm.pki.expiry import Expiry
 from metalswarm.settings.spec import EngineRule, HostSpec, PowerState, Purpose
+from metalswarm.status.floating import FloatingStatus
 from metalswarm.status.next_step import UP, choose_next_step
 from metalswarm.status.stacks import Problem, StackStatus
 from metalswarm.status.volumes import VolumeStatus
@@ -147,6 +148,7 @@ class FleetStatus:
     stack: str = ""
     volumes: tuple[VolumeStatus, ...] = ()
     reminder: str = ""
+    floating: tuple[FloatingStatus, ...] = ()
 
     @property
     def good(self) -> bool:
@@ -154,9 +156,10 @@ class FleetStatus:
 
     @property
     def problems(self) -> tuple[Problem, ...]:
-        """Problems of volumes, and of services in the settings."""
+        """Problems of volumes, of floating addresses, and of services in the settings."""
         of_volumes = (problem for volume in self.volumes for problem in volume.problems())
-        return (*of_volumes, *(problem for stack in self.stacks for problem in stack.problems()))
+        of_addresses = (one.problem for one in self.floating if one.problem)
+        return (*of_volumes, *of_addresses, *(problem for stack in self.stacks for problem in stack.problems()))
 
     @property
     def next_step(self) -> str:
@@ -171,6 +174,7 @@ class FleetStatus:
             "strangers": [stranger.what for stranger in self.strangers],
             "stacks": [stack.to_dict() for stack in self.stacks],
             "volumes": [volume.to_dict() for volume in self.volumes],
+            **({"floating": [one.to_dict() for one in self.floating]} if self.floating else {}),
             "services": [problem.what for problem in self.problems],
             "note": "; ".join(filter(None, (self.note, self.reminder))),
             "updating": self.updating,
