@@ -15,6 +15,7 @@ from lab.mirror import ensure_packages, index_repository
 from lab.process import put_link
 from metalswarm.wait import Run
 from tests.lab.advice import STATUS, Person
+from tests.lab.floating import add_floating, holders, no_failed_request, request
 from tests.lab.labs import small_lab
 from tests.lab.running_up import RunningUp, unlock
 from tests.lab.stack import fleet_document
@@ -93,6 +94,7 @@ def settings(stack):
 def stack(pulumi_bin):
     with small_lab(hosts=2, bios=1, uefi=1, redundant=True) as lab, booting_stack(pulumi_bin, lab) as stack:
         stack.fleet = settings(stack)
+        add_floating(stack, pools=["web"])
         yield stack
 
 
@@ -140,6 +142,34 @@ def test_overlays_have_the_mtu_and_one_is_encrypted(stack):
     doctor = stack.metalswarm("doctor", "--json", "--stack", "dev", timeout=300)
     assert json.loads(doctor.stdout)
     assert "overlay" not in doctor.stdout
+
+
+def test_a_floating_address_on_the_bond_is_handed_over_with_its_ingress_connections(stack):
+    address = add_floating(stack, pools=["web"])
+    (holder,) = holders(stack, *HOSTS)
+    assert " bond0 " in stack.ssh(holder, f"ip -o address show to {address}")
+    # httpd drops its requests when it stops, so its task on the holder ends first.
+    stack.ssh("n1", f"docker node update --availability drain {holder}")
+    wait_for("its task has ended", lambda: not stack.ssh(holder, "docker ps -q"), seconds=180, interval=2)
+    own = stack.fleet["hosts"].setdefault(holder, {})
+    own["availability"] = "drain"
+    with no_failed_request(address, 8088, every=1):
+        assert f"handed {address} over" in stack.up(timeout=1800).expect().output
+    assert holders(stack, *HOSTS) == [*{*HOSTS} - {holder}]
+    assert not request(address, 8088)
+    del own["availability"]
+
+
+def test_a_floating_address_on_the_vlan_serves_an_ingress_port(stack):
+    stack.fleet["clusters"]["blue"]["floating"]["address"] = address = "10.77.20.100"
+    stack.up(timeout=1800).expect()
+    serves(stack)
+    (holder,) = holders(stack, *HOSTS)
+    (other,) = {*HOSTS} - {holder}
+    assert " swarm " in stack.ssh(holder, f"ip -o address show to {address}")
+    assert stack.ssh(other, f"curl -sS -m 60 http://{address}:8088/") == "hello"
+    add_floating(stack, pools=["web"])
+    stack.up(timeout=1800).expect()
 
 
 def test_the_service_survives_a_pulled_disk_and_cable_and_status_repairs_the_mirror(stack):

@@ -98,6 +98,7 @@ def find_address(links: Iterable[Mapping[str, Any]], spec: BootSpec) -> IPv4Inte
         for link in links
         if link.get("ifname") == spec.interface
         for entry in link.get("addr_info", ())
+        if entry.get("label") != "floating"
     ]
     inside = [address for address in own if spec.serves(str(address.ip))]
     # With `none`, requests may come through routers.
