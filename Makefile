@@ -7,7 +7,7 @@ TOOLS := $(PYTHON) -m tools
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help venv test test-integration test-long test-full test-lab test-histories lint demo demo-metal demo-down bench bench-ansible bench-bmc bench-lifecycle bench-netboot bench-scale bench-volumes lock
+.PHONY: help venv test test-integration test-long test-full test-lab test-histories lint demo demo-metal demo-down bench bench-ansible bench-bmc bench-floating bench-lifecycle bench-netboot bench-scale bench-volumes lock
 
 help:  ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -67,6 +67,9 @@ bench-netboot: venv  ## measure installations over the network into docs/benchma
 
 bench-scale: venv  ## measure stacks of hundreds of hosts into docs/benchmarks.md
 	@$(VENV)/python -m bench.scale
+
+bench-floating: venv  ## measure a floating address after a power cut into docs/benchmarks.md (as root)
+	@$(VENV)/python -m bench.floating
 
 bench-volumes: venv  ## measure the downtime of a volume move into docs/benchmarks.md (as root)
 	@$(VENV)/python -m bench.volumes

@@ -41,9 +41,10 @@ __all__ = [
 
 CONSUL_VERSION = "1.15.4"
 _STACKENGINE_VERSION = "1.0.0"
+_FEATURES = ("nftables", "keepalived", "iputils-arping", "conntrack")
 _PACKAGES = {
-    System.DEBIAN_12: ("docker.io", "busybox-static", "rsync", "attr"),
-    System.DEBIAN_13: ("docker.io", "docker-cli", "busybox-static", "rsync", "attr"),
+    System.DEBIAN_12: ("docker.io", "busybox-static", "rsync", "attr", *_FEATURES),
+    System.DEBIAN_13: ("docker.io", "docker-cli", "busybox-static", "rsync", "attr", *_FEATURES),
 }
 # What a host needs to be the boot host of emulated machines: programs, and the packages of a RAM system.
 _BOOT_HOST = (

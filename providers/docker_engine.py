@@ -32,7 +32,7 @@ class DockerEngineProvider(FeatureResource):
     quiet = (*HostResource.quiet, "refuse_host_certificates")
     disruptive = frozenset(
         {"access", "ca", "daemon", "edited", "lost_rules", "package", "refuses_hosts", "renewal_due", "version"}
-        | {"reconfigured"}
+        | {"floating", "reconfigured"}
     )
 
     def identity(self, props: dict[str, Any]) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
+from contextlib import ExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -72,6 +73,7 @@ def leave_swarm(
     :param identity: rotation numbers for the host's Consul agent; None if the cluster no longer exists.
     :param spec: spec of the SwarmNode; None when another resource of the host is deleted.
     """
+    from metalswarm.features.service import leave_service, returning_on_failure
     from metalswarm.settings.spec import SwarmSpec
     from metalswarm.swarm.leave import ensure_removed
     from metalswarm.swarm.plan import Role
@@ -95,15 +97,23 @@ def leave_swarm(
         # When the whole cluster is removed, other servers may be gone already, so only the host's own agent is asked.
         timeout=0 if gone else ctx.fleet.deadlines.evict,
     )
-    ensure_removed(
-        ctx,
-        # Role and swarm settings do not matter for leaving.
-        spec or NodeSpec(host, access, cluster, Role.WORKER, SwarmSpec()),
-        record or None,
-        destroying_cluster=gone,
-        dead=process.is_given_up(str(props["owner"]), host),
-        abandon_data=last_is_given_up(ctx, props, lambda wanted: wanted.managers),
-        vacate=lambda swarm: ClusterVolumes(ctx, cluster, Path.cwd(), process.warn).vacate(host, swarm),
-    )
+
+    def vacate(swarm: str) -> None:
+        if not gone:
+            handed.enter_context(returning_on_failure(ctx, access, cluster))
+            leave_service(ctx, access, cluster)
+        ClusterVolumes(ctx, cluster, Path.cwd(), process.warn).vacate(host, swarm)
+
+    with ExitStack() as handed:
+        ensure_removed(
+            ctx,
+            # Role and swarm settings do not matter for leaving.
+            spec or NodeSpec(host, access, cluster, Role.WORKER, SwarmSpec()),
+            record or None,
+            destroying_cluster=gone,
+            dead=process.is_given_up(str(props["owner"]), host),
+            abandon_data=last_is_given_up(ctx, props, lambda wanted: wanted.managers),
+            vacate=vacate,
+        )
     if gone:
         forget_homes(ctx.fleet, cluster, Path.cwd())

@@ -37,6 +37,7 @@ class SwarmNodeProvider(HostResource):
         return found
 
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
+        from metalswarm.features.service import enter_service, leave_service, returning_on_failure
         from metalswarm.rollout.rolling import Layer, rolling
         from metalswarm.swarm.join import ensure_node
         from metalswarm.swarm.record import ReachedRecord
@@ -66,7 +67,11 @@ class SwarmNodeProvider(HostResource):
         is_edited = any(before.get(key) != props.get(key) for key in ("availability", "labels", "role"))
         if known and not former and (is_edited or may_displace_tasks(before.get("membership") or "")):
             volumes.refit(spec.host, before.get("swarm_id"))
-        report = ensure_node(ctx, spec, record, disrupt=disrupt)
+        with returning_on_failure(ctx, spec.access, spec.cluster):
+            if known and spec.availability == "drain":
+                leave_service(ctx, spec.access, spec.cluster)
+            report = ensure_node(ctx, spec, record, disrupt=disrupt)
+        enter_service(ctx, spec.access, spec.cluster)
         volumes.rejoin(spec.host, report.swarm)
         return {"swarm_id": report.swarm, "node_id": report.node, "endpoint": report.endpoint, "membership": MEMBER}
 

@@ -135,6 +135,14 @@ class StacksUpdate:
         """Services of the last deployment."""
         return tuple(self._old["services"])
 
+    def restarted_host_ports(self) -> dict[str, set[str]]:
+        """Return the TCP ports in host mode of each service whose tasks are replaced one after another."""
+        return {
+            one.name: {port.partition(":")[0] for port in one.was.get("ports", ()) if port.endswith("tcp in host mode")}
+            for one in self._kept_services
+            if one._restarts and not (one.interrupted or one._idle)
+        }
+
     def _is_known(self, stack: str) -> bool:
         """Return True if the services of a stack can be compared."""
         return all("services" in plans[stack] for plans in (self.last, self.now) if stack in plans)

@@ -4,6 +4,7 @@ NAMES = (
     "ssh_keys",
     "timezone",
     "firewall",
+    "floating",
     "network",
     "upgrade",
     "bios",

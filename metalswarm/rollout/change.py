@@ -83,6 +83,7 @@ class Installed:
 _ENGINE = (
     ("ca", "new CA"),
     ("renewal_due", "new certificate"),
+    ("floating", "the floating address in its certificate changes"),
     ("lost_rules", "lost firewall rules"),
     ("edited", "daemon.json was changed by hand"),
     ("refuses_hosts", "to refuse the certificates of hosts"),

@@ -13,6 +13,7 @@ from metalswarm.cluster.hooks import describe_end
 from metalswarm.cluster.preview import leaving, names_in_short, sentence, summarise
 from metalswarm.cluster.quorum import Member
 from metalswarm.compose.changes import StacksUpdate
+from metalswarm.features.floating.plan import describe_gaps
 from metalswarm.machine.plan import DiskLoss
 from metalswarm.rollout.change import Change, Installed, Operation
 from metalswarm.rollout.disks import (
@@ -123,6 +124,7 @@ class _Summary:
                 yield Line(known)
         yield from self._volumes({host for hosts in erased for host in hosts})
         yield from describe_losses(*self._plans, self._stacks, self._built)
+        yield from describe_gaps(self._new, self._stacks)
         for name, cluster in self._new.clusters.items():
             yield from (line.about([name], f"{cluster.name}: {line}") for line in self._members(name))
         yield from self._ingress()

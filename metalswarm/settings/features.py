@@ -2,7 +2,8 @@
 
 `config.py` of a feature has `Config`, the type of its value, and `LEVELS`, the places that take it: any of "stack",
 "cluster" and "pool". The key is the feature's name. The most specific value counts. An optional function
-`derive(fleet, hosts)` returns more entries for the value of each host, which follow from other keys.
+`derive(fleet, hosts)` returns more entries for the value of each host, which follow from other keys, or None
+for a host that does not get the feature.
 """
 
 from __future__ import annotations
@@ -45,8 +46,9 @@ def with_derived(fleet: Fleet) -> Fleet:
     for name, config in CONFIGS.items():
         if hasattr(config, "derive") and (users := [host.name for host in hosts.values() if name in host.features]):
             for host, more in config.derive(fleet, users).items():
-                values = hosts[host].features
-                hosts[host] = replace(hosts[host], features={**values, name: values[name] | more})
+                values = dict(hosts[host].features)
+                given = values.pop(name)
+                hosts[host] = replace(hosts[host], features=values if more is None else {**values, name: given | more})
     return replace(fleet, hosts=hosts)
 
 

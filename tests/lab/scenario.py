@@ -89,6 +89,7 @@ def base() -> dict[str, Any]:
     """Read the dev stack's document, with the inventory of :func:`write_inventory`."""
     document = yaml.safe_load((CHECKOUT / "Pulumi.dev.yaml").read_text())["config"]["metalswarm:fleet"]
     document["clusters"]["blue"].pop("stacks", None)  # its files are not in the project's folder
+    document["clusters"]["blue"].pop("floating", None)
     return {**document, "inventory": ["inventory.yaml"]}
 
 

@@ -20,6 +20,7 @@ from metalswarm.actions import Action, Verb
 from metalswarm.context import Context
 from metalswarm.docker.spec import EngineStatus
 from metalswarm.errors import HostError, HostFault
+from metalswarm.features.floating.files import HOME, UNIT
 from metalswarm.features.network.plan import FILE
 from metalswarm.host.spec import ReadyResult, ReadyStatus
 from metalswarm.rollout.state.slots import Neighbours
@@ -30,6 +31,7 @@ SWAPPINESS, ZONE, TIMER = "/proc/sys/vm/swappiness", "/etc/timezone", "/etc/time
 KEYS = "/etc/ssh/keys"
 LOGIN = asyncssh.generate_private_key("ssh-ed25519").export_public_key().decode().strip()
 RULES, MEMBERS = "/etc/firewall-rules", "/etc/firewall-members"
+FLOATING = (f"{HOME}/settings", f"{HOME}/floating.sh", f"/etc/systemd/system/{UNIT}")
 _BOOT = "/proc/sys/kernel/random/boot_id"
 _PROGRAMS = f"""
 timedatectl() {{ if [ "$1" = show ]; then cat {ZONE}; else echo "$2" >{ZONE}; fi; }}
@@ -132,6 +134,15 @@ class Machine:
             seen.update(installed=["yes"], rules=[hashlib.sha256(rules).hexdigest()], member=members)
         return seen
 
+    def _floating(self, ssh, verb, *_):
+        if verb == "remove":
+            self.remove(*FLOATING)
+        seen = defaultdict(list, network=["10.0.0.0/24"])
+        if settings := self.read(FLOATING[0]):
+            files = hashlib.sha256(b"".join(self.read_all(*FLOATING))).hexdigest()
+            seen.update(installed=["yes"], address=re.findall("address=(.*)", settings.decode()), files=[files])
+        return seen
+
     def _drain(self, node, why):
         self._does("drain")
 
@@ -149,6 +160,7 @@ class Machine:
             "features.bios.host.stage_bios": self._stage,
             "features.firewall.host.control": self._firewall,
             "features.firewall.members.control": self._firewall,
+            "features.floating.host.control": self._floating,
             "features.images.host.ensure_active": lambda *_, **__: self.write(TIMER, "yes"),
             "features.images.host.observe_unit": lambda *_: SimpleNamespace(up=self.read(TIMER), enabled=True),
             "features.images.host.remove_unit": lambda ssh, *units, **_: self.remove(
@@ -176,6 +188,10 @@ class Machine:
             "features.firewall.host.ensure_units": None,
             "features.firewall.host.remove_unit": None,
             "features.firewall.members.observe_filter": SimpleNamespace(address="10.0.0.2"),
+            "features.floating.host.hand_over": None,
+            "features.floating.host.install_packages": None,
+            "features.floating.host.remove_unit": None,
+            "features.floating.host.resume": None,
             "features.network.host.observe_facts": SimpleNamespace(nics=()),
             "features.network.trial.refuse_removal": None,
             "features.upgrade.host.left_over": ["docker.io was kept back"],

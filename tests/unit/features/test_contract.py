@@ -11,7 +11,7 @@ import pytest
 from metalswarm.features.network.plan import FILE
 from metalswarm.features.plan import FEATURES
 from metalswarm.runtime.server.unfinished import Unfinished
-from tests.unit.features.machine import KEYS, LOGIN, RULES, SWAPPINESS, TIMER, ZONE
+from tests.unit.features.machine import FLOATING, KEYS, LOGIN, RULES, SWAPPINESS, TIMER, ZONE
 from tests.unit.features.test_ssh_keys import listing
 
 
@@ -51,6 +51,12 @@ CASES = {
         ("10.77.9.0/24", "fd00:9::/64"),
         file(RULES),
         lambda machine: machine.write(RULES, "other rules"),
+    ),
+    "floating": Case(
+        lambda value: {"clusters": {"blue": {"floating": {"address": value, "pools": ["core"]}}}},
+        ("10.0.0.100", "10.0.0.101"),
+        file(FLOATING[0]),
+        lambda machine: machine.write(FLOATING[1], "another script"),
     ),
     "network": Case(
         lambda value: pool(network={"mtu": value}),
