@@ -90,16 +90,6 @@ def test_all_engines_restart_without_a_failed_request_also_if_the_update_is_kill
     says(stack, "status")
 
 
-def test_a_demoted_holder_hands_the_address_over(stack, address, site):
-    (holder,) = holders(stack, *HOSTS)
-    stays = next(host for host in HOSTS if host != holder)
-    stack.fleet["clusters"]["blue"]["managers"] = [stays]
-    with no_failed_request(address, API, "/_ping", stack.tls()):
-        stack.up().expect()
-    assert holders(stack, *HOSTS) == [stays]
-    assert not request(address, 443, tls=site)
-
-
 @pytest.mark.job("faults")
 def test_two_holders_are_a_fault(stack, address):
     deaf = next(host for host in HOSTS if not holders(stack, host))
@@ -143,3 +133,13 @@ def test_the_address_leaves_a_host_without_power_and_does_not_return(stack, addr
     stack.metalswarm("power", holder, "on", "--yes", "--stack", "dev").check_returncode()
     wait_for("the host is back", lambda: not stack.metalswarm("status", "--stack", "dev").returncode, seconds=180)
     assert holders(stack, *HOSTS) == [successor]
+
+
+def test_a_demoted_holder_hands_the_address_over(stack, address, site):
+    (holder,) = holders(stack, *HOSTS)
+    stays = next(host for host in HOSTS if host != holder)
+    stack.fleet["clusters"]["blue"]["managers"] = [stays]
+    with no_failed_request(address, API, "/_ping", stack.tls()):
+        stack.up().expect()
+    assert holders(stack, *HOSTS) == [stays]
+    assert not request(address, 443, tls=site)

@@ -1,3 +1,4 @@
+#!/bin/sh
 # Metalswarm's floating address. The file `settings` has address, ports, api and peers.
 set -eu
 home=/etc/metalswarm-floating run=/run/metalswarm-floating unit=metalswarm-floating.service
@@ -97,7 +98,7 @@ global_defs {
     vrrp_higher_prio_send_advert true
 }
 vrrp_script serves {
-    script "/bin/sh $home/floating.sh check"
+    script "$home/floating.sh check"
     interval 1
     timeout 10
     fall 2

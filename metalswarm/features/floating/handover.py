@@ -82,11 +82,13 @@ def resume(ctx: Context, ssh: Ssh) -> None:
 
     def held() -> bool | Pending:
         now = control(ssh, "observe", "network")
+        if not (now["ready"] or now["unfit"]):  # keepalived goes on without a check that it distrusts
+            return Pending("keepalived has not run its check")
         return bool(now["holds"] or now["other"] or control(ssh, "recheck")["unfit"]) or Pending("no host has it")
 
     deadline = ctx.run.deadline(_ELECTION_SECONDS)
-    wait_until(f"a host holds {seen['address'][0]}", held, deadline=deadline, next_step=_log(host), host=host)
+    wait_until(f"{seen['address'][0]} is in service", held, deadline=deadline, next_step=_log(host), host=host)
 
 
 def _log(host: str) -> str:
-    return f"run {on_host(host, f'journalctl -u {UNIT} -n 30')}, which shows why keepalived does not take the address"
+    return f"run {on_host(host, f'journalctl -u {UNIT} -n 30')}, which shows the errors of keepalived"

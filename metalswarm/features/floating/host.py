@@ -54,7 +54,7 @@ class Host(OnHost[FloatingSpec, Seen]):
             control(ssh, "remove")
         if spec:
             # The check reads the settings each time, so keepalived keeps running.
-            files = [File(f"{HOME}/floating.sh", SCRIPT, 0o600), File(f"{HOME}/settings", render_settings(spec), 0o600)]
+            files = [File(f"{HOME}/floating.sh", SCRIPT, 0o700), File(f"{HOME}/settings", render_settings(spec), 0o600)]
             ensure_units(ssh, {UNIT: SERVICE}, files, enabled=[UNIT])
             resume(ctx, ssh)
             control(ssh, "translate")
