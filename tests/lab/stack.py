@@ -189,12 +189,10 @@ class LabStack:
         return outcome
 
     def add_demo_services(self) -> None:
-        """Add the demo's Docker stacks and floating address, which :func:`fleet_document` leaves out."""
+        """Add the demo's Docker stacks, which :func:`fleet_document` leaves out."""
         shutil.copytree(CHECKOUT / "stacks", self.project.folder / "stacks", dirs_exist_ok=True)
         document = yaml.safe_load((CHECKOUT / "Pulumi.dev.yaml").read_text())["config"]["metalswarm:fleet"]
         self.fleet["clusters"]["blue"]["stacks"] = document["clusters"]["blue"]["stacks"]
-        floating = document["clusters"]["blue"]["floating"] | {"address": str(self.lab.spec.subnet[100])}
-        self.fleet["clusters"]["blue"]["floating"] = floating
 
     def move(self, host: str, pool: str) -> None:
         """Move a host from its pool into another, as a user edits the document."""

@@ -12,6 +12,7 @@ import yaml
 
 from tests.engine.project import CHECKOUT
 from tests.lab.fleets import reinstall_all
+from tests.lab.floating import add_floating
 from tests.lab.labs import small_lab, ssh
 from tests.lab.stack import LabStack
 from tests.lab.terminal import Terminal
@@ -62,6 +63,7 @@ def test_the_edit_does_what_is_shown(pulumi_bin: Path, tmp_path: Path) -> None:
     with small_lab(hosts=6) as lab:
         stack = LabStack(tmp_path / "project", pulumi_bin, lab)
         stack.add_demo_services()
+        add_floating(stack, ports=[8080], pools=["web"])
         stack.up().expect()
         scaled = stack.metalswarm(*scale.split()[2:], "--stack", "dev")
         assert scaled.returncode == 0, scaled.stderr
@@ -72,6 +74,6 @@ def test_the_edit_does_what_is_shown(pulumi_bin: Path, tmp_path: Path) -> None:
         assert len(expected) > 3
         printed = [line.rstrip() for line in preview.output.splitlines()]
         assert [line for line in expected if line not in printed] == [], preview.output
-        assert preview.changes == {"create": 6, "update": 1, "replace": 2, "same": 57}
+        assert preview.changes == {"create": 6, "update": 3, "replace": 2, "same": 55}
         stack.up().expect()
         assert set(stack.up().expect().changes) == {"same"}
