@@ -107,6 +107,8 @@ def test_no_holder_is_a_fault_that_a_refresh_repairs(stack, address):
     for host in HOSTS:
         stack.ssh(host, "systemctl disable --now metalswarm-floating")
     assert f"floating address {address} is on no host (n1: " in says(stack, "status", 1)
+    # The last holder still serves the API to clients that remember its MAC.
+    subprocess.run(["ip", "neighbour", "flush", "to", address], check=True)
     context = stack.metalswarm("context", "blue", "--print", "--stack", "dev")
     assert (stack.address("n1") in context.stdout, "is not used" in context.stderr) == (True, True)
     stack.up("--refresh").expect()
