@@ -64,6 +64,10 @@ def test_a_snippet_is_accepted(snippet: dict[str, Any], tmp_path: Path) -> None:
         FleetModel.model_validate(whole)
     elif set(whole) <= {"services", "volumes"}:
         WorkloadsModel.model_validate(whole)
+    elif set(whole) == {"services", "configs", "secrets"}:  # tests/lab/test_floating.py deploys this Compose file
+        for kind in ("configs", "secrets"):
+            used = [one for service in whole["services"].values() for one in service.get(kind, ())]
+            assert {one if isinstance(one, str) else one["source"] for one in used} == set(whole[kind])
     elif CLOUD_CONFIG & set(whole):
         assert list(check_cloud_config(whole)) == []
     else:
