@@ -27,6 +27,20 @@ def holders(stack: LabStack, *hosts: str) -> list[str]:
     return [host for host in hosts if stack.ssh(host, f"ip -o address show to {address}")]
 
 
+@contextmanager
+def drained(stack: LabStack, host: str) -> Iterator[None]:
+    """Edit the stack file, so that one host of the pool `web` is drained and can still hold the address."""
+    pools, floating = stack.fleet["pools"], stack.fleet["clusters"]["blue"]["floating"]
+    web = pools["web"]
+    pools["web"] = web | {"hosts": [one for one in web["hosts"] if one != host]}
+    pools["drained"], floating["pools"] = web | {"hosts": [host], "availability": "drain"}, ["web", "drained"]
+    try:
+        yield
+    finally:
+        del pools["drained"]
+        pools["web"], floating["pools"] = web, ["web"]
+
+
 def request(
     address: str, port: int, path: str = "/", tls: ssl.SSLContext | None = None, lasts: float = 0, timeout: float = 20
 ) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.lab.floating import add_floating, holders, no_failed_request, request
+from tests.lab.floating import add_floating, drained, holders, no_failed_request, request
 from tests.lab.labs import small_lab
 from tests.lab.stack import failure
 from tests.lab.test_firewall import says
@@ -78,10 +78,9 @@ def test_the_holder_is_reinstalled(stack, address):
 
 
 def test_the_holder_is_drained_in_the_stack_file(stack, address):
-    stack.fleet["hosts"]["n3"] = {"availability": "drain"}
     with serving(address):
-        stack.up().expect()
-        del stack.fleet["hosts"]["n3"]
+        with drained(stack, "n3"):
+            stack.up().expect()
         stack.up().expect()
     assert holders(stack, *WORKERS) == ["n2"]
 
