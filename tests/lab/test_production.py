@@ -15,7 +15,7 @@ from lab.mirror import ensure_packages, index_repository
 from lab.process import put_link
 from metalswarm.wait import Run
 from tests.lab.advice import STATUS, Person
-from tests.lab.floating import add_floating, holders, no_failed_request, request
+from tests.lab.floating import add_floating, drained, holders, no_failed_request, request
 from tests.lab.labs import small_lab
 from tests.lab.running_up import RunningUp, unlock
 from tests.lab.stack import fleet_document
@@ -151,13 +151,10 @@ def test_a_floating_address_on_the_bond_is_handed_over_with_its_ingress_connecti
     # httpd drops its requests when it stops, so its task on the holder ends first.
     stack.ssh("n1", f"docker node update --availability drain {holder}")
     wait_for("its task has ended", lambda: not stack.ssh(holder, "docker ps -q"), seconds=180, interval=2)
-    own = stack.fleet["hosts"].setdefault(holder, {})
-    own["availability"] = "drain"
-    with no_failed_request(address, 8088, every=1):
+    with drained(stack, holder), no_failed_request(address, 8088, every=1):
         assert f"handed {address} over" in stack.up(timeout=1800).expect().output
     assert holders(stack, *HOSTS) == [*{*HOSTS} - {holder}]
     assert not request(address, 8088)
-    del own["availability"]
 
 
 def test_a_floating_address_on_the_vlan_serves_an_ingress_port(stack):
