@@ -5,6 +5,7 @@ NAMES = (
     "timezone",
     "firewall",
     "backups",
+    "floating",
     "network",
     "upgrade",
     "bios",

@@ -108,6 +108,7 @@ def fleet_document(lab: Lab, **changes: Any) -> dict[str, Any]:
     document = {**json.loads(text), "inventory": ["inventory.yaml"], **changes}
     # Most tests need no services.
     document["clusters"].get("blue", {}).pop("stacks", None)
+    document["clusters"].get("blue", {}).pop("floating", None)
     return document
 
 
