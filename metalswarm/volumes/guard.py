@@ -88,7 +88,8 @@ def erased_data(
         try:
             census = Census({host: read_stock(ctx, access)})
         except HostError as error:
-            if error.fault not in SILENT:
+            # Another system at its address cannot be asked either, so the swarms decide.
+            if error.fault not in SILENT and not ((gone := ctx.fencing.known(host)) and gone.other_system):
                 raise
     stock = census.stocks.get(host)
     if stock and any(one.kind in (Kind.STALE, Kind.INCOMING) for one in stock.copies):

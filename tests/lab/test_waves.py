@@ -21,7 +21,7 @@ from metalswarm.features.reboot.plan import FEATURE
 from metalswarm.host.reboot import read_boot_id
 from metalswarm.rollout.rolling import Layer, rolling
 from metalswarm.rollout.state.disrupt import DRAINED_NOTE
-from metalswarm.rollout.state.slots import WaveStopped
+from metalswarm.rollout.state.slots import WaveStopped, slot_of
 from metalswarm.rollout.system import change_system
 from metalswarm.swarm.join import ensure_node
 from metalswarm.swarm.state import observe_view
@@ -186,7 +186,8 @@ def test_engines_restart_drained_one_manager_and_one_worker_at_a_time(rack: Rack
 def test_the_first_that_fails_stops_its_wave_and_the_next_run_goes_on_there(rack: Rack) -> None:
     # It will not start again, for a reason that no settings know.
     rack.ssh("n4").script(f"printf '[Service]\\nExecStartPre=/bin/false\\n' >{BROKEN}; systemctl daemon-reload")
-    with run_of(rack) as ctx, sampled(rack) as samples:
+    # The host that asks first goes first.
+    with run_of(rack) as ctx, sampled(rack) as samples, ctx.slots.waiting(slot_of(ctx.fleet, "n4")):
         came = roll(ctx, rack, "6m", WORKERS)
     assert came["n4"] is not None
     assert "docker.service has failed" in str(came["n4"])
