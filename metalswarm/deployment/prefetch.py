@@ -62,5 +62,6 @@ def interrupted(stacks: Sequence[Deployment], services: Sequence[Entry]) -> Iter
             image = new["image"]
         elif volumes or {*constraints} == {*old.constraints}:  # a move fetches the present image itself
             continue
-        template = {**template, "ContainerSpec": {"Image": image}, "Placement": {"Constraints": constraints}}
+        placement = {**(template.get("Placement") or {}), "Constraints": constraints}
+        template = {**template, "ContainerSpec": {"Image": image}, "Placement": placement}
         yield {**entry, "Spec": {**entry["Spec"], "TaskTemplate": template}}, new_image

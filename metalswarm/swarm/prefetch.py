@@ -120,7 +120,16 @@ def images_before_update(ctx: Context, manager: DockerApi, entry: Mapping[str, A
         if not any(fits(service, one) for one in nodes):  # its volumes will move
             service = replace(service, constraints=with_volumes(service.constraints))
         fitting = [one for one in nodes if fits(service, one) and _may_ask(ctx, one.host)]
-        _Supply(ctx, entry, source).to(sorted(fitting, key=lambda one: one.id not in running))
+        try:
+            _Supply(ctx, entry, source).to(sorted(fitting, key=lambda one: one.id not in running))
+        except ImageMissing:
+            # The image may be in no registry, and loaded on one host by hand.
+            image, holders = entry["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"], dict[str, bool]()
+            others = {one.host: one for one in fitting if one is not source}
+            on_engines(ctx, [*others], lambda host, _, api: holders.update({host: bool(api.image_ids(image))}))
+            if not any(holders.values()):
+                raise
+            _Supply(ctx, entry, others[max(holders, key=holders.__getitem__)]).to(fitting)
 
 
 def likely_nodes(

@@ -192,3 +192,13 @@ def test_an_interrupted_update_names_the_host_that_stays_drained(monkeypatch: py
         errors = simulation.up().errors
         drained = [one.host for one in simulation.world.swarm.nodes.values() if one.spec["Availability"] == "drain"]
         assert f"Until then, {drained[0]} may stay drained" in str(errors[0])
+
+
+def test_a_new_image_that_only_one_host_has_is_copied() -> None:
+    with started().running() as simulation:
+        Operator(simulation).do("stateless n2")
+        simulation.world.registry = False
+        simulation.world.hosts["n4"].images.add("api:2")
+        simulation.stacks["front"]["services"]["api"]["image"] = "api:2"
+        assert simulation.up().ok
+        assert "api:2" in simulation.world.hosts["n2"].images
