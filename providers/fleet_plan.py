@@ -40,6 +40,7 @@ from metalswarm.cluster.quorum import Judgement
 from metalswarm.compat.plan import read_plan
 from metalswarm.errors import PlanRefused
 from metalswarm.features.backups.plan import erased_backups
+from metalswarm.features.firewall.spec import refuse_unadmitted
 from metalswarm.policy import REINSTALLS
 from metalswarm.providers.resource import HostResource
 from metalswarm.rollout.disks import reinstalled_hosts
@@ -100,6 +101,7 @@ class FleetPlanProvider(HostResource):
         old = _formed(read_plan(seen, new.fleet), new, {})
         observed, texts = _observed(seen), seen.get("contents") or {}
         refuse_older_seed(old.fleet.seed_number, new.fleet.seed_number)
+        refuse_unadmitted(old.fleet, new.fleet)
         refuse_dissolving(old, new.fleet, observed, texts)
         for cluster in dissolved(old.fleet, new.fleet):
             known = describe_known(old, cluster.id, observed.get(cluster.id), texts.get(cluster.id, ""))

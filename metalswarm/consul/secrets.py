@@ -17,6 +17,7 @@ from metalswarm.consul.plan import Keyring, KeyringVerb, keyring_step
 from metalswarm.consul.register import render_swarm_policy
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.pki.secrets import ClusterSecrets
+from metalswarm.settings.seeds import describe_number
 from metalswarm.settings.validate import known_names
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Deadline, Pending, wait_until
@@ -129,7 +130,7 @@ def ensure_management(api: ConsulApi, cluster: str, secrets: ClusterSecrets, num
         {
             "AccessorID": secrets.management_accessor,
             "SecretID": secrets.management_token,
-            "Description": f"management of {cluster}, rotation {number}",
+            "Description": f"management of {cluster}, rotation {describe_number(number)}",
             "Policies": [{"ID": _GLOBAL_MANAGEMENT}],
         },
     )

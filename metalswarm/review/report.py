@@ -10,6 +10,7 @@ from typing import Any
 from metalswarm.actions import Action
 from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.secrecy import Secrecy
+from metalswarm.settings.seeds import describe_number
 
 __all__ = ["Report", "Settings", "changed_settings"]
 
@@ -88,6 +89,9 @@ def _compared(last: Settings, now: Settings, old: Settings | None, new: Settings
         for key in _SHARED:
             path = f"clusters.{will['cluster']}.{key}"
             was[path], will[path] = (_cluster(of, one)[key] for of, one in ((last, old), (now, new)))
+            if key == "identity":
+                for each in (was, will):
+                    each[path] = {kind: describe_number(number) for kind, number in each[path].items()}
     return was, will
 
 

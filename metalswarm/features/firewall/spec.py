@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from ipaddress import ip_address, ip_network
 from typing import Any
 
+from metalswarm.errors import PlanRefused
 from metalswarm.settings.layout import NetworkSpec
 from metalswarm.settings.spec import Fleet
 
@@ -101,3 +102,14 @@ def derive(fleet: Fleet, hosts: Iterable[str]) -> dict[str, dict[str, Any]]:
             found[name]["vrrp"] = True
         found[name]["apis"] = sorted(apis)
     return found
+
+
+def refuse_unadmitted(old: Fleet, new: Fleet) -> None:
+    """Refuse a join in the update that removes a cluster's firewall, because no step would admit that host."""
+    for id_ in old.clusters.keys() & new.clusters.keys():
+        had, has = (any(NAME in host.features for host in fleet.members(id_)) for fleet in (old, new))
+        if had and not has and (joining := sorted({*new.clusters[id_].hosts} - {*old.clusters[id_].hosts})):
+            raise PlanRefused(
+                f"{', '.join(joining)} cannot join {new.clusters[id_].name} while its firewall is removed",
+                next_step="remove `firewall` in one update, and add the hosts in the next",
+            )

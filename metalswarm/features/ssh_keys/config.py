@@ -6,7 +6,7 @@ from typing import Annotated
 
 from pydantic import AfterValidator, Field
 
-from metalswarm.features.ssh_keys.plan import bare_key
+from metalswarm.features.ssh_keys.plan import bare_key, by_id
 from metalswarm.settings.fields import Name
 from metalswarm.settings.rules import problem
 
@@ -20,5 +20,13 @@ def _public_key(text: str) -> str:
     )
 
 
-Config = Annotated[dict[Name, Annotated[str, AfterValidator(_public_key)]], Field(min_length=1)]
+def _distinct(keys: dict[str, str]) -> dict[str, str]:
+    if twice := sorted(keys.keys() - {*by_id(keys).values()}):
+        raise problem(f"has the key of {twice[0]} under another name too", "one name for each key", shown=False)
+    return keys
+
+
+Config = Annotated[
+    dict[Name, Annotated[str, AfterValidator(_public_key)]], Field(min_length=1), AfterValidator(_distinct)
+]
 LEVELS = ("stack", "cluster", "pool")

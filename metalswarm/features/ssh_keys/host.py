@@ -52,6 +52,12 @@ class Host(OnHost[Keys, Authorized]):
         self.ssh.write(self._record, "".join(f"{id_} {name}\n" for id_, name in ours.items()), mode=0o600)
 
     def prepare(self) -> None:
+        if names := ", ".join(self._seen.other_kind(self.spec or {})):
+            raise PlanRefused(
+                f"the SSH key {names} has `cert-authority` only on the host or only in `ssh_keys`",
+                host=self.host,
+                next_step="list it as the host has it. To change that, revoke it in one update, and add it in the next",
+            )
         # The open connection then proves a key that stays, and a reinstall does not bring a revoked one back.
         revoked = self._seen.revoked(self.spec or {})
         for profile in sorted(self._profiles()) if revoked else ():

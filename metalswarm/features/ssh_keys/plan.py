@@ -66,6 +66,12 @@ class Authorized:
         present = self.keys
         return [name for id_, name in by_id(spec).items() if id_ not in present]
 
+    def other_kind(self, spec: Keys) -> list[str]:
+        """Name the keys that are a CA only in the list, or only on the host."""
+        options = {id_: line["options"] or "" for id_, line in self.keys.items()}
+        listed = ((name, options[id_]) for id_, name in by_id(spec).items() if id_ in options)
+        return [name for name, found in listed if ("cert-authority" in found) != ("cert-authority" in spec[name])]
+
     def revoked(self, spec: Keys) -> dict[str, str]:
         """Return the names of the keys to remove, by ID."""
         surplus = self.keys.keys() - by_id(spec).keys()
@@ -99,6 +105,7 @@ class SshKeys(Feature[Keys, Authorized]):
             return Plan()
         lines = [f"SSH key {name}: missing" for name in seen.missing(spec)]
         lines += [f"SSH key {name}: authorized, but no longer in `ssh_keys`" for name in seen.revoked(spec).values()]
+        lines += [f"SSH key {name}: differs in `cert-authority`" for name in seen.other_kind(spec)]
         return Plan(tuple(lines), tidies=not lines and bool(by_id(spec).keys() - seen.recorded.keys()))
 
 

@@ -75,3 +75,14 @@ def test_a_private_key_is_refused_and_not_shown(stack):
     with pytest.raises(SettingsError, match=r"ssh_keys.alice.*is no public SSH key") as refused:
         stack.up({"ssh_keys": {"alice": private}})
     assert "OPENSSH" not in str(refused.value)
+
+
+def test_a_listed_key_that_is_a_ca_on_the_host_is_refused(stack, machine):
+    machine.write(f"{KEYS}2", f"cert-authority {PEOPLE['bobby']}")
+    with pytest.raises((Unfinished, MetalError), match="bobby has `cert-authority` only"):
+        stack.up(listing("login", "bobby"))
+
+
+def test_a_key_with_two_names_is_refused(stack):
+    with pytest.raises(SettingsError, match="under another name too"):
+        stack.up({"ssh_keys": {"one": LOGIN, "two": LOGIN}})
