@@ -16,6 +16,7 @@ __all__ = [
     "DockerHostArgs",
     "DockerStackArgs",
     "FirewallArgs",
+    "FloatingArgs",
     "HookArgs",
     "HostArgs",
     "HostNetworkArgs",
@@ -32,6 +33,7 @@ __all__ = [
     "SwarmArgs",
     "SwarmClusterArgs",
     "VlanArgs",
+    "VolumeBackupsArgs",
 ]
 
 
@@ -39,6 +41,7 @@ class BackupArgs(TypedDict, total=False):
     automatic: Input[bool]
     folder: Input[str | None]
     keep: Input[int]
+    volumes: Input[VolumeBackupsArgs | None]
 
 
 class BmcArgs(TypedDict, total=False):
@@ -59,6 +62,7 @@ class ClusterArgs(TypedDict, total=False):
     backup: Input[BackupArgs]
     consul: Input[ConsulArgs]
     firewall: Input[FirewallArgs | None]
+    floating: Input[FloatingArgs | None]
     id: Input[str | None]
     identity: Input[IdentityArgs]
     manager: Input[ManagerArgs]
@@ -138,6 +142,12 @@ class FirewallArgs(TypedDict, total=False):
     admins: Required[Input[Sequence[str]]]
     members: Input[Sequence[str]]
     ports: Input[Mapping[str, Literal["all", "admins", "members"] | Sequence[str]]]
+
+
+class FloatingArgs(TypedDict, total=False):
+    address: Required[Input[str]]
+    pools: Input[Sequence[str]]
+    ports: Input[Sequence[int]]
 
 
 class HookArgs(TypedDict, total=False):
@@ -298,6 +308,7 @@ class SwarmClusterArgs(TypedDict, total=False):
     backup: Input[BackupArgs]
     data_path_port: Input[int]
     firewall: Input[FirewallArgs | None]
+    floating: Input[FloatingArgs | None]
     id: Input[str | None]
     identity: Input[IdentityArgs]
     interface: Input[str | None]
@@ -319,3 +330,17 @@ class VlanArgs(TypedDict, total=False):
     id: Required[Input[int]]
     mtu: Input[int | None]
     subnet: Required[Input[str]]
+
+
+class VolumeBackupsArgs(TypedDict, total=False):
+    credentials: Input[str | None]
+    dump: Input[Mapping[str, str | int]]
+    exclude: Input[Sequence[str]]
+    host_key: Input[str | None]
+    keep: Input[int]
+    max_pause: Input[float | str]
+    port: Input[int]
+    prune: Input[bool]
+    reserve: Input[int | str]
+    schedule: Input[str]
+    to: Required[Input[str | Sequence[str]]]

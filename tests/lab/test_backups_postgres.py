@@ -16,6 +16,7 @@ import yaml
 from lab.bmc.client import PowerAct
 from tests.lab.backups import HOME, backup_stack, configure, latest, says
 from tests.lab.database import VOLUME, Database
+from tests.lab.floating import add_floating
 from tests.lab.labs import small_lab
 from tests.lab.postgres import BIN, SERVICE, postgres_root, query
 from tests.waiting import wait_for
@@ -35,6 +36,8 @@ def db(pulumi_bin, tmp_path_factory):
         stack.fleet["pools"]["n3"] = {"purpose": "free", "hosts": ["n3"], "generation": 1, "power": "off"}
         stack.fleet["firewall"] = {"admins": [str(lab.spec.mirror_address)]}
         configure(stack, to=["n1", "n2"], schedule="1m")
+        pools = [name for name, one in stack.fleet["pools"].items() if "cluster" in one]
+        add_floating(stack, ports=[5432], pools=pools)
         stack.up(timeout=1200).expect()
         with root.open("rb") as files, (folder / "image.tar").open("wb") as image:
             command = f"docker import - {SERVICE['image']} >&2 && docker save {SERVICE['image']}"
@@ -49,7 +52,7 @@ def db(pulumi_bin, tmp_path_factory):
 
 def client_address(db):
     """Return the address to which all clients connect."""
-    return db.stack.address(db.host())
+    return db.stack.fleet["clusters"]["blue"]["floating"]["address"]
 
 
 def ask(db, sql):
