@@ -16,6 +16,7 @@ MODULES = (
     "metalswarm.docker.config",
     "metalswarm.docker.engine",
     "metalswarm.features.host",
+    "metalswarm.features.service",
     "metalswarm.host.ready",
     "metalswarm.machine.boot",
     "metalswarm.machine.lifecycle",
