@@ -23,10 +23,16 @@ def find_other_keys(ctx: Context, ssh: Ssh) -> Trouble | None:
         if error.fault in SILENT:
             raise
         return Trouble(f"cannot list its SSH keys: {error.brief}", "correct the configuration of sshd")
-    others = seen.others({*by_id(FEATURE.spec(ctx.fleet, access.host)), *profile_keys(ctx, access.key)})
+    known = {*by_id(FEATURE.spec(ctx.fleet, access.host)), *profile_keys(ctx, access.key)}
+    others, limited = seen.others(known), seen.others({*known, *seen.unlimited})
     if not others:
         return None
+    adopt = "list them under `ssh_keys` in the stack file, and run `pulumi up`. Then remove those to revoke"
+    by_hand = (
+        f"`ssh_keys` takes no options such as `command=` or `from=`, so do not list {', '.join(limited)}. "
+        f"To revoke such a key, delete its line from {' or '.join(seen.files)} in `metalswarm ssh {access.host}`"
+    )
     return Trouble(
         f"these SSH keys of {access.user} are neither in the profile nor in `ssh_keys`: {', '.join(others)}",
-        "list them under `ssh_keys` in the stack file, and run `pulumi up`. Then remove those that you want to revoke",
+        ". ".join([adopt] * (others != limited) + [by_hand] * bool(limited)),
     )

@@ -62,6 +62,11 @@ class Authorized:
         lines = (parse_line(line) for text in self.files.values() for line in text.split("\n"))
         return {line["id"]: line for line in lines if line}
 
+    @property
+    def unlimited(self) -> set[str]:
+        """The IDs of the keys that have no option beyond those of `ssh_keys`."""
+        return {id_ for id_, line in self.keys.items() if line["options"] in (None, "cert-authority")}
+
     def missing(self, spec: Keys) -> list[str]:
         present = self.keys
         return [name for id_, name in by_id(spec).items() if id_ not in present]

@@ -5,10 +5,13 @@ from __future__ import annotations
 import asyncssh
 import pytest
 
+from metalswarm.doctor.keys import find_other_keys
 from metalswarm.errors import MetalError, SettingsError
 from metalswarm.features.ssh_keys.plan import bare_key
+from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.server.unfinished import Unfinished
 from tests.unit.features.machine import KEYS, LOGIN
+from tests.unit.small_fleet import OWNER
 
 
 def new_key(kind="ssh-ed25519"):
@@ -86,3 +89,12 @@ def test_a_listed_key_that_is_a_ca_on_the_host_is_refused(stack, machine):
 def test_a_key_with_two_names_is_refused(stack):
     with pytest.raises(SettingsError, match="under another name too"):
         stack.up({"ssh_keys": {"one": LOGIN, "two": LOGIN}})
+
+
+@pytest.mark.parametrize(("options", "cure"), [("", "list them under"), ('from="10.0.0.9" ', "delete its line from")])
+def test_doctor_does_not_advise_to_list_a_key_that_has_options(stack, machine, monkeypatch, options, cure):
+    monkeypatch.setattr("metalswarm.doctor.keys.profile_keys", lambda *_: [LOGIN.split()[1]])
+    machine.write(KEYS, f"{LOGIN}\n{options}{PEOPLE['bobby']} laptop\n")
+    advice = find_other_keys(process.ctx(OWNER), machine).next_step
+    assert cure in advice
+    assert ("list them under" in advice) is not bool(options)
