@@ -9,18 +9,14 @@ from typing import Any
 import pulumi
 from pulumi.dynamic import DiffResult, Resource
 
-from metalswarm.docker.spec import ACCEPTS_HOSTS, REFUSE_HOSTS, EngineSpec
+from metalswarm.docker.spec import ACCEPTS_HOSTS, REFUSE_HOSTS, EngineSpec, moved_data
 from metalswarm.errors import PlanRefused
 from metalswarm.pki.renewal import ENGINE_RENEW_DAYS, is_due
 from metalswarm.providers.features import FeatureResource
 from metalswarm.providers.resource import HostResource, pinned_access, spec_of
 from metalswarm.runtime.provider.process import process
-from metalswarm.settings.spec import DATA_ROOT
 
 __all__ = ["DockerEngine"]
-
-# Keys of daemon.json that determine the folder of the engine's data, with their defaults.
-_FOLDER = {"data-root": DATA_ROOT, "userns-remap": ""}
 
 
 class DockerEngineProvider(FeatureResource):
@@ -104,9 +100,8 @@ class DockerEngineProvider(FeatureResource):
         return (*stopped, *undone, *renewal, *changed, *closes, *ahead, *super().drift(olds, news))
 
     def foresee(self, olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
-        was, will = (each.get("daemon") or {} for each in (olds, news))
         ours = "engine_version" in olds and not (olds.get("keep") or news.get("keep"))
-        moved = [key for key, usual in _FOLDER.items() if (was.get(key) or usual) != (will.get(key) or usual)]
+        moved = moved_data(olds.get("daemon") or {}, news.get("daemon") or {})
         if ours and moved and olds["parent_id"] == news["parent_id"]:
             keys = " and ".join(moved)
             raise PlanRefused(

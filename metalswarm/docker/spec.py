@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import ipaddress
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
+from typing import Any
 
 from metalswarm.pki.renewal import ENGINE_RENEW_DAYS, is_due
 from metalswarm.settings.access import Access
 from metalswarm.settings.codec import LOCAL
 from metalswarm.settings.seeds import rotation_number
-from metalswarm.settings.spec import DockerSpec, EngineRule, Fleet
+from metalswarm.settings.spec import DATA_ROOT, DockerSpec, EngineRule, Fleet
 
 __all__ = [
     "ACCEPTS_HOSTS",
@@ -21,6 +23,7 @@ __all__ = [
     "EngineResult",
     "EngineSpec",
     "EngineStatus",
+    "moved_data",
 ]
 
 
@@ -85,6 +88,12 @@ class EngineSpec(DockerSpec):
         except ValueError:
             names.append(self.access.address)
         return tuple(dict.fromkeys(names)), tuple(dict.fromkeys(addresses))
+
+
+def moved_data(old: Mapping[str, Any], new: Mapping[str, Any]) -> list[str]:
+    """Return the keys of daemon.json whose change gives the engine another data directory."""
+    usual = {"data-root": DATA_ROOT, "userns-remap": ""}
+    return [key for key, default in usual.items() if (old.get(key) or default) != (new.get(key) or default)]
 
 
 @dataclass(frozen=True)

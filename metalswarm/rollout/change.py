@@ -110,7 +110,7 @@ def disruptions(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection
     if "engine_version" in old and _new_address(old, new) and not new.get("keep"):
         engine.append("certificate for its new address")
     if "reconfigured" in keys:
-        engine.append("unless an unfinished update has left the wanted daemon.json")
+        engine.append("unless an unfinished update has left it as wanted")
     if engine:
         line = Line(f"Docker Engine restarts ({'; '.join(engine)})", [Action(Verb.RESTART_ENGINE)])
         found.append(line.doubting(line.will if "reconfigured" in keys else ()))

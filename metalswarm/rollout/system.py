@@ -1,18 +1,22 @@
 """The update of a host's system: all its features get one drain and one reboot.
 
-Hooks with `drain` and a new daemon.json belong to later resources. If they are due, they use the same drain.
+Hooks with `drain` and the changes of Docker Engine belong to later resources. If they are due, they use the same drain.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 
 from metalswarm.context import Context
-from metalswarm.docker.reconfigure import can_reconfigure, changes_nothing_else, reconfigure
-from metalswarm.docker.spec import EngineSpec
+from metalswarm.docker.ahead import may_change_ahead, prepare_restart
+from metalswarm.docker.engine import ensure_engine
+from metalswarm.docker.spec import UNIT, EngineSpec
+from metalswarm.errors import HostError, PlanRefused
 from metalswarm.features.contract import Step
 from metalswarm.features.host import change_features
 from metalswarm.features.plan import Changes
+from metalswarm.host.service import observe_unit
 from metalswarm.rollout.comeback import finish
 from metalswarm.rollout.hooks import due_hooks, resume_hooks, run_drained, waiting_hooks
 from metalswarm.rollout.node import RolledNode
@@ -51,9 +55,9 @@ def change_system(
     if hooks:
         steps[f"hook {', '.join(hooks)}"] = _Hooks(ctx, access, hooks, "".join(plan.after_hooks for _, plan in planned))
         edits += edits_of(ctx.fleet, host, Layer.HOOK)
-    if Moment.JOIN in moments and (engine := _Engine(ctx, access)).is_due(hooks, drained=bool(due)):
-        steps["daemon.json"] = engine
-        edits += edits_of(ctx.fleet, host, Layer.ENGINE)
+    if Moment.JOIN in moments and (why := (engine := _Engine(ctx, access)).due(hooks, drained=bool(due))):
+        steps[why] = engine
+        edits += edits_of(ctx.fleet, host, Layer.ENGINE, why)
 
     if steps:
         with roll(node, ", ".join(steps), [*steps.values()], edits):
@@ -77,28 +81,35 @@ class _Hooks(Step):
 class _Engine(Step):
     def __init__(self, ctx: Context, access: Access) -> None:
         super().__init__(ctx, access)
-        self._spec = EngineSpec.of(ctx.fleet, self.host)
+        self._spec = replace(EngineSpec.of(ctx.fleet, self.host), access=access, known=True)
         self._mark = ctx.fleet.data(ctx.folder).reconfigured(self.host)
 
-    def is_due(self, hooks: Sequence[str], *, drained: bool) -> bool:
-        """Return True if the engine gets its daemon.json now. It may need hooks that would run before its resource.
+    def due(self, hooks: Sequence[str], *, drained: bool) -> str:
+        """Return why the engine restarts in this drain; empty if it does not.
 
-        :param hooks: those that run in this drain.
+        :param hooks: those that run in this drain. The engine may also need others that run before its resource.
         """
+        if not self.ctx.fleet.hosts[self.host].purpose.has_docker:
+            return ""
         # The health check of this operation would fail again before the engine's resource could revert the edit.
         repairs = self._mark.exists()
         # Another workstation lacks the mark.
-        drained = drained or bool((note := read_drain(self.ssh)) and note.by == Layer.SYSTEM)
-        if not (self.ctx.fleet.hosts[self.host].purpose.has_docker and (drained or repairs)):
-            return False
-        if not can_reconfigure(self.ssh, self._spec):
-            return False
-        return repairs or (
-            changes_nothing_else(self.ssh, self._spec) and waiting_hooks(self.ctx, self.access) <= {*hooks, TUNING}
-        )
+        resumes = bool((note := read_drain(self.ssh)) and note.by == Layer.SYSTEM)
+        if not ((repairs or resumes or drained) and may_change_ahead(self.ssh, self._spec)):
+            return ""
+        if repairs:
+            return prepare_restart(self.ctx, self._spec)
+        if waiting_hooks(self.ctx, self.access) - {*hooks, TUNING} or not (resumes or observe_unit(self.ssh, UNIT).up):
+            return ""
+        try:
+            return prepare_restart(self.ctx, self._spec)
+        except (HostError, PlanRefused) as error:
+            # A hook or feature may supply what is missing. Otherwise the engine's resource fails with this error.
+            self.ctx.run.progress(f"{self.host}: Docker Engine is updated after the other changes: {error.brief}")
+            return ""
 
     def apply(self) -> str:
         self._mark.parent.mkdir(parents=True, exist_ok=True)
         self._mark.touch()
-        reconfigure(self.ctx, self.ssh, self._spec)
+        ensure_engine(self.ctx, self._spec)
         return ""

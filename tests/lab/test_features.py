@@ -6,11 +6,11 @@ import pytest
 
 from tests.lab.labs import small_lab
 from tests.lab.test_bad_change import AGENT, NO_LOG_SERVER
-from tests.lab.test_waves_stack import BOOT
+from tests.lab.test_waves_stack import BOOT, offer_newer
 from tests.lab.two_pools import out_of_service, set_services, two_pools
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("metalswarm/features", "metalswarm/rollout", "metalswarm/docker/reconfigure.py", "providers/features.py")
+COVERS = ("metalswarm/features", "metalswarm/rollout", "metalswarm/docker/ahead.py", "providers/features.py")
 
 STATUS = ("status", "--stack", "dev")
 KEY = "net.ipv4.tcp_slow_start_after_idle"
@@ -66,6 +66,18 @@ def test_a_bad_daemon_json_that_came_with_a_reboot_is_reverted(stack):
     stack.fleet["tuning"]["busy"], boot = profile, stack.ssh("n2", BOOT)
     stack.up().expect()
     assert (stack.ssh("n2", SHOW).split(), stack.ssh("n2", BOOT), out_of_service(stack)) == (WANTED, boot, {})
+
+
+def test_a_new_version_and_certificate_of_docker_share_the_drain_of_an_upgrade(stack):
+    version = offer_newer(stack.lab, "docker.io", "+lab1")
+    stack.fleet["docker"]["version"] = version
+    stack.fleet["clusters"]["blue"]["identity"] = {"ca": 2}
+    stack.fleet["pools"]["n2"]["upgrade"] = "b"
+    output = stack.up().expect().output
+    assert (output.count("n2: draining: "), output.count("n2: starting Docker Engine")) == (1, 1), output
+    assert f"n2: draining: upgrade for b, docker.io {version}" in output
+    assert stack.ssh("n2", "dpkg-query --show --showformat '${Version}' docker.io") == version
+    assert set(stack.up("--refresh").expect().changes) == {"same"}
 
 
 def test_a_host_that_leaves_keeps_only_its_time_zone(stack):

@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
-import json
 import shutil
 import subprocess
+from dataclasses import replace
 from unittest.mock import Mock
 
 import pytest
 
 from metalswarm.docker import spec as paths
+from metalswarm.docker.ahead import may_change_ahead
 from metalswarm.docker.config import daemon_json
+from metalswarm.docker.spec import EngineSpec
 from metalswarm.errors import HostError, HostFault
 from metalswarm.rollout.drain import undrain
 from metalswarm.rollout.note import DrainNote, read_drain, write_drain
+from metalswarm.rollout.state.disrupt import at_once
 from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.server.unfinished import Unfinished
 from tests.unit.features.machine import ZONE
@@ -62,21 +65,28 @@ def test_a_host_that_another_workstation_left_drained_does_not_return_unchecked(
 
 @pytest.fixture
 def engine(stack, machine, monkeypatch):
-    """An engine that does not start with the key `bogus`."""
+    """An engine that does not start with the key `bogus`, and whose version 99 no source offers."""
 
     def start(*_, **__):
         if b"bogus" in machine.read(paths.DAEMON_JSON):
             raise HostError("docker.service has failed", fault=HostFault.COMMAND)
 
+    def ensure(ctx, spec, *, disrupt=at_once):
+        if spec.version == "99.*":
+            raise HostError("no such version", fault=HostFault.NOT_READY)
+        wanted = daemon_json(spec.daemon, host="n2", in_swarm=True)
+        if machine.read(paths.DAEMON_JSON) != wanted.encode():
+            with disrupt("engine restart"):
+                machine.write(paths.DAEMON_JSON, wanted)
+                machine.write(paths.WRITTEN, wanted)
+                start()
+
     machine.write(paths.DAEMON_JSON, GOOD)
     machine.write(paths.WRITTEN, GOOD)
-    installed = lambda name: json.loads(machine.read(paths.STARTED))["package"] if name == "docker.io" else None  # noqa: E731
-    monkeypatch.setattr("metalswarm.docker.reconfigure.packages_of", lambda ssh: Mock(installed=installed))
-    version = process.ctx(OWNER).fleet.docker.version.rstrip("*")
-    machine.write(paths.STARTED, json.dumps({"refuses_hosts": True, "configuration": "digest", "package": version}))
     for path, function in {
-        "docker.reconfigure.ensure_active": start,
-        "docker.reconfigure.forget_failure": lambda *_: None,
+        "docker.ahead.ensure_engine": ensure,
+        "rollout.system.ensure_engine": ensure,
+        "rollout.system.observe_unit": lambda *_: Mock(up=b"bogus" not in machine.read(paths.DAEMON_JSON)),
         "rollout.health.NodeHealth.await_back": start,
         "rollout.comeback._has_left": lambda _: False,
         "rollout.node.RolledNode.ask_manager": lambda *_: None,
@@ -95,7 +105,14 @@ def test_a_bad_daemon_json_is_reverted_from_another_workstation(stack, machine, 
 
 def test_the_old_engine_does_not_get_the_daemon_json_of_a_new_version(stack, machine, engine):
     stack.up({**pool(upgrade="march"), "docker": {"version": "99.*", "daemon": {"bogus": 1}}}, foreseen=False)
+    assert "upgrade" in machine.events
     assert machine.read(paths.DAEMON_JSON) == GOOD.encode()
+
+
+def test_an_update_without_a_preview_does_not_move_the_data_of_the_engine(stack, machine, engine):
+    spec = EngineSpec.of(process.ctx(OWNER).fleet, "n2")
+    assert may_change_ahead(machine, replace(spec, daemon={"log-level": "warn"}))
+    assert not may_change_ahead(machine, replace(spec, daemon={"data-root": "/srv/docker"}))
 
 
 def test_a_reboot_after_a_lost_state_is_announced(stack, machine):

@@ -97,3 +97,11 @@ def test_the_preview_names_one_drain_for_an_upgrade_and_a_reboot(begin):
     upgrade, reboot = (line for line in preview_of(old, new).lines if "drain" in line)
     assert "drained in turn" in upgrade
     assert reboot.startswith("the host reboots (k2), in the same drain: n1, n2")
+
+
+@pytest.mark.parametrize(("hooks", "drains"), [({}, 1), ({"repository": {"after": "ready", "run": "true"}}, 2)])
+def test_the_preview_says_whether_a_new_engine_shares_the_drain_of_an_upgrade(begin, hooks, drains):
+    edit = pool(upgrade="march", hooks=hooks) | {"docker": {"version": "99.*"}}
+    old, new = begin(), begin(patched(document(), edit))
+    lines = [line for line in preview_of(old, new).lines if "drain" in line and "n2" in line]
+    assert (len(lines), sum("in the same drain" not in line for line in lines)) == (2, drains), lines
