@@ -39,8 +39,7 @@ from metalswarm.cluster.fleet_plan import (
 from metalswarm.cluster.quorum import Judgement
 from metalswarm.compat.plan import read_plan
 from metalswarm.errors import PlanRefused
-from metalswarm.features.backups.plan import erased_backups
-from metalswarm.features.firewall.spec import refuse_unadmitted
+from metalswarm.features.plan import FEATURES
 from metalswarm.policy import REINSTALLS
 from metalswarm.providers.resource import HostResource
 from metalswarm.rollout.disks import reinstalled_hosts
@@ -90,7 +89,7 @@ class FleetPlanProvider(HostResource):
             rules = (*override, *(refusal.rule for refusal in judged.refused))
             refused += [CheckFailure("", refusal_text(name, refusal, rules)) for refusal in judged.refused]
         again = reinstalled_hosts(old, new)
-        refused += [CheckFailure("", reason) for reason in erased_backups(*fleets, again)]
+        refused += [CheckFailure("", reason) for feature in FEATURES for reason in feature.refusals(*fleets, again)]
         kept: dict[str, Any] = {name: news[name] for name in ("owner", "secrecy") if name in news}
         # For policy packs, which see only the inputs.
         return CheckResult({**kept, **encode(new), **({REINSTALLS: again} if again else {})}, refused)
@@ -101,7 +100,6 @@ class FleetPlanProvider(HostResource):
         old = _formed(read_plan(seen, new.fleet), new, {})
         observed, texts = _observed(seen), seen.get("contents") or {}
         refuse_older_seed(old.fleet.seed_number, new.fleet.seed_number)
-        refuse_unadmitted(old.fleet, new.fleet)
         refuse_dissolving(old, new.fleet, observed, texts)
         for cluster in dissolved(old.fleet, new.fleet):
             known = describe_known(old, cluster.id, observed.get(cluster.id), texts.get(cluster.id, ""))

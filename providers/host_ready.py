@@ -13,7 +13,7 @@ from metalswarm.host.spec import ReadyResult, ReadySpec
 from metalswarm.machine.plan import OFF, SEEN_WRONG, wipes
 from metalswarm.machine.spec import MachineSpec, generation_of
 from metalswarm.providers.features import FeatureResource
-from metalswarm.providers.firewall import admit_host
+from metalswarm.providers.members import admit_host
 from metalswarm.providers.resource import incarnation_of, pinned_access, spec_of
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.spec import Moment, OnLeave
@@ -45,7 +45,7 @@ class HostReadyProvider(FeatureResource):
         machine = None
         if "machine_id" not in before:
             machine = replace(MachineSpec.of(ctx.fleet, spec.host), generation=spec.generation)
-        admit_host(ctx, before, props)
+        admit_host(before, props)
         report = begin_incarnation(ctx, access, spec, process.records(owner), machine)
         process.learn_host_key(str(props["host"]), report.host_key, current=True)
         for line in report.warnings:

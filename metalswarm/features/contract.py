@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 from abc import ABC, abstractmethod
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar
 
@@ -19,6 +19,7 @@ from metalswarm.settings.codec import encode
 from metalswarm.settings.spec import Fleet
 
 if TYPE_CHECKING:
+    from metalswarm.compose.changes import StacksUpdate
     from metalswarm.context import Context
     from metalswarm.ssh.session import Ssh
 
@@ -85,6 +86,20 @@ class Feature(ABC, Generic[Spec, Seen]):
         :param first: the host is new to the stack, or gets a new system.
         """
 
+    def describe_outages(self, fleet: Fleet, updates: Mapping[str, StacksUpdate]) -> Iterable[Line]:
+        """Return lines of the preview for deployments that interrupt the feature.
+
+        :param updates: by cluster.
+        """
+        return ()
+
+    def refusals(self, old: Fleet, new: Fleet, erased: Collection[str]) -> Iterable[str]:
+        """Return the reasons against a whole update, each with its `next:` line. No host is touched then.
+
+        :param erased: the hosts that it reinstalls.
+        """
+        return ()
+
     @abstractmethod
     def plan(self, spec: Spec | None, seen: Seen) -> Plan:
         """Compare a host with a spec."""
@@ -119,6 +134,32 @@ class FeatureChange(Generic[Spec, Seen]):
     def may_drain(self) -> bool:
         """The host is new, or the preview has announced its drain."""
         return self.first or self.acts or bool(self.doubt)
+
+
+@dataclass(frozen=True)
+class Member:
+    """A host that was in a cluster when the run began.
+
+    :ivar addresses: `address`, and those of its VLANs and links.
+    """
+
+    cluster: str
+    address: str
+    addresses: frozenset[str]
+    host_key: str | None
+
+
+@dataclass(frozen=True)
+class MemberChange:
+    """A host that takes or gives up its place in a cluster.
+
+    :ivar former: reads the members of all clusters from the state.
+    """
+
+    cluster: str
+    host: str
+    former: Callable[[], Mapping[str, Member]]
+    warn: Callable[[str], None]
 
 
 class Step(ABC):
@@ -177,3 +218,11 @@ class OnHost(Step, Generic[Spec, Seen]):
 
     def after_return(self) -> None:
         """Undo :meth:`before_drain`. Also called after a join, and whenever a killed update may have skipped it."""
+
+    @classmethod
+    def before_join(cls, ctx: Context, change: MemberChange) -> None:
+        """Prepare the other members, before a new or changed host is contacted. Called if any host has the feature."""
+
+    @classmethod
+    def after_departure(cls, ctx: Context, change: MemberChange) -> None:
+        """Update the other members, after a host may have left its cluster or its former address."""

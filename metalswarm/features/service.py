@@ -2,16 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from importlib import import_module
 from typing import Any
 
 from metalswarm.context import Context
 from metalswarm.errors import Cancelled, MetalError
-from metalswarm.features.contract import FeatureChange, OnHost
+from metalswarm.features.contract import Feature, FeatureChange, OnHost
 from metalswarm.features.plan import FEATURES
 from metalswarm.settings.access import Access
+from metalswarm.settings.spec import HostSpec
+
+
+def used_features(hosts: Iterable[HostSpec]) -> dict[Feature[Any, Any], type[OnHost[Any, Any]]]:
+    """Return the features with a key of their own that any of these hosts has."""
+    used = {name for host in hosts for name in host.features}
+    return {one: import_module(f"{__package__}.{one.name}.host").Host for one in FEATURES if one.name in used}
 
 
 def leave_service(ctx: Context, access: Access, cluster: str) -> None:
@@ -44,9 +51,9 @@ def returning_on_failure(ctx: Context, access: Access, cluster: str) -> Iterator
 def _steps(ctx: Context, access: Access, cluster: str) -> Iterator[OnHost[Any, Any]]:
     """Yield the features that the cluster uses, because a host that leaves has none in the configuration."""
     members = {name: host for name, host in ctx.fleet.hosts.items() if host.cluster == cluster}
-    used, facts = {name for host in members.values() for name in host.features}, ctx.fleet.facts(access.host)
+    used, facts = used_features(members.values()), ctx.fleet.facts(access.host)
     if not used or ctx.fencing.known(access.host) or (facts and (facts.given_up or facts.hold)):
         return
-    for feature in (feature for feature in FEATURES if feature.name in used):
+    for feature, on_host in used.items():
         spec = feature.spec(ctx.fleet, access.host) if access.host in members else None
-        yield import_module(f"{__package__}.{feature.name}.host").Host(ctx, access, FeatureChange(feature, spec, spec))
+        yield on_host(ctx, access, FeatureChange(feature, spec, spec))

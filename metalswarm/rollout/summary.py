@@ -13,7 +13,7 @@ from metalswarm.cluster.hooks import describe_end
 from metalswarm.cluster.preview import leaving, names_in_short, sentence, summarise
 from metalswarm.cluster.quorum import Member
 from metalswarm.compose.changes import StacksUpdate
-from metalswarm.features.floating.plan import describe_gaps
+from metalswarm.features.plan import FEATURES
 from metalswarm.machine.plan import DiskLoss
 from metalswarm.rollout.change import Change, Installed, Operation
 from metalswarm.rollout.disks import (
@@ -27,6 +27,7 @@ from metalswarm.rollout.services import describe_additions, describe_losses, wit
 from metalswarm.rollout.state.slots import plan_waves, slot_of
 from metalswarm.rollout.unfinished import Built, describe_due, describe_redeployments, describe_repairs
 from metalswarm.settings.spec import EngineRule, Fleet, HostSpec, OnLeave
+from metalswarm.settings.tuning import HOOK as TUNING
 from metalswarm.volumes.announce import describe_limits, describe_new_volumes
 from metalswarm.volumes.known import Known
 from metalswarm.volumes.preview import VolumesUpdate
@@ -45,6 +46,8 @@ _EFFECTS = {
 # The state keeps a hook with `drain` whose command has failed, but there is nothing to undo.
 _IF_SUCCEEDED = ", if it has ever succeeded"
 
+
+_ONE_DRAIN = ("HostReady", "DockerEngine")
 
 # Types of a last resource that stand on a Docker Engine, from the bottom up.
 _WITH_ENGINE = ("DockerEngine", "SwarmNode", "ManagerNode")
@@ -124,7 +127,7 @@ class _Summary:
                 yield Line(known)
         yield from self._volumes({host for hosts in erased for host in hosts})
         yield from describe_losses(*self._plans, self._stacks, self._built)
-        yield from describe_gaps(self._new, self._stacks)
+        yield from (line for feature in FEATURES for line in feature.describe_outages(self._new, self._stacks))
         for name, cluster in self._new.clusters.items():
             yield from (line.about([name], f"{cluster.name}: {line}") for line in self._members(name))
         yield from self._ingress()
@@ -263,7 +266,12 @@ class _Summary:
                 *([Line("the host is reinstalled")] if change in again and len(again) > 1 else []),
             ):
                 reasons.setdefault((reason, change.host in members), []).append(change.host)
-        features = {line for change in self._changes if change.resource == "HostReady" for line in change.disrupts}
+        # A hook without `drain` runs between the drain for the features and that for the engine.
+        apart = {one.host for one in self._changes if one.hooks and not self._drains(one) and not _is_tuning(one)}
+        features = {line for one in self._changes if one.resource in _ONE_DRAIN for line in one.disrupts}
+        features -= {
+            line for one in self._changes if one.resource != "HostReady" and one.host in apart for line in one.disrupts
+        }
         sharing: set[str] = set()
         # Hooks run before the reboot.
         for reason, drained in sorted(reasons, key=lambda key: Action(Verb.REBOOT) in key[0].will):
@@ -437,6 +445,10 @@ def _with_wanted_hooks(changes: Collection[Change], wanted: Fleet) -> Iterator[C
         elif host and change.hook.name in host.hooks:
             returns = change.host in begins - erased
             yield replace(change, hook=replace(change.hook, new=host.hooks[change.hook.name], returns=returns))
+
+
+def _is_tuning(change: Change) -> bool:
+    return change.hook is not None and change.hook.name == TUNING
 
 
 def _says(was: Member | None, will: Member | None) -> bool:

@@ -7,7 +7,7 @@ from enum import StrEnum
 
 from metalswarm.settings.requirements import DiskSpec, NicSpec
 
-__all__ = ["BOND", "Bond", "LinkSpec", "NetworkSpec", "StorageSpec", "VlanSpec"]
+__all__ = ["BOND", "Bond", "LinkSpec", "NetworkSpec", "StorageSpec", "VlanSpec", "addresses_of"]
 
 BOND = "bond0"
 """Name of the bond that has the inventory's address."""
@@ -137,3 +137,8 @@ def _describe_link(link: NetworkSpec | LinkSpec) -> str:
         route = f" with the default route via {vlan.gateway}" if vlan.gateway else ""
         parts.append(f"VLAN {vlan.id} as {vlan.name}{route}")
     return ", ".join(parts)
+
+
+def addresses_of(address: str, network: NetworkSpec | None) -> frozenset[str]:
+    """Return a host's inventory address, and those of its VLANs and links."""
+    return frozenset((address, *(each.address.partition("/")[0] for each in (network.further if network else ()))))

@@ -42,18 +42,18 @@ class Backups(Feature[BackupRole, Sequence[str]]):
     def plan(self, spec: BackupRole | None, seen: Sequence[str]) -> Plan:
         return Plan(tuple(f"volume backups: {line}" for line in seen))
 
-
-def erased_backups(old: Fleet, new: Fleet, erased: Collection[str]) -> Iterator[str]:
-    """Yield a refusal for each cluster that would lose all of its backups to installations."""
-    for id_, cluster in new.clusters.items():
-        before = old.clusters[id_].backup.volumes if id_ in old.clusters else None
-        keepers = [name for name in (before.keepers if before else ()) if (one := new.facts(name)) and not one.given_up]
-        if cluster.backup.volumes and keepers and {*keepers} <= {*erased}:
-            yield (
-                f"{cluster.name}: reinstalling {', '.join(keepers)} would erase all volume backups\n"
-                f"  next: undo that, add another host to `clusters.{cluster.name}.backup.volumes.to` in the stack "
-                "file, and run `pulumi up` and `metalswarm volume backup`. Then repeat the edit"
-            )
+    def refusals(self, old: Fleet, new: Fleet, erased: Collection[str]) -> Iterator[str]:
+        """Refuse installations that would erase all backups of a cluster."""
+        for id_, cluster in new.clusters.items():
+            before = old.clusters[id_].backup.volumes if id_ in old.clusters else None
+            known = (new.facts(name) for name in (before.keepers if before else ()))
+            keepers = [one.name for one in known if one and not one.given_up]
+            if cluster.backup.volumes and keepers and {*keepers} <= {*erased}:
+                yield (
+                    f"{cluster.name}: reinstalling {', '.join(keepers)} would erase all volume backups\n"
+                    f"  next: undo that, add another host to `clusters.{cluster.name}.backup.volumes.to` in the stack "
+                    "file, and run `pulumi up` and `metalswarm volume backup`. Then repeat the edit"
+                )
 
 
 FEATURE = Backups()

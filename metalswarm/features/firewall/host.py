@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from metalswarm.context import Context
 from metalswarm.errors import SILENT, HostError, HostFault
-from metalswarm.features.contract import OnHost
+from metalswarm.features.contract import MemberChange, OnHost
 from metalswarm.features.firewall.control import SCRIPT, control
 from metalswarm.features.firewall.members import Members, check_interface
 from metalswarm.features.firewall.plan import FEATURE, Seen, closed_listeners, objections
@@ -71,6 +72,14 @@ class Host(OnHost[FirewallSpec, Seen]):
         if self._needs_rules:
             self._try(render_rules(self.spec))
         return ""
+
+    @classmethod
+    def before_join(cls, ctx: Context, change: MemberChange) -> None:
+        ctx.shared(Members).begin(ctx.fleet, change.former).admit(ctx, change.cluster, change.host, change.warn)
+
+    @classmethod
+    def after_departure(cls, ctx: Context, change: MemberChange) -> None:
+        ctx.shared(Members).begin(ctx.fleet, change.former).dismiss(ctx, change.cluster, change.host, change.warn)
 
     def _try(self, rules: str) -> None:
         ctx, limits = self.ctx, self.ctx.fleet.deadlines

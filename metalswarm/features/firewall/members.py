@@ -10,32 +10,21 @@ import threading
 from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from metalswarm.context import Context
 from metalswarm.errors import HostError, MetalError
+from metalswarm.features.contract import Member
 from metalswarm.features.firewall.control import control
-from metalswarm.features.firewall.spec import NAME, addresses_of, cluster_addresses, within
+from metalswarm.features.firewall.spec import NAME, cluster_addresses, within
 from metalswarm.host.firewall import observe_filter
 from metalswarm.locks import cluster_lock
+from metalswarm.settings.layout import addresses_of
 from metalswarm.settings.spec import Fleet, PowerState
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import LOOK_SECONDS
 
 _AT_ONCE = 32
-
-
-@dataclass(frozen=True)
-class Member:
-    """A host that was in a cluster when the run began.
-
-    :ivar addresses: `address`, and those of its VLANs and links.
-    """
-
-    cluster: str
-    address: str
-    addresses: frozenset[str]
-    host_key: str | None
 
 
 class Members:
@@ -52,7 +41,7 @@ class Members:
     def close(self) -> None:
         """Do nothing: the connections belong to the context."""
 
-    def begin(self, fleet: Fleet, read: Callable[[], Mapping[str, Member]]) -> None:
+    def begin(self, fleet: Fleet, read: Callable[[], Mapping[str, Member]]) -> Members:
         """Learn the members in the state, once."""
         with self._guard:
             if not self._is_read:
@@ -61,6 +50,7 @@ class Members:
                 self._leaving = {
                     name: one for name, one in self._former.items() if now.get(name) != (one.cluster, one.address)
                 }
+        return self
 
     def admit(self, ctx: Context, cluster: str, host: str, warn: Callable[[str], None]) -> None:
         """Open the firewalls of a cluster to its new hosts, before one of them tests its ports or joins."""
@@ -100,7 +90,7 @@ class Members:
         fleet = ctx.fleet
         former = {name for name, one in self._former.items() if one.cluster == cluster}
         wanted = set(fleet.clusters[cluster].hosts if cluster in fleet.clusters else ())
-        if not has_firewall(fleet, former | wanted):
+        if not _has_firewall(fleet, former | wanted):
             return
         running = {name for name, host in fleet.hosts.items() if host.power is PowerState.ON}
         with self._guard:
@@ -129,7 +119,7 @@ class Members:
                     warn(f"{host}: its firewall may block new members and admit former ones: {why}")
 
 
-def has_firewall(fleet: Fleet, hosts: Iterable[str]) -> bool:
+def _has_firewall(fleet: Fleet, hosts: Iterable[str]) -> bool:
     return any(NAME in fleet.hosts[name].features for name in hosts if name in fleet.hosts)
 
 

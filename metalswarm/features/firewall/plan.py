@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
@@ -14,6 +14,7 @@ from metalswarm.features.contract import Feature, Plan
 from metalswarm.features.firewall.rules import render_rules
 from metalswarm.features.firewall.spec import BOOT_PORTS, NAME, FirewallSpec, covers, digest
 from metalswarm.settings.codec import decode
+from metalswarm.settings.spec import Fleet
 
 Seen = Mapping[str, list[str]]
 """The lines that `firewall.sh` prints, by their first word. Any other word has an empty list."""
@@ -42,6 +43,16 @@ class Firewall(Feature[FirewallSpec, Seen]):
         parts += ["other published ports from all", f"all ports from {', '.join(('members', *new.members))}"]
         how = "" if old else "nftables is installed, its service is masked, and "
         return Line(f"{how}the firewall admits only ({'; '.join(parts)}), tried on one host first")
+
+    def refusals(self, old: Fleet, new: Fleet, erased: Collection[str]) -> Iterator[str]:
+        """Refuse a join in the update that removes a cluster's firewall, because no step would admit that host."""
+        for id_ in old.clusters.keys() & new.clusters.keys():
+            had, has = (any(NAME in host.features for host in fleet.members(id_)) for fleet in (old, new))
+            if had and not has and (joining := sorted({*new.clusters[id_].hosts} - {*old.clusters[id_].hosts})):
+                yield (
+                    f"{', '.join(joining)} cannot join {new.clusters[id_].name} while its firewall is removed\n"
+                    "  next: remove `firewall` in one update, and add the hosts in the next"
+                )
 
     def plan(self, spec: FirewallSpec | None, seen: Seen) -> Plan:
         if spec is None:

@@ -8,8 +8,7 @@ from dataclasses import dataclass, field
 from ipaddress import ip_address, ip_network
 from typing import Any
 
-from metalswarm.errors import PlanRefused
-from metalswarm.settings.layout import NetworkSpec
+from metalswarm.settings.layout import addresses_of
 from metalswarm.settings.spec import Fleet
 
 NAME = "firewall"
@@ -69,11 +68,6 @@ def within(address: str, networks: Iterable[str]) -> bool:
     return any(ip_address(address) in ip_network(network) for network in networks)
 
 
-def addresses_of(address: str, network: NetworkSpec | None) -> frozenset[str]:
-    """Return a host's inventory address, and those of its VLANs and links."""
-    return frozenset((address, *(each.address.partition("/")[0] for each in (network.further if network else ()))))
-
-
 def cluster_addresses(fleet: Fleet, cluster: str) -> frozenset[str]:
     return frozenset(
         each for host in fleet.members(cluster) for each in addresses_of(host.access.address, host.network)
@@ -102,14 +96,3 @@ def derive(fleet: Fleet, hosts: Iterable[str]) -> dict[str, dict[str, Any]]:
             found[name]["vrrp"] = True
         found[name]["apis"] = sorted(apis)
     return found
-
-
-def refuse_unadmitted(old: Fleet, new: Fleet) -> None:
-    """Refuse a join in the update that removes a cluster's firewall, because no step would admit that host."""
-    for id_ in old.clusters.keys() & new.clusters.keys():
-        had, has = (any(NAME in host.features for host in fleet.members(id_)) for fleet in (old, new))
-        if had and not has and (joining := sorted({*new.clusters[id_].hosts} - {*old.clusters[id_].hosts})):
-            raise PlanRefused(
-                f"{', '.join(joining)} cannot join {new.clusters[id_].name} while its firewall is removed",
-                next_step="remove `firewall` in one update, and add the hosts in the next",
-            )

@@ -9,9 +9,9 @@ from typing import Annotated, Any
 
 from pydantic import Field
 
-from metalswarm.features.firewall.spec import addresses_of
 from metalswarm.features.floating.spec import NAME, is_usable
 from metalswarm.settings.inventory_model import Model
+from metalswarm.settings.layout import addresses_of
 from metalswarm.settings.rules import Rules, problem
 from metalswarm.settings.spec import EngineRule, Fleet, HostSpec
 

@@ -39,6 +39,15 @@ class Floating(Feature[FloatingSpec, Seen]):
             return Line(f"{old.address} stops answering, and is replaced by {address}")
         return Line(f"{address} is updated")
 
+    def describe_outages(self, fleet: Fleet, updates: Mapping[str, StacksUpdate]) -> Iterator[Line]:
+        """Announce the updates of services behind the address. Swarm replaces their tasks without a handover."""
+        for cluster, update in updates.items():
+            if spec := next(iter(candidates(fleet, cluster).values()), None):
+                name = fleet.clusters[cluster].name
+                for service, ports in update.restarted_host_ports().items():
+                    if closed := ", ".join(f"{spec.address}:{port}" for port in spec.ports if str(port) in ports):
+                        yield Line(f"{name}: {closed} may fail for a few seconds while service {service} is updated")
+
     def plan(self, spec: FloatingSpec | None, seen: Seen) -> Plan:
         if spec is None:
             lines = ["installed; wanted: none"] if seen.get("installed") else []
@@ -62,16 +71,6 @@ def objection(address: str, survey: Seen, *, ours: bool) -> tuple[str, str] | No
     if survey["other"] and not ours:
         return "is in use", f"the machine with the MAC {survey['other'][0].lower()} answers"
     return None
-
-
-def describe_gaps(fleet: Fleet, updates: Mapping[str, StacksUpdate]) -> Iterator[Line]:
-    """Announce the updates of services behind the address. Swarm replaces their tasks without a handover."""
-    for cluster, update in updates.items():
-        if spec := next(iter(candidates(fleet, cluster).values()), None):
-            name = fleet.clusters[cluster].name
-            for service, ports in update.restarted_host_ports().items():
-                if closed := ", ".join(f"{spec.address}:{port}" for port in spec.ports if str(port) in ports):
-                    yield Line(f"{name}: {closed} may fail for a few seconds while service {service} is updated")
 
 
 FEATURE = Floating()

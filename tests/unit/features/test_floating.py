@@ -9,7 +9,7 @@ from metalswarm.docker.spec import EngineSpec
 from metalswarm.errors import SettingsError
 from metalswarm.features.firewall.plan import FEATURE as FIREWALL
 from metalswarm.features.firewall.rules import render_rules
-from metalswarm.features.floating.plan import describe_gaps, objection
+from metalswarm.features.floating.plan import FEATURE, objection
 from metalswarm.features.floating.spec import FloatingSpec, candidates
 from metalswarm.netboot.server.dnsmasq import find_address
 from metalswarm.status.floating import count_holders
@@ -115,5 +115,5 @@ def test_the_preview_announces_the_gap_of_a_service_in_host_mode(tmp_path, port,
         service["deploy.update_config.parallelism"] = "1"
         return {"site": defaultdict(dict, services={"site_proxy": service})}
 
-    lines = describe_gaps(fleet(tmp_path, ports=[443]), {"blue": StacksUpdate(plan("a"), plan(image))})
+    lines = FEATURE.describe_outages(fleet(tmp_path, ports=[443]), {"blue": StacksUpdate(plan("a"), plan(image))})
     assert [*lines] == [f"blue: {ADDRESS}:443 may fail for a few seconds while service site_proxy is updated"] * count

@@ -1,19 +1,16 @@
-"""Joins and departures, as resources report them to the firewalls. Stacks without `firewall` do nothing here."""
+"""Joins and departures, as resources report them to the host features."""
 
 from __future__ import annotations
 
 import json
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from metalswarm.features.firewall.spec import addresses_of
+from metalswarm.features.contract import Member, MemberChange
 from metalswarm.features.network.plan import FEATURE as NETWORK
 from metalswarm.runtime.command import saved_state
 from metalswarm.runtime.provider.process import process
-
-if TYPE_CHECKING:
-    from metalswarm.context import Context
-    from metalswarm.features.firewall.members import Member, Members
+from metalswarm.settings.layout import addresses_of
 
 __all__ = ["admit_host", "dismiss_host"]
 
@@ -21,34 +18,32 @@ _OF_MEMBERSHIP = ("access", "assignment", "features", "network")
 _SAVED = ("host", "cluster", "access", "network", "host_key")
 
 
-def admit_host(ctx: Context, before: dict[str, Any], props: dict[str, Any]) -> None:
+def admit_host(before: dict[str, Any], props: dict[str, Any]) -> None:
     """Call this before `HostReady` contacts its host."""
-    if (members := _members(ctx)) and any(before.get(key) != props.get(key) for key in _OF_MEMBERSHIP):
-        host = ctx.fleet.hosts[props["host"]]
-        if host.cluster:
-            members.admit(ctx, host.cluster, host.name, process.warn)
+    from metalswarm.features.service import used_features
+
+    ctx = process.ctx(str(props["owner"]))
+    if any(before.get(key) != props.get(key) for key in _OF_MEMBERSHIP):
+        for feature in used_features(ctx.fleet.hosts.values()).values():
+            if cluster := ctx.fleet.hosts[props["host"]].cluster:
+                feature.before_join(ctx, _change(cluster, props))
 
 
 def dismiss_host(props: dict[str, Any]) -> None:
     """Call this after a `ConsulMember` was deleted, or got another address. A host leaves Consul last."""
+    from metalswarm.features.service import used_features
+
     ctx = process.ctx(str(props["owner"]))
-    if process.has_registered() and (members := _members(ctx)):
-        members.dismiss(ctx, props["cluster"], props["host"], process.warn)
+    if process.has_registered():
+        for feature in used_features(ctx.fleet.hosts.values()).values():
+            feature.after_departure(ctx, _change(props["cluster"], props))
 
 
-def _members(ctx: Context) -> Members | None:
-    from metalswarm.features.firewall.members import Members, has_firewall
-
-    if not has_firewall(ctx.fleet, ctx.fleet.hosts):
-        return None
-    members = ctx.shared(Members)
-    members.begin(ctx.fleet, partial(_saved_members, ctx.fleet.owner))
-    return members
+def _change(cluster: str, props: dict[str, Any]) -> MemberChange:
+    return MemberChange(cluster, props["host"], partial(_saved_members, str(props["owner"])), process.warn)
 
 
 def _saved_members(owner: str) -> dict[str, Member]:
-    from metalswarm.features.firewall.members import Member
-
     saved = _saved(saved_state.read_state(owner))
     if '"ciphertext"' in json.dumps(saved):
         saved = _saved(saved_state.read_revealed_state(owner))
