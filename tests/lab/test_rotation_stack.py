@@ -40,8 +40,8 @@ def context(stack: LabStack, folder: Path) -> ssl.SSLContext:
 def answers(stack: LabStack, host: str, client: ssl.SSLContext) -> bool:
     try:
         with httpx.Client(verify=client, timeout=10, trust_env=False) as http:
-            # What an engine answers by itself: a list of nodes needs a leader, and one that restarts is voted for anew.
-            return http.get(f"https://{stack.address(host)}:2475/info").json()["Swarm"]["ControlAvailable"] is True
+            # Not /info: it asks the swarm's leader, so it hangs on all managers during the election of a new one.
+            return http.get(f"https://{stack.address(host)}:2475/_ping").headers.get("Swarm") == "active/manager"
     except (httpx.TransportError, ssl.SSLError):
         return False
 
