@@ -96,15 +96,18 @@ await_server() {
 do_unlock() { limit=120 own unlock --quiet >/dev/null; }
 
 do_maintain() {
-    local day=$(($(date +%s) / 86400)) said
+    local day=$(($(date +%s) / 86400)) part said
     (($(modified $state/check.passed) / 86400 != day)) || return 0
     mkdir -p $state
-    if ! said=$(bash "$0" check $((day % 30 + 1)) 2>&1); then
+    # A part that has failed is read again until it passes. Another part would pass, and hide the damage.
+    part=$(grep -sx '[0-9]\+' $state/check.part) || part=$((day % 30 + 1))
+    if ! said=$(bash "$0" check $part 2>&1); then
+        echo $part >$state/check.part
         [[ $said == *"locked"* || $said == *"lock was created"* ]] || brief <<<"failed: $said" >$state/check.error
         fail "$said"
     fi
     touch $state/check.passed
-    rm -f $state/check.error
+    rm -f $state/check.error $state/check.part
 }
 
 # Nothing is deleted from a damaged repository. Each series has its own host name, and so its own retention.
