@@ -1,7 +1,7 @@
 # The commands of backup.sh that take backups. They run in Docker's directory of volumes.
 #
 # restic uploads VOLUME/staging, a consistent copy of VOLUME/_data. VOLUME/.backup has the ID of that copy, the last
-# error, and for each place a file with the time of the last backup.
+# error, and for each place a file with its address and the time of the last backup.
 
 paused=/run/$name.paused-${INVOCATION_ID:-}
 
@@ -31,7 +31,13 @@ group_of() {
     echo $group
 }
 
-is_due() { (($(modified "$1") / interval != $(date +%s) / interval)); }
+address_of() { echo "${urls[$1]/\/\/*@/\/\/}"; }
+
+# is_due VOLUME PLACE. A place is only the name of a server, whose repository may have changed.
+is_due() {
+    local saved=$1/.backup/saved-$2
+    (($(modified "$saved") / interval != $(date +%s) / interval)) || [ "$(<"$saved")" != "$(address_of "$2")" ]
+}
 
 do_resume() {
     local id
@@ -81,7 +87,7 @@ back_up() {
         [ "$1" = now ] || (($(modified "$volume/.backup/retry") <= $(date +%s))) || continue
         places= errors=
         for place in "${!urls[@]}"; do
-            [ "$place" != "$self" ] && { [ "$1" = now ] || is_due "$volume/.backup/saved-$place"; } || continue
+            [ "$place" != "$self" ] && { [ "$1" = now ] || is_due "$volume" "$place"; } || continue
             [ -n "${refusals[$place]+asked}" ] || refusals[$place]=$(refusal "$place")
             if [ -n "${refusals[$place]}" ]; then errors+="${refusals[$place]} "; else places+=" $place"; fi
         done
@@ -144,7 +150,11 @@ do_save() {
     for place in $places; do
         if patiently at "$place" backup --quiet --cleanup-cache --host "${series#+}" \
             --time "$(date -d "@$moment" '+%F %T')" "${copies[@]}"; then
-            touch -d "@$moment" "${@/%//.backup/saved-$place}"
+            for volume; do
+                address_of "$place" >"$volume/.backup/new"
+                touch -d "@$moment" "$volume/.backup/new"
+                mv "$volume/.backup/new" "$volume/.backup/saved-$place"
+            done
             echo "saved on $place;"
         else
             status=1
