@@ -191,7 +191,11 @@ refresh() (
     cd -- "$1"
     mkdir -p staging
     [ -e .backup/staged ] || touch -d @0 .backup/staged
-    find _data/ -ignore_readdir_race -type f -cnewer .backup/staged -printf '%P\0' | sort -z >.backup/changed
+    # -ignore_readdir_race does not cover directories that vanish.
+    find _data/ -ignore_readdir_race -type f -cnewer .backup/staged -printf '%P\0' >.backup/changed 2>.backup/errors ||
+        { [ -s .backup/errors ] && ! grep -qvx "find: '.*': No such file or directory" .backup/errors; } ||
+        fail "cannot list the files of $1: $(<.backup/errors)"
+    sort -zo .backup/changed .backup/changed
     # A directory may have been a symbolic link when it was staged. find follows none, so list the staged files too.
     (cd staging; find . -type f -printf '%P\0' | sort -z | comm -z12 - ../.backup/changed | xargs -0r rm --)
     rsync --archive --hard-links --acls --xattrs --sparse --numeric-ids --modify-window=-1 --delete _data/ staging/ ||
