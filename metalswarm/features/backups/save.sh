@@ -245,12 +245,23 @@ do_dump() {
     done
 }
 
+# Succeeds if the timer has yet to save the volume somewhere.
+is_pending() {
+    [ -e "$1/.backup/copy-$(copy_id "$1")" ] || return 0
+    for place in "${!urls[@]}"; do [ "$place" = "$self" ] || ! is_due "$1" "$place" || return 0; done
+    return 1
+}
+
 # Prints a line for each volume: its name, since when it needs these backups, and the error of the last attempt.
+# The time is 0 if no backup is pending, so that one which a repository has lost is overdue at once.
 do_attempts() {
     has_engine || return 0
     enter
+    local stopped=
+    systemctl -q is-active $name.timer || stopped="$name.timer is stopped; \`pulumi up --refresh\` starts it"
     for marker in */_data.marker; do
-        since=$(stat -c %Y "$marker" "$here/settings" | sort -n | tail -n 1)
-        echo "${marker%/*} $since $(cat "${marker%/*}/.backup/error" 2>/dev/null || :)"
+        volume=${marker%/*} since=0
+        ! is_pending "$volume" || since=$(stat -c %Y "$marker" "$here/settings" | sort -n | tail -n 1)
+        echo "$volume $since ${stopped:-$(cat "$volume/.backup/error" 2>/dev/null || :)}"
     done
 }
