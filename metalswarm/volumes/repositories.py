@@ -13,7 +13,7 @@ from metalswarm.volumes.census import in_parallel
 from metalswarm.volumes.copies import connect, off_limits
 from metalswarm.volumes.snapshots import Catalog, Snapshot, read_snapshots
 
-__all__ = ["FOLDER", "SCRIPT", "back_up", "fetch", "read_attempts", "read_catalog", "run_script"]
+__all__ = ["FOLDER", "SCRIPT", "back_up", "fetch", "parse_attempts", "read_attempts", "read_catalog", "run_script"]
 
 FOLDER = "/etc/metalswarm-backup"
 SCRIPT = f"{FOLDER}/backup.sh"
@@ -65,8 +65,13 @@ def read_catalog(ctx: Context, cluster: str) -> Catalog:
 
 
 def read_attempts(ctx: Context, host: str) -> dict[str, tuple[int, str]]:
+    return parse_attempts(run_script(connect(ctx, host), "attempts", what="cannot read its volume backups"))
+
+
+def parse_attempts(text: str) -> dict[str, tuple[int, str]]:
     """Return for each volume since when the host has to back it up, and the error of the last attempt."""
-    lines = run_script(connect(ctx, host), "attempts", what="cannot read its volume backups").splitlines()
+    # An error may have other line breaks, such as the carriage returns of a progress bar.
+    lines = (re.sub(r"\s", " ", line) for line in text.split("\n") if line)
     return {name: (int(since), error.strip()) for name, since, error in (line.split(" ", 2) for line in lines)}
 
 
