@@ -84,6 +84,8 @@ class VolumeStatus:
         if self.backup and self.backup.fault:
             what = ": ".join(filter(None, (self.backup.fault, self.backup.error)))
             step = f"run `metalswarm volume backup {self.name}`, which names the cause if it fails"
+            if self.state is VolumeState.UNKNOWN:
+                step = f"bring {self.home} back into service. If it is dead, run `metalswarm heal {self.home}`"
             yield Problem(f"volume {self.name} in {self.cluster}: {what}", step)
 
     def to_dict(self) -> dict[str, Any]:
