@@ -61,6 +61,14 @@ def compare_backups(
     if late and (error or since < limit):
         fault = f"its backup on {', '.join(late)} is overdue"
     status = BackupStatus(fault=fault, error=error, unasked=tuple(sorted({*catalog.silent} - {volume.home})))
+    if own and own[-1].taken > now + _GRACE_SECONDS:  # it would pass for the latest one, whatever comes after it
+        status = replace(
+            status,
+            fault=f"its backup on {own[-1].place} has a time in the future, {own[-1].time}",
+            next_step=f"compare the clocks of {volume.home} and this machine. If the time of the backup is wrong, "
+            f"delete it from each repository with `restic forget`; `metalswarm volume snapshots {volume.name}` has "
+            "the IDs",
+        )
     return replace(status, time=own[-1].time, age=max(0, int(now - own[-1].taken))) if own else status
 
 

@@ -40,6 +40,7 @@ class BackupStatus:
     :ivar age: in seconds.
     :ivar error: of the last attempt.
     :ivar unasked: places that have not answered, and may have a newer one.
+    :ivar next_step: empty if another backup cures the fault.
     """
 
     time: str = ""
@@ -47,6 +48,7 @@ class BackupStatus:
     fault: str = ""
     error: str = ""
     unasked: tuple[str, ...] = ()
+    next_step: str = ""
 
     def __str__(self) -> str:
         if self.age is None:
@@ -86,7 +88,7 @@ class VolumeStatus:
             step = f"run `metalswarm volume backup {self.name}`, which names the cause if it fails"
             if self.state is VolumeState.UNKNOWN:
                 step = f"bring {self.home} back into service. If it is dead, run `metalswarm heal {self.home}`"
-            yield Problem(f"volume {self.name} in {self.cluster}: {what}", step)
+            yield Problem(f"volume {self.name} in {self.cluster}: {what}", self.backup.next_step or step)
 
     def to_dict(self) -> dict[str, Any]:
         return {key: value for key, value in asdict(self).items() if key not in ("home", "copy") and value is not None}
