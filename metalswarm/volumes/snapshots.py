@@ -35,9 +35,14 @@ class Snapshot:
     def time(self) -> str:
         return f"{datetime.fromtimestamp(self.taken, UTC):%Y-%m-%dT%H:%M:%SZ}"
 
+    @property
+    def name(self) -> str:
+        """The time alone is not unique: a host that has returned takes its backups at the same moments."""
+        return f"{self.series.partition('_')[0]}_{self.taken}"
+
     def marker(self) -> Marker:
-        """Return the marker of a restored copy. Its series ends with the time of this backup."""
-        return Marker((f"{secrets.token_hex(6)}_{self.taken}",), f"backup {self.time}")
+        """Return the marker of a restored copy. Its series ends with the name of this backup."""
+        return Marker((f"{secrets.token_hex(6)}_{self.name}",), f"backup {self.time}")
 
 
 def read_snapshots(place: str, text: str) -> Iterator[Snapshot]:
@@ -73,7 +78,7 @@ class Catalog:
         """Return the backups of a copy's series. Until it has one, return the backup from which it was restored."""
         series, every = series_of(copy), self.of(volume)
         own = [one for one in every if one.series == series]
-        return own or [one for one in every if series.endswith(f"_{one.taken}")]
+        return own or [one for one in every if series.partition("_")[2] in (one.name, str(one.taken))]
 
     @property
     def gaps(self) -> list[str]:
