@@ -47,7 +47,8 @@ class Backups(Feature[BackupRole, Sequence[str]]):
         for id_, cluster in new.clusters.items():
             before = old.clusters[id_].backup.volumes if id_ in old.clusters else None
             known = (new.facts(name) for name in (before.keepers if before else ()))
-            keepers = [one.name for one in known if one and not one.given_up]
+            # A host on hold may be dead, and then its own volumes exist only on the other keepers.
+            keepers = [one.name for one in known if one and not one.given_up and (one.name in erased or not one.hold)]
             if cluster.backup.volumes and keepers and {*keepers} <= {*erased}:
                 yield (
                     f"{cluster.name}: reinstalling {', '.join(keepers)} would erase all volume backups\n"

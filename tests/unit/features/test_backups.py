@@ -16,7 +16,7 @@ from metalswarm.settings.credentials import Credentials
 from metalswarm.status.backups import compare_backups
 from metalswarm.status.prometheus import format_metrics
 from metalswarm.status.report import FleetStatus
-from metalswarm.status.volumes import VolumeStatus
+from metalswarm.status.volumes import BackupStatus, VolumeState, VolumeStatus
 from metalswarm.volumes.snapshots import Catalog, Snapshot
 from tests.unit.docs.markdown import CHECKOUT
 from tests.unit.small_fleet import document, small_fleet
@@ -83,6 +83,8 @@ def test_a_malformed_login_is_refused_and_not_shown():
         pytest.param([(60, "a", "n2")], 9000, "", None, False, id="only on its own host"),
         pytest.param([], 60, "", None, True, id="new"),
         pytest.param([], 60, "refused", None, False, id="never worked"),
+        pytest.param([(-30, "a", "n1")], 9000, "", 0, True, id="clocks differ a little"),
+        pytest.param([(60, "a", "n1"), (-(10**5), "a", "n1")], 9000, "", 0, False, id="from the future"),
     ],
 )
 def test_an_overdue_backup_is_a_fault(backups, since, error, age, good):
@@ -92,6 +94,25 @@ def test_an_overdue_backup_is_a_fault(backups, since, error, age, good):
     found = FleetStatus({}, volumes=(replace(volume, backup=backup),))
     assert (backup.age, found.good) == (age, good)
     assert f'backup_good{{stack="dev",cluster="blue",volume="data"}} {good:d}' in format_metrics(found, "dev")
+
+
+def test_a_restored_volume_does_not_continue_a_backup_that_a_returning_host_took_in_the_same_second():
+    returned, chosen = (Snapshot(3600, "data", series, "n1", series) for series in ("0ld", "new_1800"))
+    assert Catalog((returned, chosen)).current("data", chosen.marker().id) == [chosen]
+    assert Catalog((chosen,)).current("data", "4f1c09ab77d0_3600.moved") == [chosen], "a marker without its origin"
+
+
+def test_the_advice_for_an_overdue_backup_on_a_silent_host_needs_no_command_there():
+    backup = BackupStatus(fault="its backup on n1 is overdue")
+    (problem,) = VolumeStatus("data", "blue", ("n2",), state=VolumeState.UNKNOWN, home="n2", backup=backup).problems()
+    assert problem.next_step.startswith("bring n2 back")
+
+
+def test_the_only_keeper_that_is_not_on_hold_is_not_reinstalled(tmp_path):
+    old = fleet_with(tmp_path, {"to": ["n2", "n3"]})
+    new = fleet_with(tmp_path, {"to": ["n2", "n3"]}, {"hosts": {"n2": {"hold": "dead"}}})
+    assert not [*FEATURE.refusals(old, old, ["n3"])]
+    assert "reinstalling n3 would erase all" in "".join(FEATURE.refusals(old, new, ["n3"]))
 
 
 @pytest.mark.integration
