@@ -86,7 +86,13 @@ def restore_in_place(record: Record, now: Review, volumes: Sequence[str], time: 
     catalog, chosen = read_catalog(ctx, record.cluster), {}
     for name in volumes:
         own = catalog.current(name, before[name].copy)
-        wanted = own[-1].time if own and time == "latest" and not catalog.silent else time
+        if own and time == "latest" and catalog.silent:
+            raise PlanRefused(
+                f"the latest backup of volume {name} is unknown, because a repository does not answer",
+                seen="; ".join(catalog.gaps),
+                next_step=f"to restore the newest backup in the other repositories, use `--time {own[-1].time}`",
+            )
+        wanted = own[-1].time if own and time == "latest" else time
         among = own if any(one.time == wanted for one in own) else catalog.of(name)
         chosen[name] = _choose(catalog, name, among, wanted, "`--time`")
     copies = {name: _download(record, now.group_of(name), snapshots, host) for name, snapshots in chosen.items()}

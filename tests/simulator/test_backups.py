@@ -28,6 +28,11 @@ HISTORIES = {
     ),
     "its copy is kept": ("timers; die n2; heal n2; up; repair; unhold; forget; up", "is set aside on n2", 1),
     "a dropped table": ("volume-backup; volume-restore a", "n2: restored shop_data", 0),
+    "the latest backup is unknown without a keeper": (
+        "timers; place a n3; up; timers; die n2; volume-restore a",
+        "in the other repositories, use `--time 2026-",
+        0,
+    ),
     "a deleted volume": (
         "timers; replicas a 0; up; delete-volume a; volume-restore a; replicas a 1; up",
         "status: good",
