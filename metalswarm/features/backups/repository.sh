@@ -73,11 +73,16 @@ do_serve() {
     install -m 400 -o $name "$here/keeper.pem" "$here/htpasswd" .
     env -i "PATH=$PATH" HOME=$state "${as_keeper[@]}" rclone --config '' serve restic --append-only \
         --cache-objects=false --addr "$listen" --cert keeper.pem --key keeper.pem --htpasswd htpasswd $state/repository &
-    local server=$! size was=unlimited
+    local server=$! size was=unlimited locks flushed=
     while sleep 1 && kill -0 $server; do
         if is_full; then size=0; else size=unlimited; fi
         [ $size = $was ] || "${as_keeper[@]}" prlimit --pid $server --fsize=$size:
         was=$size
+        # rclone flushes nothing, and an index that a power cut has emptied blocks all backups and restores. Each
+        # backup ends with the removal of its lock.
+        locks=$(stat -c %y $state/repository/locks 2>&1) || :
+        [ "$locks" = "$flushed" ] || { sync -f $state/repository & }
+        flushed=$locks
     done
     wait $server
 }
