@@ -12,7 +12,7 @@ import pytest
 from metalswarm.report.facts import Health, page_of
 from metalswarm.report.page import render_page
 from metalswarm.status.report import Check
-from metalswarm.status.volumes import VolumeStatus
+from metalswarm.status.volumes import BackupStatus, VolumeStatus
 from tests.unit.report.fleets import NOW, fleet_of_size, page_of_size, status_of, update_of
 
 
@@ -108,3 +108,23 @@ def test_volumes_are_shown_with_their_hosts_and_stale_copies(tmp_path: Path) -> 
     found = replace(status_of(fleet), volumes=(VolumeStatus("data", "blue", ("r01-01",), ("db",), stale=("r02-01",)),))
     text = re.sub(r"(<[^>]*>|\s)+", " ", render_page(page_of(fleet, found, (), {}, NOW)))
     assert "data in blue r01-01 db bound r02-01" in text
+
+
+@pytest.mark.parametrize(
+    ("backup", "cell"),
+    [
+        (None, '"">'),
+        (BackupStatus(), '"">none yet'),
+        (BackupStatus(age=300), '"">5 min ago'),
+        (BackupStatus(age=3 * 86400, fault="overdue", error="refused"), '"bad">3 days ago, last attempt failed'),
+    ],
+)
+def test_the_age_of_a_backup_is_shown_and_an_overdue_one_is_a_finding(
+    tmp_path: Path, backup: BackupStatus | None, cell: str
+) -> None:
+    fleet = fleet_of_size(tmp_path, 12)
+    found = replace(status_of(fleet), volumes=(VolumeStatus("data", "blue", ("r01-01",), backup=backup),))
+    page = page_of(fleet, found, (), {}, NOW)
+    table = render_page(page).partition("<th>Last backup</th></tr>")[2].partition("</tr>")[0]
+    assert table.rstrip().endswith(f"<td><span class={cell}</span></td>")
+    assert ("volume data in blue: overdue: refused" in page.findings) == ("bad" in cell)
