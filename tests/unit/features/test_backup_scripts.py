@@ -1,0 +1,228 @@
+"""The scripts of volume backups, with real restic and rsync. Directories replace Docker and the backup server."""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import subprocess
+import time
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+from metalswarm.features.backups.files import render_files
+from metalswarm.features.backups.keys import Login, repository_password
+from metalswarm.settings.volume_backups import BackupRole, VolumeBackups
+from metalswarm.status.backups import compare_backups
+from metalswarm.status.volumes import BackupStatus, VolumeStatus
+from metalswarm.volumes import repositories
+from metalswarm.volumes.snapshots import Catalog, Snapshot, read_snapshots
+
+pytestmark = pytest.mark.integration
+
+PLACE, VOLUME, WEEK = "backups.example.net", "my.shop_data-1", 7 * 86400
+
+
+@dataclass
+class Host:
+    """A manager with one volume and no container. Its scripts write only below `root`."""
+
+    root: Path
+
+    @property
+    def data(self) -> Path:
+        return self.root / "volumes" / VOLUME / "_data"
+
+    def configure(self, *, repository: str = "repository", seed: int = 1, more: str = "") -> None:
+        wanted = VolumeBackups((f"rest:https://{PLACE}/",), schedule="weekly", reserve=2**20)
+        for file in render_files(BackupRole("blue", wanted, maintains=True), "n1", bytes([seed]) * 32, Login()):
+            (self.root / Path(file.path).name).write_text(str(file.content))
+        with (self.root / "settings").open("a") as settings:
+            settings.write(f"""
+                name=..$here/run state=$here/state RESTIC_CACHE_DIR=$here/cache urls[{PLACE}]=$here/{repository}
+                docker() {{ [ "$1" != info ] || echo "$here"; }}
+                systemctl() {{ :; }}
+                {more}\n""")
+
+    def run(self, *words: str, stdin: str = "", check: bool = True) -> str:
+        command = ["bash", self.root / "backup.sh", *words]
+        done = subprocess.run(command, input=stdin.encode(), capture_output=True, cwd=self.root, timeout=120)
+        assert (done.returncode == 0) == check, done.stderr.decode()
+        return (done.stdout if check else done.stderr).decode()
+
+    def restic(self, *words: str, seed: int = 1) -> subprocess.CompletedProcess[str]:
+        command = ["restic", "--no-cache", "--repo", self.root / "repository", *words]
+        return subprocess.run(
+            command, env=os.environ | {"RESTIC_PASSWORD": password(seed)}, text=True, capture_output=True
+        )
+
+    def snapshots(self) -> list[Snapshot]:
+        return sorted(read_snapshots(PLACE, self.run("list", PLACE).splitlines()[0]))
+
+    def faults(self) -> list[str]:
+        return self.run("list", PLACE).splitlines()[1:]
+
+    def status(self) -> BackupStatus:
+        attempt = repositories.parse_attempts(self.run("attempts"))[VOLUME]
+        volume = VolumeStatus(VOLUME, "blue", ("n1",), home="n1", copy="first")
+        return compare_backups(volume, Catalog(tuple(self.snapshots()), {PLACE: "n1"}), WEEK, time.time(), *attempt)
+
+
+def password(seed: int) -> str:
+    return repository_password(bytes([seed]) * 32, "blue")
+
+
+def clock(days: int) -> str:
+    """Return settings that put the host's clock ahead."""
+    return f'date() {{ if [ "$*" = +%s ]; then command date -d "{days} days" +%s; else command date "$@"; fi; }}'
+
+
+@pytest.fixture(scope="module")
+def empty_repository(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    host = Host(tmp_path_factory.mktemp("first"))
+    host.configure()
+    host.run("open", stdin="\n")
+    return host.root / "repository"
+
+
+@pytest.fixture
+def host(tmp_path: Path, empty_repository: Path) -> Host:
+    host = Host(tmp_path)
+    shutil.copytree(empty_repository, tmp_path / "repository")
+    host.data.mkdir(parents=True)
+    (host.data / "rows").write_text("1\n")
+    host.data.with_suffix(".marker").write_text(json.dumps({"lineage": ["first"], "origin": ""}))
+    host.configure()
+    return host
+
+
+def damage_data(host: Host) -> int:
+    """Change a byte of the largest pack. Return in how many days the daily check reads it."""
+    pack = max((host.root / "repository/data").glob("*/*"), key=lambda path: path.stat().st_size)
+    content = bytearray(pack.read_bytes())
+    content[100] ^= 1
+    pack.chmod(0o600)
+    pack.write_bytes(content)
+    return (int(pack.name[:2], 16) - int(time.time()) // 86400) % 30
+
+
+def test_a_restore_has_the_files_with_their_modes_and_links(host: Host) -> None:
+    (host.data / "empty").mkdir(0o710)
+    (host.data / "odd\n*näme").write_text("odd")
+    (host.data / "link").symlink_to("/nowhere")
+    (host.data / "same").hardlink_to(host.data / "rows")
+    host.data.chmod(0o750)
+    host.run("now", VOLUME)
+    host.run("fetch", VOLUME, PLACE, host.snapshots()[0].id, "incoming-restore")
+    compare = ["rsync", "-aHcni", "--delete", f"{host.data}/", host.data.with_name("incoming-restore")]
+    assert subprocess.check_output(compare, text=True) == ""
+
+
+def test_an_empty_volume_is_restored(host: Host) -> None:
+    (host.data / "rows").unlink()
+    host.run("now", VOLUME)
+    host.run("fetch", VOLUME, PLACE, host.snapshots()[0].id, "incoming-restore")
+    assert os.listdir(host.data.with_name("incoming-restore")) == []
+
+
+def test_a_damaged_backup_is_not_restored(host: Host) -> None:
+    (host.data / "rows").write_bytes(os.urandom(10**5))
+    host.run("now", VOLUME)
+    damage_data(host)
+    host.run("fetch", VOLUME, PLACE, host.snapshots()[0].id, "incoming-restore", check=False)
+    assert not [*host.data.parent.glob("incoming*")]
+
+
+def test_damage_stays_a_fault_on_the_next_day_and_until_it_is_repaired(host: Host) -> None:
+    (host.data / "rows").write_bytes(os.urandom(10**5))
+    host.run("now", VOLUME)
+    intact = {path: path.read_bytes() for path in (host.root / "repository/data").glob("*/*")}
+    days = damage_data(host)
+    for day in (days, days + 1):
+        host.configure(more=clock(day))
+        host.run("maintain", check=False)
+        assert "its daily check failed" in host.faults()[0]
+    for path, content in intact.items():
+        path.chmod(0o600)
+        path.write_bytes(content)
+    host.run("maintain")
+    assert host.faults() == []
+
+
+def test_another_repository_on_the_same_server_gets_a_backup_at_once(host: Host) -> None:
+    host.run("due")
+    host.configure(repository="second")
+    host.run("open", stdin="\n")
+    for _ in range(2):
+        host.run("due")
+    assert len(host.snapshots()) == 1
+
+
+def test_a_repository_that_lost_the_backup_is_a_fault_also_after_an_update(host: Host) -> None:
+    assert host.status().fault == ""
+    host.run("due")
+    assert host.restic("forget", host.snapshots()[0].id).returncode == 0
+    host.configure()
+    assert "overdue" in host.status().fault
+
+
+def test_a_stopped_timer_is_a_fault_before_the_first_backup(host: Host) -> None:
+    host.configure(more="systemctl() { [[ $* != *.timer ]]; }")
+    found = host.status()
+    assert ("overdue" in found.fault, "timer is stopped" in found.error) == (True, True)
+
+
+def test_status_shows_an_error_with_the_carriage_returns_of_a_progress_bar(host: Host) -> None:
+    host.configure(more=r"rsync() { printf '10%%\r20%%\rbroken\n' >&2; return 1; }")
+    host.run("due")
+    assert "broken" in host.status().error
+
+
+def test_directories_that_vanish_while_the_service_runs_fail_no_backup(host: Host) -> None:
+    churn = "while :; do mkdir -p part{1..40}/a/b; rm -r part*; done"
+    with subprocess.Popen(["bash", "-c", churn], cwd=host.data) as service:
+        try:
+            (host.data.parent / ".backup").mkdir()
+            host.run("copy_live", *[f"volumes/{VOLUME}"] * 15)
+        finally:
+            service.kill()
+
+
+def test_a_new_seed_replaces_the_password_of_a_url(host: Host) -> None:
+    host.run("now", VOLUME)
+    before = host.snapshots()
+    host.configure(seed=3)
+    for _ in ("first host", "second host"):
+        host.run("open", stdin=f"\n{password(1)}\n{password(2)}\n")
+    assert host.snapshots() == before
+    assert "wrong password" in host.restic("snapshots").stderr
+
+
+def test_a_backup_with_a_date_in_the_future_makes_retention_delete_no_other(host: Host) -> None:
+    host.run("now", VOLUME)
+    future = ("--time", "2099-01-01 00:00:00", "--host", f"{VOLUME}.first", str(host.data.with_name("staging")))
+    assert host.restic("backup", *future).returncode == 0
+    host.run("maintain")
+    assert len(host.snapshots()) == 2
+
+
+def test_an_unreadable_snapshot_hides_no_other(host: Host) -> None:
+    host.run("now", VOLUME)
+    (host.root / "repository/snapshots" / ("0" * 64)).touch()
+    assert len(host.snapshots()) == 1
+
+
+def test_a_keeper_flushes_its_disk_after_a_backup_and_not_while_it_is_idle(host: Host) -> None:
+    (host.root / "state/repository/locks").mkdir(parents=True)
+    # Each turn of the server's loop begins with `sleep`. A client removes its lock before the third one.
+    host.configure(
+        more="""RUNTIME_DIRECTORY=$here turn=0
+        install() { :; }
+        env() { until [ -e "$here/end" ]; do command sleep 0.1; done; }
+        sync() { echo "$turn $*"; }
+        sleep() { case $((++turn)) in 3) touch -d @1 $state/repository/locks ;; 6) touch end; false ;; esac; }"""
+    )
+    flushes = [line for line in host.run("serve").splitlines() if not line.startswith("1 ")]
+    assert flushes == [f"3 -f {host.root}/state/repository"]
