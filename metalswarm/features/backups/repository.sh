@@ -73,11 +73,16 @@ do_serve() {
     install -m 400 -o $name "$here/keeper.pem" "$here/htpasswd" .
     env -i "PATH=$PATH" HOME=$state "${as_keeper[@]}" rclone --config '' serve restic --append-only \
         --cache-objects=false --addr "$listen" --cert keeper.pem --key keeper.pem --htpasswd htpasswd $state/repository &
-    local server=$! size was=unlimited
+    local server=$! size was=unlimited locks flushed=
     while sleep 1 && kill -0 $server; do
         if is_full; then size=0; else size=unlimited; fi
         [ $size = $was ] || "${as_keeper[@]}" prlimit --pid $server --fsize=$size:
         was=$size
+        # rclone flushes nothing, and an index that a power cut has emptied blocks all backups and restores. Each
+        # backup ends with the removal of its lock.
+        locks=$(stat -c %y $state/repository/locks 2>&1) || :
+        [ "$locks" = "$flushed" ] || { sync -f $state/repository & }
+        flushed=$locks
     done
     wait $server
 }
@@ -96,15 +101,18 @@ await_server() {
 do_unlock() { limit=120 own unlock --quiet >/dev/null; }
 
 do_maintain() {
-    local day=$(($(date +%s) / 86400)) said
+    local day=$(($(date +%s) / 86400)) part said
     (($(modified $state/check.passed) / 86400 != day)) || return 0
     mkdir -p $state
-    if ! said=$(bash "$0" check $((day % 30 + 1)) 2>&1); then
+    # A part that has failed is read again until it passes. Another part would pass, and hide the damage.
+    part=$(grep -sx '[0-9]\+' $state/check.part) || part=$((day % 30 + 1))
+    if ! said=$(bash "$0" check $part 2>&1); then
+        echo $part >$state/check.part
         [[ $said == *"locked"* || $said == *"lock was created"* ]] || brief <<<"failed: $said" >$state/check.error
         fail "$said"
     fi
     touch $state/check.passed
-    rm -f $state/check.error
+    rm -f $state/check.error $state/check.part
 }
 
 # Nothing is deleted from a damaged repository. Each series has its own host name, and so its own retention.

@@ -1,7 +1,7 @@
 # The commands of backup.sh that take backups. They run in Docker's directory of volumes.
 #
 # restic uploads VOLUME/staging, a consistent copy of VOLUME/_data. VOLUME/.backup has the ID of that copy, the last
-# error, and for each place a file with the time of the last backup.
+# error, and for each place a file with its address and the time of the last backup.
 
 paused=/run/$name.paused-${INVOCATION_ID:-}
 
@@ -31,7 +31,13 @@ group_of() {
     echo $group
 }
 
-is_due() { (($(modified "$1") / interval != $(date +%s) / interval)); }
+address_of() { echo "${urls[$1]/\/\/*@/\/\/}"; }
+
+# is_due VOLUME PLACE. A place is only the name of a server, whose repository may have changed.
+is_due() {
+    local saved=$1/.backup/saved-$2
+    (($(modified "$saved") / interval != $(date +%s) / interval)) || [ "$(<"$saved")" != "$(address_of "$2")" ]
+}
 
 do_resume() {
     local id
@@ -81,7 +87,7 @@ back_up() {
         [ "$1" = now ] || (($(modified "$volume/.backup/retry") <= $(date +%s))) || continue
         places= errors=
         for place in "${!urls[@]}"; do
-            [ "$place" != "$self" ] && { [ "$1" = now ] || is_due "$volume/.backup/saved-$place"; } || continue
+            [ "$place" != "$self" ] && { [ "$1" = now ] || is_due "$volume" "$place"; } || continue
             [ -n "${refusals[$place]+asked}" ] || refusals[$place]=$(refusal "$place")
             if [ -n "${refusals[$place]}" ]; then errors+="${refusals[$place]} "; else places+=" $place"; fi
         done
@@ -144,7 +150,11 @@ do_save() {
     for place in $places; do
         if patiently at "$place" backup --quiet --cleanup-cache --host "${series#+}" \
             --time "$(date -d "@$moment" '+%F %T')" "${copies[@]}"; then
-            touch -d "@$moment" "${@/%//.backup/saved-$place}"
+            for volume; do
+                address_of "$place" >"$volume/.backup/new"
+                touch -d "@$moment" "$volume/.backup/new"
+                mv "$volume/.backup/new" "$volume/.backup/saved-$place"
+            done
             echo "saved on $place;"
         else
             status=1
@@ -181,7 +191,11 @@ refresh() (
     cd -- "$1"
     mkdir -p staging
     [ -e .backup/staged ] || touch -d @0 .backup/staged
-    find _data/ -ignore_readdir_race -type f -cnewer .backup/staged -printf '%P\0' | sort -z >.backup/changed
+    # -ignore_readdir_race does not cover directories that vanish.
+    find _data/ -ignore_readdir_race -type f -cnewer .backup/staged -printf '%P\0' >.backup/changed 2>.backup/errors ||
+        { [ -s .backup/errors ] && ! grep -qvx "find: '.*': No such file or directory" .backup/errors; } ||
+        fail "cannot list the files of $1: $(<.backup/errors)"
+    sort -zo .backup/changed .backup/changed
     # A directory may have been a symbolic link when it was staged. find follows none, so list the staged files too.
     (cd staging; find . -type f -printf '%P\0' | sort -z | comm -z12 - ../.backup/changed | xargs -0r rm --)
     rsync --archive --hard-links --acls --xattrs --sparse --numeric-ids --modify-window=-1 --delete _data/ staging/ ||
@@ -231,12 +245,23 @@ do_dump() {
     done
 }
 
+# Succeeds if the timer has yet to save the volume somewhere.
+is_pending() {
+    [ -e "$1/.backup/copy-$(copy_id "$1")" ] || return 0
+    for place in "${!urls[@]}"; do [ "$place" = "$self" ] || ! is_due "$1" "$place" || return 0; done
+    return 1
+}
+
 # Prints a line for each volume: its name, since when it needs these backups, and the error of the last attempt.
+# The time is 0 if no backup is pending, so that one which a repository has lost is overdue at once.
 do_attempts() {
     has_engine || return 0
     enter
+    local stopped=
+    systemctl -q is-active $name.timer || stopped="$name.timer is stopped; \`pulumi up --refresh\` starts it"
     for marker in */_data.marker; do
-        since=$(stat -c %Y "$marker" "$here/settings" | sort -n | tail -n 1)
-        echo "${marker%/*} $since $(cat "${marker%/*}/.backup/error" 2>/dev/null || :)"
+        volume=${marker%/*} since=0
+        ! is_pending "$volume" || since=$(stat -c %Y "$marker" "$here/settings" | sort -n | tail -n 1)
+        echo "$volume $since ${stopped:-$(cat "$volume/.backup/error" 2>/dev/null || :)}"
     done
 }
