@@ -15,6 +15,8 @@ other() {
     said=$(arping -D -c "$1" -I "$link" "$address") || echo "$said" | grep -q '^Received'
     echo "$said" | sed -n 's/.*reply from .*\[\(.*\)\].*/other \1/p'
 }
+# Prints the multicast group of the advertisements.
+group() { third=${address%.*}; echo "224.0.0.$((160 + ${third##*.} % 90))"; }
 drop_table() { nft "add table ip $1; delete table ip $1"; }
 # Prints the number of open ports. Arguments: an address, and a word for each attempt.
 served() {
@@ -84,13 +86,12 @@ configure) # before each start, because the interface may have become a bond
     locate
     [ -n "$link" ] || { echo "no interface is in the network of $address" >&2; exit 1; }
     echo "$link $own" >"$run/link"
-    third=${address%.*}
     # Switches flood 224.0.0.0/24, so no host needs a list of the others. Routers use 224.0.0.18, so their ids do not
     # conflict. Scope and label keep the address out of the lists of the host's own addresses.
     cat >"$run/keepalived.conf" <<END
 global_defs {
     vrrp_version 3
-    vrrp_mcast_group4 224.0.0.$((160 + ${third##*.} % 90))
+    vrrp_mcast_group4 $(group)
     script_user root
     enable_script_security
     max_auto_priority -1
@@ -144,27 +145,36 @@ check)
 recheck)
     echo "unfit $(objection)"
     ;;
-expect) # arguments: the holder's own address, and `next` or `bystander`
-    # Packets of unknown connections go to the old holder. Bystanders ignore its last advertisement (priority 0), so
-    # that only one host takes over. The rules expire by themselves, also after a killed update.
+expect) # argument: the holder's own address
+    # Packets of unknown connections go to the old holder. The rule expires by itself, also after a killed update.
     nft -f - <<END
 table ip metalswarm_handover
 delete table ip metalswarm_handover
 table ip metalswarm_handover {
     set moving { type ipv4_addr; timeout 1m; elements = { $address }; }
-    set leaving { type ipv4_addr; timeout 1m; elements = { $2 }; }
     chain before_firewall {
         type filter hook prerouting priority -160
         ip daddr @moving tcp flags & syn == 0 ct state new,invalid dup to $2 drop
-        $([ "$3" = next ] || echo 'ip saddr @leaving ip protocol 112 @nh,176,8 0 drop')
     }
 }
 END
     ;;
-suspend)
+suspend) # optional argument: the own address of the next holder
     drop_table metalswarm_handover
+    # Only that host gets the last advertisement (priority 0), so no other takes over, not even one on hold or one that
+    # is about to leave. The copy passes this chain too, as an untracked packet.
+    [ -z "${2-}" ] || nft -f - <<END
+table ip metalswarm_handover {
+    set group { type ipv4_addr; timeout 1m; elements = { $(group) }; }
+    chain last_advertisement {
+        type filter hook output priority 0
+        ip daddr @group ip protocol 112 @nh,176,8 0 ct state != untracked dup to $2 drop
+    }
+}
+END
     touch "$home/away"
     systemctl stop $unit
+    drop_table metalswarm_handover
     ;;
 connections)
     said=$(conntrack -L -p tcp --orig-dst "$address")

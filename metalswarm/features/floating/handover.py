@@ -53,9 +53,8 @@ def _move(ctx: Context, ssh: Ssh, own: Seen, running: dict[str, Seen]) -> None:
     host, address, old = ssh.access.host, own["address"][0], "".join(own["own"])
     successor = min((name for name in running if running[name]["ready"]), key=ctx.slots.holds)
     if old:  # else it has lost its network, and its connections too
-        ask_hosts(ctx, running.keys() - {successor}, "expect", old, "bystander")
-        control(connect(ctx, successor), "expect", old, "next")
-    control(ssh, "suspend")
+        control(connect(ctx, successor), "expect", old)
+    control(ssh, "suspend", *running[successor]["own"])
 
     def moved() -> str | Pending:
         found = ask_hosts(ctx, running, "observe")

@@ -1,6 +1,7 @@
 """Configuration and decisions of the floating address. `tests/lab/test_floating*.py` have real packets."""
 
 from collections import defaultdict
+from types import SimpleNamespace
 
 import pytest
 
@@ -9,14 +10,16 @@ from metalswarm.docker.spec import EngineSpec
 from metalswarm.errors import SettingsError
 from metalswarm.features.firewall.plan import FEATURE as FIREWALL
 from metalswarm.features.firewall.rules import render_rules
+from metalswarm.features.floating import handover
 from metalswarm.features.floating.plan import FEATURE, objection
 from metalswarm.features.floating.spec import FloatingSpec, candidates
 from metalswarm.netboot.server.dnsmasq import find_address
+from metalswarm.runtime.provider.process import process
 from metalswarm.status.floating import count_holders
 from tests.lab.scenario import patched
 from tests.unit.features.conftest import _BASE, _FACTS
 from tests.unit.previewing import preview_of
-from tests.unit.small_fleet import document, small_fleet
+from tests.unit.small_fleet import OWNER, document, small_fleet
 
 ADDRESS, MAC = "10.0.0.100", "52:54:00:00:00:99"
 
@@ -117,3 +120,25 @@ def test_the_preview_announces_the_gap_of_a_service_in_host_mode(tmp_path, port,
 
     lines = FEATURE.describe_outages(fleet(tmp_path, ports=[443]), {"blue": StacksUpdate(plan("a"), plan(image))})
     assert [*lines] == [f"blue: {ADDRESS}:443 may fail for a few seconds while service site_proxy is updated"] * count
+
+
+def test_a_handover_names_the_next_holder_so_that_no_host_on_hold_takes_over(begin, monkeypatch):
+    floating = {"clusters": {"blue": {"floating": {"address": ADDRESS, "pools": ["core"]}}}}
+    begin(patched(document(), floating | {"pools": {"core": {"hosts": ["n1", "n2", "n5"]}}}))
+    calls = []
+
+    def control(ssh, verb, *arguments):
+        host = ssh.access.host
+        if verb in ("expect", "suspend"):
+            calls.append((host, verb, *arguments))
+        holds = {"holds": "yes"} if host == ("n2" if calls else "n1") else {}
+        return seen(address=ADDRESS, own=f"10.0.0.{host[1]}", running="yes", ready="yes", open="0", **holds)
+
+    def connect(ctx, host):
+        return SimpleNamespace(access=SimpleNamespace(host=host))
+
+    for module in ("control", "handover"):
+        monkeypatch.setattr(f"metalswarm.features.floating.{module}.control", control)
+        monkeypatch.setattr(f"metalswarm.features.floating.{module}.connect", connect)
+    handover.hand_over(process.ctx(OWNER), connect(None, "n1"))
+    assert calls == [("n2", "expect", "10.0.0.1"), ("n1", "suspend", "10.0.0.2")]
