@@ -214,7 +214,7 @@ def _configured(
     accepted = accepts_hosts(before, authorities)
     # Both include the next CA. An engine reads CAs only at its start, so a rotation then needs one restart.
     for_all, for_users = (bundle(seed, spec.authority_name, spec.ca) for bundle in (trusted, trusted_for_users))
-    certificate = _certificate(ssh, spec, authority, for_all if accepted else for_users, deadline)
+    certificate, tls_files = _certificate(ssh, spec, authority, for_all if accepted else for_users, deadline)
     now = Started.of(
         package=package,
         configuration=configuration,
@@ -236,6 +236,7 @@ def _configured(
         # Before the files are written: a restart during this wait must still use the old ones.
         why = f"engine restart: {', '.join(reasons)}"
         working.begin(Repair(why) if repairs else why)
+    ssh.write_all(tls_files)
     if drifted and before is not None:
         ssh.remove(paths.STARTED)
     written = [File(paths.WRITTEN, configuration, 0o600), File(paths.DAEMON_JSON, configuration, 0o644)]
@@ -302,9 +303,11 @@ def _kept(ctx: Context, ssh: Ssh, spec: EngineSpec) -> EngineResult:
 
 def _certificate(
     ssh: Ssh, spec: EngineSpec, authority: Authority, authorities: str, deadline: Deadline
-) -> CertificateResult:
+) -> tuple[CertificateResult, list[File]]:
+    """Return the wanted certificate, and its files, which are not written yet."""
     names, addresses = spec.subjects()
-    return ensure_host_certificate(
+    files: list[File] = []
+    certificate = ensure_host_certificate(
         ssh,
         authority=authority,
         name=spec.host,
@@ -316,8 +319,10 @@ def _certificate(
         directory=TLS_DIRECTORY,
         trusted=authorities,
         in_service=in_swarm(ssh, spec),
+        later=files,
         deadline=deadline,
     )
+    return certificate, files
 
 
 def _refuse_foreign(host: str, found: str | None, written: str | None, configuration: str) -> None:

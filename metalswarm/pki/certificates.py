@@ -201,6 +201,7 @@ def ensure_host_certificate(
     owner: str = "root:root",
     trusted: str | None = None,
     in_service: bool = False,
+    later: list[File] | None = None,
     deadline: Deadline,
 ) -> CertificateResult:
     """Create or renew `key.pem`, `cert.pem` and `ca.pem` in a directory of the host.
@@ -218,6 +219,7 @@ def ensure_host_certificate(
     :param owner: `user:group` of the service that uses the key.
     :param trusted: content of `ca.pem` (PEM); default: `authority` only.
     :param in_service: the current certificate is in use, so refuse an authority with the same name but another key.
+    :param later: receives `cert.pem` and `ca.pem`, which the caller then writes.
     :param deadline: limit for installing a missing openssl.
     :raises HostError: the host cannot make the key.
     :raises PlanRefused: the host's certificates were made with another seed.
@@ -246,7 +248,11 @@ def ensure_host_certificate(
             pem = authority.sign(
                 request, names=spec.names, addresses=spec.addresses, usages=spec.usages, days=days, now=now
             )
-    changed |= bool(ssh.write_all([File(certificate, pem, 0o644, owner), File(ca, wanted, 0o644, owner)]))
+    files = [File(certificate, pem, 0o644, owner), File(ca, wanted, 0o644, owner)]
+    if later is None:
+        changed |= bool(ssh.write_all(files))
+    else:
+        later += files
     made = x509.load_pem_x509_certificate(pem.encode())
     return CertificateResult(
         changed=changed,

@@ -1,0 +1,51 @@
+"""The preparation of an engine's restart, which may never follow."""
+
+from __future__ import annotations
+
+from contextlib import nullcontext
+from dataclasses import replace
+
+import pytest
+
+from metalswarm.docker.ahead import prepare_restart
+from metalswarm.docker.config import AUTHORITIES, TLS_DIRECTORY
+from metalswarm.docker.engine import ensure_engine
+from metalswarm.docker.spec import EngineSpec
+from metalswarm.runtime.provider.process import process
+from tests.unit.features.machine import Machine
+from tests.unit.providers.conftest import begin as begin
+from tests.unit.providers.conftest import told as told
+from tests.unit.small_fleet import OWNER
+
+_RESULTS = {
+    "DockerApi": nullcontext(),
+    "_answering": "26.1",
+    "_fragment": "ExecStart=/usr/sbin/dockerd",
+    "_unmask": True,
+    "ensure_package": "26.1",
+    **dict.fromkeys(("check_tls", "ensure_active", "find_lost_rules", "read_data_folder", "record_data"), None),
+    **dict.fromkeys(("refuse_cut_off", "refuse_wrong_address", "renew_runtime", "stop"), None),
+}
+
+
+class _WithoutRoot(Machine):
+    def script(self, text, *arguments, check=True):
+        return super().script(f"chown() {{ :; }}\n{text}", *arguments, check=check)
+
+
+@pytest.mark.parametrize("edit", [{"ca": 2}, {"floating": "10.0.0.100"}])
+def test_a_certificate_is_not_replaced_before_the_drain_so_that_a_revert_leaves_nothing(
+    begin, tmp_path, monkeypatch, edit
+):
+    spec, machine = EngineSpec.of(begin(), "n2"), _WithoutRoot(tmp_path / "n2")
+    ctx, files = process.ctx(OWNER), (f"{TLS_DIRECTORY}/cert.pem", AUTHORITIES)
+    monkeypatch.setattr(type(ctx), "ssh", machine)
+    for name, result in _RESULTS.items():
+        monkeypatch.setattr(f"metalswarm.docker.engine.{name}", lambda *_, result=result, **__: result)
+    ensure_engine(ctx, spec)
+    before = machine.read_all(*files)
+
+    assert "certificate changed" in prepare_restart(ctx, replace(spec, **edit))
+    assert (machine.read_all(*files), prepare_restart(ctx, spec)) == (before, "")
+    ensure_engine(ctx, replace(spec, **edit))
+    assert (machine.read(files[0]) == before[0], prepare_restart(ctx, replace(spec, **edit))) == (False, "")
