@@ -12,6 +12,7 @@ from metalswarm.features.upgrade.host import Host as Upgrade
 from metalswarm.rollout import rolling, system
 from metalswarm.swarm import prefetch
 from metalswarm.volumes import move
+from tests.simulator import docker
 from tests.simulator.histories import Result, play
 from tests.simulator.simulation import Simulation
 from tests.simulator.steps import Operator, started
@@ -202,3 +203,19 @@ def test_a_new_image_that_only_one_host_has_is_copied() -> None:
         simulation.stacks["front"]["services"]["api"]["image"] = "api:2"
         assert simulation.up().ok
         assert "api:2" in simulation.world.hosts["n2"].images
+
+
+@pytest.mark.parametrize("registry", ["", "registry-fails; "], ids=["pulled", "refused"])
+def test_an_image_is_not_copied_to_another_cpu_architecture(registry: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    real = docker._node
+
+    def node(swarm, one):
+        entry = real(swarm, one)
+        entry["Description"]["Platform"]["Architecture"] = "aarch64" if one.host == "n2" else "x86_64"
+        return entry
+
+    monkeypatch.setattr(docker, "_node", node)
+    trace = last_update(f"{registry}patch web; up")
+    assert ":1 from n2" not in trace
+    assert ("that host has another CPU architecture" in trace, "error:" in trace) == (bool(registry),) * 2
+    assert ("n2: draining" in trace) is not bool(registry)

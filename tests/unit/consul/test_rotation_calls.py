@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import json
+
 import httpx
 import pytest
 
 from metalswarm.consul.api import ConsulApi, ConsulRefused, ConsulSilent
 from metalswarm.consul.keys import AgentKeys
 from metalswarm.consul.rotate import _alive
-from metalswarm.consul.secrets import is_stale
+from metalswarm.consul.secrets import ensure_management, is_stale
 from metalswarm.pki.authority import generations_in, trusted
+from metalswarm.pki.secrets import ClusterSecrets
+from metalswarm.settings.seeds import rotation_number
 from metalswarm.settings.spec import Identity
 
 SEED = bytes(range(32))
@@ -89,3 +93,19 @@ def test_a_member_that_gossip_lists_as_leaving_gets_the_new_authority_too() -> N
     transport = httpx.MockTransport(lambda request: httpx.Response(200, json=members))
     api = ConsulApi("n1", httpx.Client(transport=transport, base_url="https://localhost"), ("new",))
     assert _alive(api) == {"alive", "leaving"}
+
+
+@pytest.mark.parametrize(("seed_number", "shown"), [(1, "3"), (2, "3 of seed 2")])
+def test_a_management_token_is_described_with_the_numbers_of_the_stack_file(seed_number: int, shown: str) -> None:
+    made: list[str] = []
+
+    def answer(request: httpx.Request) -> httpx.Response:
+        if request.method == "GET":
+            return httpx.Response(403, text="ACL not found")
+        made.append(json.loads(request.content)["Description"])
+        return httpx.Response(200, json={})
+
+    api = ConsulApi("n1", httpx.Client(transport=httpx.MockTransport(answer), base_url="https://localhost"), ("old",))
+    number = rotation_number(3, seed_number)
+    assert ensure_management(api, "blue", ClusterSecrets.derive((SEED, SEED), "blue", Identity(acl=number)), number)
+    assert made == [f"management of blue, rotation {shown}"]

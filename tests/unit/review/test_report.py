@@ -31,6 +31,16 @@ settings that hosts share:
       clusters.blue.identity.ca: ['1', '2']
     n2: *member
     n3: {docker.daemon.mtu: ['1450', '1400']}
+a new seed:
+  edit: {seed_number: 2, clusters: {blue: {identity: {ca: 3}}}}
+  changed:
+    n1: &rotated
+      clusters.blue.identity.acl: ['1', 1 of seed 2]
+      clusters.blue.identity.ca: ['1', 3 of seed 2]
+      clusters.blue.identity.gossip: ['1', 1 of seed 2]
+      clusters.blue.identity.join: ['1', 1 of seed 2]
+      clusters.blue.identity.swarm: ['1', 1 of seed 2]
+    n2: *rotated
 values for Compose files:
   edit: {clusters: {blue: {stacks: {shop: {files: shop.yml, environment: {PASSWORD: hunter2}}}}}}
   changed: {}
