@@ -36,6 +36,7 @@ class HostReadyProvider(FeatureResource):
 
         from metalswarm.machine.lifecycle import begin_incarnation
         from metalswarm.rollout.system import change_system
+        from metalswarm.runtime.provider.partial import left_out_layers
 
         owner = str(props["owner"])
         ctx = process.ctx(owner)
@@ -52,7 +53,8 @@ class HostReadyProvider(FeatureResource):
             process.warn(line)
         known = replace(access, host_key=report.host_key)
         changes = self.features(before if "machine_id" in before else {}, props)
-        left = change_system(ctx, known, changes, process.warn, _moments(before, props))
+        skipped = left_out_layers(owner, spec.host)
+        left = change_system(ctx, known, changes, process.warn, _moments(before, props), skipped)
         outputs = _outputs(report)
         for change in changes:
             outputs |= change.feature.outputs(change.old, change.new)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from typing import NoReturn
 
 from metalswarm.context import Context
@@ -10,6 +11,7 @@ from metalswarm.docker import spec as paths
 from metalswarm.docker.config import as_text
 from metalswarm.docker.engine import ensure_engine
 from metalswarm.docker.spec import EngineSpec, moved_data
+from metalswarm.host.packages import Downloaded
 from metalswarm.ssh.session import Ssh
 
 
@@ -37,3 +39,9 @@ def prepare_restart(ctx: Context, spec: EngineSpec) -> str:
     except _RestartDueError as due:
         return str(due)
     return ""
+
+
+def as_prepared(spec: EngineSpec, why: str) -> EngineSpec:
+    """Return the spec with the version that :func:`prepare_restart` has downloaded, if its result names one."""
+    package, _, version = why.partition(" ")
+    return replace(spec, version=Downloaded(version)) if package == spec.package else spec

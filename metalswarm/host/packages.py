@@ -17,6 +17,7 @@ from metalswarm.wait import Deadline, Pending, wait_until
 
 __all__ = [
     "PROXY",
+    "Downloaded",
     "Packages",
     "WouldRemove",
     "attempt",
@@ -144,6 +145,10 @@ class WouldRemove(HostError):
         )
 
 
+class Downloaded(str):
+    """An exact version that an earlier call has chosen and downloaded. Its installation needs no package source."""
+
+
 class Packages(ABC):
     """Packages of one host. Installed versions are pinned, and their services do not start automatically."""
 
@@ -217,6 +222,8 @@ class Packages(ABC):
     def _resolve(self, name: str, version_glob: str, have: str | None, deadline: Deadline, *, downgrade: bool) -> str:
         self.wait_free(deadline)
         self.repair(deadline)
+        if isinstance(version_glob, Downloaded):
+            return version_glob
         available = self.available(name, deadline, version_glob)
         wanted = choose(available, version_glob)
         if wanted is None:

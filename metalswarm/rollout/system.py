@@ -5,14 +5,16 @@ Hooks with `drain` and the changes of Docker Engine belong to later resources. I
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
 
 from metalswarm.context import Context
-from metalswarm.docker.ahead import may_change_ahead, prepare_restart
+from metalswarm.docker.ahead import as_prepared, may_change_ahead, prepare_restart
+from metalswarm.docker.api import EngineSilent
 from metalswarm.docker.engine import ensure_engine
 from metalswarm.docker.spec import UNIT, EngineSpec
-from metalswarm.errors import HostError, PlanRefused
+from metalswarm.errors import ClusterError, HostError, MetalError, PlanRefused
 from metalswarm.features.contract import Step
 from metalswarm.features.host import change_features
 from metalswarm.features.plan import Changes
@@ -30,11 +32,17 @@ from metalswarm.settings.tuning import HOOK as TUNING
 
 
 def change_system(
-    ctx: Context, access: Access, changes: Changes, warn: Callable[[str], None], moments: Sequence[Moment] = ()
+    ctx: Context,
+    access: Access,
+    changes: Changes,
+    warn: Callable[[str], None],
+    moments: Sequence[Moment] = (),
+    left_out: Collection[Layer] = (),
 ) -> list[str]:
     """Give a host its features. Return those that differ and are left to the next update, whose preview names them.
 
     :param moments: of hooks, which the host has passed.
+    :param left_out: layers whose resources are not part of this run, so that the preview has not named their changes.
     """
     host, node = access.host, RolledNode(ctx, access.host, access, Layer.SYSTEM)
     planned = change_features(ctx, access, changes, warn)
@@ -50,12 +58,14 @@ def change_system(
     steps: dict[str, Step] = {step.why: step for step in due}
     edits = [Edit(Layer.SYSTEM, repr([(step.why, step.change.feature.edit(step.spec)) for step in due]))]
 
-    resumed = resume_hooks(ctx, access) if moments else []
-    hooks = due_hooks(ctx, access, moments) if moments and (due or resumed) else []
+    with_hooks = bool(moments) and Layer.HOOK not in left_out
+    with_engine = Moment.JOIN in moments and Layer.ENGINE not in left_out
+    resumed = resume_hooks(ctx, access) if with_hooks else []
+    hooks = due_hooks(ctx, access, moments) if with_hooks and (due or resumed) else []
     if hooks:
         steps[f"hook {', '.join(hooks)}"] = _Hooks(ctx, access, hooks, "".join(plan.after_hooks for _, plan in planned))
         edits += edits_of(ctx.fleet, host, Layer.HOOK)
-    if Moment.JOIN in moments and (why := (engine := _Engine(ctx, access)).due(hooks, drained=bool(due))):
+    if with_engine and (why := (engine := _Engine(ctx, access)).due(hooks, drained=bool(due))):
         steps[why] = engine
         edits += edits_of(ctx.fleet, host, Layer.ENGINE, why)
 
@@ -97,19 +107,41 @@ class _Engine(Step):
         resumes = bool((note := read_drain(self.ssh)) and note.by == Layer.SYSTEM)
         if not ((repairs or resumes or drained) and may_change_ahead(self.ssh, self._spec)):
             return ""
-        if repairs:
-            return prepare_restart(self.ctx, self._spec)
-        if waiting_hooks(self.ctx, self.access) - {*hooks, TUNING} or not (resumes or observe_unit(self.ssh, UNIT).up):
+        waits = waiting_hooks(self.ctx, self.access) - {*hooks, TUNING}
+        if not repairs and (waits or not (resumes or observe_unit(self.ssh, UNIT).up)):
             return ""
         try:
-            return prepare_restart(self.ctx, self._spec)
-        except (HostError, PlanRefused) as error:
-            # A hook or feature may supply what is missing. Otherwise the engine's resource fails with this error.
-            self.ctx.run.progress(f"{self.host}: Docker Engine is updated after the other changes: {error.brief}")
+            why = prepare_restart(self.ctx, self._spec)
+        except (ClusterError, HostError, PlanRefused) as error:
+            if repairs and not isinstance(error, EngineSilent):
+                raise
+            # A hook or feature may supply what is missing, and a reboot may end a hang.
+            self._put_off(error)
             return ""
+        self._spec = as_prepared(self._spec, why)
+        return why
 
     def apply(self) -> str:
+        def begin(why: str) -> AbstractContextManager[None]:
+            self._note_change()
+            return nullcontext()
+
+        if not observe_unit(self.ssh, UNIT).up:
+            self._note_change()
+        try:
+            ensure_engine(self.ctx, self._spec, disrupt=begin)
+        except (HostError, PlanRefused) as error:
+            if self._mark.exists():
+                raise
+            # The other changes may have made a check fail. The engine is untouched, so the host can return.
+            self.ctx.slots.trials.end(self.host, [Layer.ENGINE], proven=False)
+            self._put_off(error)
+        return ""
+
+    def _note_change(self) -> None:
         self._mark.parent.mkdir(parents=True, exist_ok=True)
         self._mark.touch()
-        ensure_engine(self.ctx, self._spec)
-        return ""
+
+    def _put_off(self, error: MetalError) -> None:
+        """Leave the engine to its own resource, which fails before a drain if the error persists."""
+        self.ctx.run.progress(f"{self.host}: Docker Engine is updated after the other changes: {error.brief}")

@@ -12,13 +12,14 @@ from metalswarm.cluster.fleet_plan import FleetPlan
 from metalswarm.cluster.partial import Part, refuse_partial_destroy, refuse_partial_update
 from metalswarm.compat.plan import read_plan
 from metalswarm.errors import PlanRefused, SettingsError
+from metalswarm.rollout.state.trials import Layer
 from metalswarm.runtime.command import cli_process
 from metalswarm.runtime.command.saved_state import read_revealed_state, read_state
 from metalswarm.runtime.command.selection import Selection
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.saved_secrets import OURS
 
-__all__ = ["check_destroy", "guard_partial"]
+__all__ = ["check_destroy", "guard_partial", "left_out_layers"]
 
 Handler = Callable[[Any, Any], Any]
 
@@ -50,6 +51,17 @@ def check_destroy(owner: str) -> Sequence[Part]:
     parts = _parts(owner, selection, destroys=True) if selection.flag else ()
     refuse_partial_destroy(selection.flag, parts)
     return () if all(one.selected for one in parts) else parts
+
+
+def left_out_layers(owner: str, host: str) -> set[Layer]:
+    """Return the layers of a host whose changes must not share the drain for its features in this run."""
+    selection = _selection()
+    parts = [one for one in _parts(owner, selection, destroys=False) if one.name == host] if selection.flag else []
+    kinds = {one.kind for one in parts if not one.selected}
+    # The state has no URN of a new hook that could be compared with the targets.
+    if selection.targets and len(process.ctx(owner).fleet.hosts[host].hooks) > sum(one.kind == "Hook" for one in parts):
+        kinds.add("Hook")
+    return {layer for kind, layer in (("Hook", Layer.HOOK), ("DockerEngine", Layer.ENGINE)) if kind in kinds}
 
 
 def _guard(urn: str) -> None:

@@ -11,14 +11,18 @@ import pytest
 
 from metalswarm.docker import spec as paths
 from metalswarm.docker.ahead import may_change_ahead
+from metalswarm.docker.api import EngineSilent
 from metalswarm.docker.config import daemon_json
 from metalswarm.docker.spec import EngineSpec
 from metalswarm.errors import HostError, HostFault
 from metalswarm.rollout.drain import undrain
 from metalswarm.rollout.note import DrainNote, read_drain, write_drain
 from metalswarm.rollout.state.disrupt import at_once
+from metalswarm.rollout.state.trials import Layer
+from metalswarm.runtime.provider import partial
 from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.server.unfinished import Unfinished
+from metalswarm.settings.saved_secrets import OURS
 from tests.unit.features.machine import ZONE
 from tests.unit.features.test_contract import pool
 from tests.unit.small_fleet import OWNER
@@ -107,6 +111,48 @@ def test_the_old_engine_does_not_get_the_daemon_json_of_a_new_version(stack, mac
     stack.up({**pool(upgrade="march"), "docker": {"version": "99.*", "daemon": {"bogus": 1}}}, foreseen=False)
     assert "upgrade" in machine.events
     assert machine.read(paths.DAEMON_JSON) == GOOD.encode()
+
+
+DAEMON = {"docker": {"daemon": {"log-level": "warn"}}}
+
+
+def test_a_host_whose_engine_hangs_can_be_rebooted(stack, machine, engine, monkeypatch):
+    monkeypatch.setattr("metalswarm.docker.ahead.ensure_engine", Mock(side_effect=EngineSilent("no answer")))
+    stack.up(pool(reboot="march") | {"hosts": {"n2": {"on_stuck": "force"}}})
+    assert "reboot" in machine.events
+
+
+def test_a_host_returns_to_service_if_its_new_engine_fails_before_it_has_changed_anything(
+    stack, machine, engine, monkeypatch
+):
+    refresh = Mock(side_effect=HostError("E: Failed to fetch InRelease", fault=HostFault.COMMAND))
+    monkeypatch.setattr("metalswarm.rollout.system.ensure_engine", refresh)
+    stack.up(pool(upgrade="march") | DAEMON, foreseen=False)
+    assert (refresh.call_count, machine.events[-2:], read_drain(machine)) == (1, ["upgrade", "reboot"], None)
+    assert {edit.layer for edit in process.ctx(OWNER).slots.trials._proven} == {Layer.SYSTEM}
+
+
+@pytest.mark.parametrize(
+    ("flag", "changed"),
+    [("--target=**:HostReady::n2", []), ("--exclude=**:DockerEngine::*", ["hook"]), ("--target=**::n2", ["engine"]),
+     ("--exclude=**::n1", ["hook", "engine"])],
+)  # fmt: skip
+def test_a_partial_run_changes_no_engine_and_runs_no_hook_that_it_leaves_out(
+    stack, machine, engine, monkeypatch, flag, changed
+):
+    urn, done = "urn:pulumi:dev::p::{0}::n2".format, []
+    state = [{"urn": urn(OURS + kind), "type": OURS + kind} for kind in ("HostReady", "DockerEngine")]
+    monkeypatch.setattr(partial, "_selection", lambda: partial.Selection.of(["up", flag], {}))
+    monkeypatch.setattr(partial, "_resources", lambda *_: state)
+    monkeypatch.setattr(partial, "_parts", partial._parts.__wrapped__)
+    monkeypatch.setattr("metalswarm.rollout.system.due_hooks", lambda *_: ["agent"])
+    monkeypatch.setattr("metalswarm.rollout.system.run_drained", lambda *_: done.append("hook"))
+    monkeypatch.setattr("metalswarm.rollout.system.ensure_engine", lambda *_, **__: done.append("engine"))
+    monkeypatch.setattr("tests.unit.features.conftest.Stack._differs", lambda self, kind, news: kind == "HostReady")
+    monkeypatch.setattr("tests.unit.features.conftest.hook_inputs", lambda *_: {})
+    hooks = {"agent": {"after": "join", "run": "true", "drain": True}}
+    stack.up(pool(upgrade="march", hooks=hooks) | DAEMON, foreseen=False)
+    assert done == changed
 
 
 def test_an_update_without_a_preview_does_not_move_the_data_of_the_engine(stack, machine, engine):

@@ -7,9 +7,10 @@ from types import SimpleNamespace
 
 import pytest
 
+from metalswarm.docker.ahead import as_prepared
 from metalswarm.docker.package import RUNTIME_RULE, ensure_package, is_runtime_exposed
-from metalswarm.docker.spec import STARTED
-from metalswarm.errors import HostError, HostFault
+from metalswarm.docker.spec import STARTED, EngineSpec
+from metalswarm.errors import Cancelled, HostError, HostFault
 from metalswarm.features.upgrade import packages
 from metalswarm.features.upgrade.packages import download_packages, left_over, upgrade_packages
 from metalswarm.host.job import JobFailed
@@ -149,6 +150,25 @@ def test_an_engine_is_downloaded_with_its_runtime_before_the_drain(host, package
     assert ensure_package(CTX, host, spec, started="1", before=drain) == "2"
     assert (host.versions(), host.sh("ls /srv")) == ({"containerd": "2", package: "2"}, "")
     assert "containerd" in host.sh("apt-config dump Unattended-Upgrade::Package-Blacklist")
+
+
+def test_an_engine_that_shares_the_drain_of_an_upgrade_needs_no_source_in_it(host):
+    def prepare(why):
+        prepared.append(as_prepared(spec, why))
+        raise Cancelled("the host waits for its turn")
+
+    for name, files in (("containerd", {}), ("docker.io", {"usr/bin/docker": b""})):
+        host.has(name, "1", files=files)
+        host.offer(name, "2.1", files=files)
+    host.sh("apt-mark hold docker.io")
+    spec, prepared = EngineSpec(host="n1", access=host.access, authority="blue", version="2.*"), []
+    with pytest.raises(Cancelled):
+        ensure_package(CTX, host, spec, started="1", before=prepare)
+    download_packages(CTX, host, "p1")
+    host.sh("rm /srv/*")
+    upgrade_packages(CTX, host, "p1")
+    assert ensure_package(CTX, host, prepared[0], started="1", before=lambda why: None) == "2.1"
+    assert host.versions() == {"containerd": "2.1", "docker.io": "2.1"}
 
 
 def test_an_engine_of_an_earlier_release_is_protected_from_unattended_upgrades(host):
