@@ -27,7 +27,6 @@ from metalswarm.rollout.services import describe_additions, describe_losses, wit
 from metalswarm.rollout.state.slots import plan_waves, slot_of
 from metalswarm.rollout.unfinished import Built, describe_due, describe_redeployments, describe_repairs
 from metalswarm.settings.spec import EngineRule, Fleet, HostSpec, OnLeave
-from metalswarm.settings.tuning import HOOK as TUNING
 from metalswarm.volumes.announce import describe_limits, describe_new_volumes
 from metalswarm.volumes.known import Known
 from metalswarm.volumes.preview import VolumesUpdate
@@ -448,6 +447,8 @@ def _with_wanted_hooks(changes: Collection[Change], wanted: Fleet) -> Iterator[C
 
 
 def _is_tuning(change: Change) -> bool:
+    from metalswarm.settings.tuning import HOOK as TUNING  # it loads pydantic, which the resource classes must not
+
     return change.hook is not None and change.hook.name == TUNING
 
 
