@@ -54,6 +54,9 @@ def now(stack, setting=""):
 class TestKeeper:
     # rsync does this while the containers are paused.
     IN_PAUSE = 'rsync() {{ [ ! -e "$paused" ] || {}; command rsync "$@"; }}'
+    FILLS = 'free_bytes() { if [ -e "$paused" ]; then echo 0; else echo $((2 ** 50)); fi; }; '
+    # The script knows its copy by this file, whose name a move makes outdated.
+    RENEW_MARKER = "rm -f .backup/copy-*"
 
     @pytest.fixture(scope="class")
     @classmethod
@@ -91,6 +94,8 @@ class TestKeeper:
             pytest.param(IN_PAUSE.format('docker unpause $(<"$paused") || :'), "a container ran", id="woken"),
             pytest.param(IN_PAUSE.format("touch _data/other"), "written during the copy", id="written"),
             pytest.param(f"reserve={2**50}", "free in /var/lib/docker", id="full"),
+            pytest.param(FILLS + IN_PAUSE.format("sleep 500"), "are free in /var/lib/docker", id="filled meanwhile"),
+            pytest.param(IN_PAUSE.format(RENEW_MARKER), "was moved or replaced meanwhile", id="move begun"),
             pytest.param(f"dumps[{VOLUME}]='tar -cC /data file; exit 3'", "backup.volumes.dump", id="failed dump"),
             pytest.param(f"dumps[{VOLUME}]='tar -cC / data/file'", "none of the files", id="misplaced dump"),
         ],
@@ -116,6 +121,7 @@ class TestKeeper:
 
     def test_the_daily_check_deletes_old_backups_and_finds_damage(self, db):
         stack, before = db.stack, self.saved(db)
+        assert "metalswarm-backup-check.service" in stack.ssh("n2", "systemctl list-timers --state=waiting")
         assert "status 0" in now(stack, 'date() { command date "$@" | sed "s/^20[0-9][0-9]-/2020-/"; }')
         (old,) = {*self.saved(db)} - {*before}
         stack.ssh("n2", f"mv {REPOSITORY}/data /var/tmp/; {CHECK}; mv -T /var/tmp/data {REPOSITORY}/data")
