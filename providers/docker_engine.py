@@ -65,7 +65,7 @@ class DockerEngineProvider(FeatureResource):
             live["not_after"] = seen.not_after
         if seen.drained:
             live["drained"] = True
-        for name in ("lost_rules", "edited", "no_forwarding", "runtime_exposed"):
+        for name in ("lost_rules", "edited", "no_forwarding", "runtime_exposed", "reconfigured"):
             if getattr(seen, name) or name in props:
                 live[name] = getattr(seen, name)
         if "refuses_hosts" in props:
@@ -96,7 +96,8 @@ class DockerEngineProvider(FeatureResource):
             name for name in ("lost_rules", "edited", "runtime_exposed") if olds.get(name) and not news.get("keep")
         )
         closes = ("refuses_hosts",) if news.get("refuse_host_certificates") and _accepts_hosts(olds, news) else ()
-        ahead = ("reconfigured",) if process.data(str(news["owner"])).reconfigured(str(news["host"])).exists() else ()
+        mark = process.data(str(news["owner"])).reconfigured(str(news["host"]))
+        ahead = ("reconfigured",) if olds.get("reconfigured") or mark.exists() else ()
         return (*stopped, *undone, *renewal, *changed, *closes, *ahead, *super().drift(olds, news))
 
     def foresee(self, olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:

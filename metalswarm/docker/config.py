@@ -312,6 +312,11 @@ def _context(authority: Authority, client: tuple[str, str] | None) -> ssl.SSLCon
     return context
 
 
+def is_ahead(started: str | None) -> bool:
+    """Return True if the record of the last start has :attr:`EngineSpec.ahead`."""
+    return '"ahead": true' in (started or "")
+
+
 def observe_engine(ctx: Context, access: Access) -> EngineStatus:
     """Read the state of a host's engine.
 
@@ -335,6 +340,7 @@ def observe_engine(ctx: Context, access: Access) -> EngineStatus:
         edited=written is not None and written != found,
         accepts_hosts=accepts_hosts(as_text(started), as_text(authorities)),
         runtime_exposed=is_runtime_exposed(ssh),
+        reconfigured=is_ahead(as_text(started)),
     )
     if not unit.up:
         return seen

@@ -23,6 +23,7 @@ from metalswarm.docker.config import (
     daemon_json,
     foreign_keys,
     in_swarm,
+    is_ahead,
     listening_drop_in,
     without_ours,
 )
@@ -63,6 +64,7 @@ class Started:
     restarts the engine if they differ.
 
     :ivar refuses_hosts: the engine refuses the certificates of hosts. This alone is no reason for a restart.
+    :ivar ahead: see :class:`EngineSpec`. It lets a refresh on any workstation find the change.
     """
 
     package: str
@@ -71,6 +73,7 @@ class Started:
     certificate: str
     authority: str
     refuses_hosts: bool = False
+    ahead: bool = False
 
     @classmethod
     def of(cls, *, package: str, configuration: str, unit: str, certificate: str, authority: str) -> Started:
@@ -98,7 +101,7 @@ def restart_reasons(found: str | None, now: Started) -> tuple[str, ...]:
         before = None
     if not isinstance(before, dict):
         return ("record of the last start is unreadable",)
-    files = {key: value for key, value in asdict(now).items() if key != "refuses_hosts"}
+    files = {key: value for key, value in asdict(now).items() if key not in ("refuses_hosts", "ahead")}
     return tuple(f"{key} changed" for key, value in files.items() if before.get(key) != value)
 
 
@@ -231,7 +234,7 @@ def _configured(
     closes = accepted and (bool(reasons) or spec.refuse_host_certificates or not working.serves)
     if closes:
         reasons = (*reasons, "it accepts the certificates of hosts")
-    now = replace(now, refuses_hosts=closes or not accepted)
+    now = replace(now, refuses_hosts=closes or not accepted, ahead=spec.ahead and (bool(reasons) or is_ahead(before)))
     if reasons:
         # Before the files are written: a restart during this wait must still use the old ones.
         why = f"engine restart: {', '.join(reasons)}"

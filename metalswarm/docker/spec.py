@@ -51,6 +51,7 @@ class EngineSpec(DockerSpec):
     :ivar keep: leave package, configuration, unit and port of an existing engine unchanged.
     :ivar floating: address at which the host may also serve the API; empty without one.
     :ivar known: the last update left an engine on this host, so its data must be there.
+    :ivar ahead: the caller is not the engine's resource, so the state will not show the change.
     """
 
     host: str
@@ -60,6 +61,7 @@ class EngineSpec(DockerSpec):
     keep: bool = False
     floating: str = ""
     known: bool = field(default=False, metadata=LOCAL)
+    ahead: bool = field(default=False, metadata=LOCAL)
 
     @classmethod
     def of(cls, fleet: Fleet, host: str) -> EngineSpec:
@@ -138,6 +140,7 @@ class EngineStatus:
     :ivar no_forwarding: IP forwarding was switched off after the engine's start.
     :ivar accepts_hosts: see :data:`ACCEPTS_HOSTS`.
     :ivar runtime_exposed: unattended-upgrades may replace containerd and runc.
+    :ivar reconfigured: changed in the drain for features, and not checked by its resource since.
     """
 
     installed: bool
@@ -152,6 +155,7 @@ class EngineStatus:
     no_forwarding: bool = False
     accepts_hosts: bool = False
     runtime_exposed: bool = False
+    reconfigured: bool = False
 
     def renewal_due(self, now: datetime) -> bool:
         """Return True if the certificate ends within :data:`RENEW_BEFORE_DAYS`."""

@@ -91,7 +91,7 @@ class _Hooks(Step):
 class _Engine(Step):
     def __init__(self, ctx: Context, access: Access) -> None:
         super().__init__(ctx, access)
-        self._spec = replace(EngineSpec.of(ctx.fleet, self.host), access=access, known=True)
+        self._spec = replace(EngineSpec.of(ctx.fleet, self.host), access=access, known=True, ahead=True)
         self._mark = ctx.fleet.data(ctx.folder).reconfigured(self.host)
 
     def due(self, hooks: Sequence[str], *, drained: bool) -> str:

@@ -8,9 +8,9 @@ from dataclasses import replace
 import pytest
 
 from metalswarm.docker.ahead import prepare_restart
-from metalswarm.docker.config import AUTHORITIES, TLS_DIRECTORY
+from metalswarm.docker.config import AUTHORITIES, TLS_DIRECTORY, is_ahead
 from metalswarm.docker.engine import ensure_engine
-from metalswarm.docker.spec import EngineSpec
+from metalswarm.docker.spec import STARTED, EngineSpec
 from metalswarm.runtime.provider.process import process
 from tests.unit.features.machine import Machine
 from tests.unit.providers.conftest import begin as begin
@@ -33,16 +33,29 @@ class _WithoutRoot(Machine):
         return super().script(f"chown() {{ :; }}\n{text}", *arguments, check=check)
 
 
-@pytest.mark.parametrize("edit", [{"ca": 2}, {"floating": "10.0.0.100"}])
-def test_a_certificate_is_not_replaced_before_the_drain_so_that_a_revert_leaves_nothing(
-    begin, tmp_path, monkeypatch, edit
-):
-    spec, machine = EngineSpec.of(begin(), "n2"), _WithoutRoot(tmp_path / "n2")
-    ctx, files = process.ctx(OWNER), (f"{TLS_DIRECTORY}/cert.pem", AUTHORITIES)
+@pytest.fixture
+def engine(begin, tmp_path, monkeypatch):
+    spec, machine, ctx = EngineSpec.of(begin(), "n2"), _WithoutRoot(tmp_path / "n2"), process.ctx(OWNER)
     monkeypatch.setattr(type(ctx), "ssh", machine)
     for name, result in _RESULTS.items():
         monkeypatch.setattr(f"metalswarm.docker.engine.{name}", lambda *_, result=result, **__: result)
     ensure_engine(ctx, spec)
+    return ctx, spec, machine
+
+
+def test_the_host_remembers_a_change_until_the_resource_has_checked_it(engine):
+    ctx, spec, machine = engine
+    edited, seen = replace(spec, daemon={"log-level": "warn"}), []
+    for each in (replace(spec, ahead=True), replace(edited, ahead=True), replace(edited, ahead=True), edited):
+        restarted = ensure_engine(ctx, each).restarted
+        seen.append((bool(restarted), is_ahead(machine.read(STARTED).decode())))
+    assert seen == [(False, False), (True, True), (False, True), (False, False)]
+
+
+@pytest.mark.parametrize("edit", [{"ca": 2}, {"floating": "10.0.0.100"}])
+def test_a_certificate_is_not_replaced_before_the_drain_so_that_a_revert_leaves_nothing(engine, edit):
+    ctx, spec, machine = engine
+    files = (f"{TLS_DIRECTORY}/cert.pem", AUTHORITIES)
     before = machine.read_all(*files)
 
     assert "certificate changed" in prepare_restart(ctx, replace(spec, **edit))

@@ -216,3 +216,10 @@ def test_only_an_engine_of_the_last_update_must_have_its_data(act, inputs, born)
     assert ensure.call_args.args[1].known
     PROVIDER.create(inputs)
     assert not ensure.call_args.args[1].known, "a reinstalled host has no data yet"
+
+
+def test_a_refresh_finds_an_engine_that_another_workstation_changed_before_a_revert(act, inputs, born) -> None:
+    act("metalswarm.docker.config.observe_engine", EngineStatus(True, True, REPORT.version, reconfigured=True))
+    seen = PROVIDER.read("x", born).outs
+    assert PROVIDER.diff("x", seen, inputs).changes
+    assert not PROVIDER.diff("x", arriving(PROVIDER.update("x", seen, inputs).outs), inputs).changes
