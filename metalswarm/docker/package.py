@@ -9,6 +9,7 @@ from pathlib import PurePosixPath
 from metalswarm.advice import on_host
 from metalswarm.context import Context
 from metalswarm.docker import spec as paths
+from metalswarm.docker.repository import PACKAGE, ensure_repository
 from metalswarm.docker.spec import TLS_PORT, EngineSpec
 from metalswarm.errors import PlanRefused
 from metalswarm.host.package_managers import Apt, packages_of
@@ -44,6 +45,8 @@ def ensure_package(
         return ctx.run.deadline(ctx.fleet.deadlines.packages)
 
     packages, along = packages_of(ssh), _ALONG.get(spec.package, "")
+    if spec.package == PACKAGE:
+        ensure_repository(ssh, packages, spec.repository, spec.version, deadline())
     changes = started and packages.installed(spec.package) is None
     former = next((name for name in _PARTS if changes and packages.installed(name) == started), "")
     # A new version of the same package may drop parts too.

@@ -186,7 +186,7 @@ def _check_pool(path: Path, pool: PoolModel, intent: Intent, inventory: Inventor
     package = intent.docker.package if intent.docker else None
     if pool.system.startswith(_RPM) and package == "docker.io" and (pool.cluster or pool.purpose in _WITH_ENGINE):
         what = f"is docker.io, which {pool.system} does not have"
-        problems.add(("docker", "package"), what, "docker-ce, with its repository in `user_data` of the pool")
+        problems.add(("docker", "package"), what, "docker-ce")
     if not intent.boot:
         problems.add(
             (*path, "system"),

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Annotated, Any
 
-from metalswarm.settings.fields import Line, Positive, Profile, Text
+from metalswarm.settings.fields import Line, Positive, Profile, Text, Url
 from metalswarm.settings.rules import Rules, Setting, problem
 
 if TYPE_CHECKING:
@@ -37,6 +37,7 @@ class DockerSpec(Setting):
     :ivar keep_images: remove unused images daily, except for this many tags of each repository; default: keep all.
     :ivar refuse_host_certificates: restart the engines that release 0.3 or earlier has started, so that they refuse the
         certificates of hosts, as all other engines do.
+    :ivar repository: URL of Docker's package repositories or of a mirror, for hosts without a source of docker-ce.
     """
 
     package: Annotated[str, Rules(pattern=r"^[a-z0-9][a-z0-9.+-]+$")] = "docker.io"
@@ -44,6 +45,7 @@ class DockerSpec(Setting):
     daemon: Mapping[str, Any] = field(default_factory=dict)
     keep_images: Positive | None = field(default=None, kw_only=True)
     refuse_host_certificates: bool = field(default=False, kw_only=True)
+    repository: Url = field(default="https://download.docker.com/linux", kw_only=True)
 
     @property
     def data_root(self) -> str:

@@ -145,7 +145,7 @@ def test_an_engine_is_downloaded_with_its_runtime_before_the_drain(host, package
     host.sh("apt-mark hold docker.io")
     host.offer("containerd", "2")
     host.offer(package, "2", "Depends: containerd (>= 2)\nConflicts: docker.io", {"usr/bin/docker": b""})
-    spec = SimpleNamespace(package=package, version="2", host="n1")
+    spec = SimpleNamespace(package=package, version="2", host="n1", repository="http://127.0.0.1:1")
     assert ensure_package(CTX, host, spec, started="1", before=drain) == "2"
     assert (host.versions(), host.sh("ls /srv")) == ({"containerd": "2", package: "2"}, "")
     assert "containerd" in host.sh("apt-config dump Unattended-Upgrade::Package-Blacklist")
