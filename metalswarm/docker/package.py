@@ -9,10 +9,11 @@ from pathlib import PurePosixPath
 from metalswarm.advice import on_host
 from metalswarm.context import Context
 from metalswarm.docker import spec as paths
+from metalswarm.docker.modules import ensure_modules
 from metalswarm.docker.repository import PACKAGE, ensure_repository
 from metalswarm.docker.spec import TLS_PORT, EngineSpec
 from metalswarm.errors import PlanRefused
-from metalswarm.host.package_managers import Apt, packages_of
+from metalswarm.host.package_managers import Apt, Dnf, packages_of
 from metalswarm.host.packages import WouldRemove
 from metalswarm.host.service import restart
 from metalswarm.ssh.session import Ssh
@@ -68,6 +69,8 @@ def ensure_package(
     except WouldRemove as error:
         pool = ctx.fleet.hosts[spec.host].pool
         raise PlanRefused(error.what, host=spec.host, next_step=_choices(spec.host, pool, error.packages)) from None
+    if before is None and isinstance(packages, Dnf):
+        ensure_modules(ssh, packages, deadline())
     if ssh.script("command -v docker", check=False).rc:
         # Any version works with any engine, so system upgrades may replace it.
         packages.ensure("docker-cli", "*", deadline(), pin=False)

@@ -102,9 +102,17 @@ SYSTEMS: Mapping[str, SystemModel] = {
     "ubuntu-24.04": _published(
         "cloud-images.ubuntu.com/releases/noble/release", "ubuntu-24.04-server-cloudimg-amd64.img", "SHA256SUMS"
     ),
+    "ubuntu-26.04": _published(
+        "cloud-images.ubuntu.com/releases/resolute/release", "ubuntu-26.04-server-cloudimg-amd64.img", "SHA256SUMS"
+    ),
     "almalinux-9": _published(
         "repo.almalinux.org/almalinux/9/cloud/x86_64/images",
         "AlmaLinux-9-GenericCloud-latest.x86_64.qcow2",
+        "CHECKSUM",
+    ),
+    "almalinux-10": _published(
+        "repo.almalinux.org/almalinux/10/cloud/x86_64/images",
+        "AlmaLinux-10-GenericCloud-latest.x86_64.qcow2",
         "CHECKSUM",
     ),
     "rocky-9": _published(
@@ -112,10 +120,20 @@ SYSTEMS: Mapping[str, SystemModel] = {
         "Rocky-9-GenericCloud-Base.latest.x86_64.qcow2",
         "Rocky-9-GenericCloud-Base.latest.x86_64.qcow2.CHECKSUM",
     ),
+    "rocky-10": _published(
+        "dl.rockylinux.org/pub/rocky/10/images/x86_64",
+        "Rocky-10-GenericCloud-Base.latest.x86_64.qcow2",
+        "Rocky-10-GenericCloud-Base.latest.x86_64.qcow2.CHECKSUM",
+    ),
     "centos-9": _published(
         "cloud.centos.org/centos/9-stream/x86_64/images",
         "CentOS-Stream-GenericCloud-x86_64-9-latest.x86_64.qcow2",
         "CentOS-Stream-GenericCloud-x86_64-9-latest.x86_64.qcow2.SHA256SUM",
+    ),
+    "centos-10": _published(
+        "cloud.centos.org/centos/10-stream/x86_64/images",
+        "CentOS-Stream-GenericCloud-x86_64-10-latest.x86_64.qcow2",
+        "CentOS-Stream-GenericCloud-x86_64-10-latest.x86_64.qcow2.SHA256SUM",
     ),
 }
 """Systems that every stack has."""

@@ -111,6 +111,7 @@ def test_an_image_tells_what_it_needs(boot_host: BootHost) -> None:
     assert (image.gpt, image.uefi, image.bios, image.root) == (True, True, False, 2)
     assert {ROOT_UUID, "cloud img"} < {*image.names}
     assert (image.release.codename, image.release.mirror) == ("bookworm", "https://mirror.example.net/debian")
+    assert image.kernel == "6.1.0-1-cloud-amd64"
     assert image.drivers.aliases == (VIRTIO,)
     assert image.drivers.builtin == ("virtio_blk",)
     assert image.drivers.firmware == ("e100/d101m_ucode.bin",)

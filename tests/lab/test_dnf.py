@@ -237,3 +237,38 @@ def test_a_host_with_its_own_source_of_docker_gets_no_other(lab: Lab, ssh: Ssh, 
     for _ in ("installs", "is installed"):
         assert install_engine(lab, ssh, "absent") == ENGINES[system]
     assert added_sources(ssh) == ""
+
+
+# Offers the extra modules of three kernels. The second is installed, and `uname` names the argument as running.
+KERNELS = r"""
+printf '#!/bin/sh\n[ "$*" != -r ] || exec echo %s\nexec /bin/uname "$@"\n' "$1" >/usr/local/bin/uname
+chmod 755 /usr/local/bin/uname
+[ ! -e /root/specs/kernel.spec ] || exit 0
+for package in kernel-core:2 kernel-modules-extra:1 kernel-modules-extra:2 kernel-modules-extra:3; do
+    sed -e "s/lab-base/${package%:*}/; s/^Version:.*/Version: 6.12.0/; s/^Release:.*/Release: ${package#*:}.el10/" \
+        -e 's/^Provides:.*/Provides: installonlypkg(kernel-module)/' /root/specs/base.spec >/root/specs/kernel.spec
+    rpmbuild --quiet -bb --define '_rpmdir /srv/repo' /root/specs/kernel.spec 2>/dev/null
+done
+createrepo_c --quiet /srv/repo
+rpm --install /srv/repo/noarch/kernel-core-*.rpm
+"""
+
+
+def test_release_10_gets_the_modules_of_the_running_and_the_next_kernel(lab: Lab, ssh: Ssh) -> None:
+    def boot(release: str, kernel: str) -> None:
+        ssh.script(KERNELS, f"{kernel}.x86_64", timeout=60)
+        ssh.script(BARE, "rocky", release)
+        ssh.run(["sed", "-i", "/^exclude/d", "/etc/yum.repos.d/own.repo"])
+
+    def modules() -> list[str]:
+        return sorted(ssh.run(["rpm", "--query", "--all", "kernel-modules-extra"]).stdout.split())
+
+    boot("9.6", "6.12.0-1.el10")
+    install_engine(lab, ssh, "absent")
+    assert modules() == []
+    boot("10.1", "6.11.0-1.el10")
+    with pytest.raises(HostError, match=r"no package source has it for the kernel 6\.11\.0-1\.el10"):
+        install_engine(lab, ssh, "absent")
+    boot("10.1", "6.12.0-1.el10")
+    install_engine(lab, ssh, "absent")
+    assert modules() == [f"kernel-modules-extra-6.12.0-{number}.el10.noarch" for number in (1, 2)]

@@ -1,6 +1,6 @@
 # Reports what the hardware needs of a system: the firmware mode, the drivers of disks and network cards with those of
 # the controllers and buses that they are attached to, and the firmware files that drivers have loaded.
-# Arguments, for tests: another folder than /sys, and a file with the kernel's messages.
+# Arguments, for tests: another folder than /sys, a file with the kernel's messages, and one like /proc/cpuinfo.
 sys=${1:-/sys}
 
 list_drivers() { # NAME DEVICE: a line for the device and for each one above it, if its driver is a module
@@ -13,6 +13,7 @@ list_drivers() { # NAME DEVICE: a line for the device and for each one above it,
 }
 
 if [ -e "$sys/firmware/efi" ]; then echo firmware_mode=uefi; else echo firmware_mode=bios; fi
+grep -qw avx2 "${3:-/proc/cpuinfo}" || echo cpu_lacks=avx2
 for path in "$sys"/class/net/*; do
     [ ! -e "$path/device" ] || list_drivers "${path##*/}" "$path/device"
 done

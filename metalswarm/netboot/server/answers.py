@@ -12,7 +12,14 @@ from importlib.resources import files
 
 from metalswarm.host.hardware import Disk, fitting
 from metalswarm.host.network_plan import choose_cards, network_document
-from metalswarm.netboot.server.fit import choose_layout, refuse_disk, refuse_drivers, refuse_image, refuse_small
+from metalswarm.netboot.server.fit import (
+    choose_layout,
+    refuse_cpu,
+    refuse_disk,
+    refuse_drivers,
+    refuse_image,
+    refuse_small,
+)
 from metalswarm.netboot.server.image import DiskImage
 from metalswarm.netboot.server.machine import Machine, parse_machine
 from metalswarm.netboot.task import InstallTask
@@ -110,6 +117,7 @@ def machine_script(
             disks, data = [disk], []
         if image:
             refuse_image(image, task)
+            refuse_cpu(image, machine)
             if task.storage:
                 refuse_small(image, disks)
             else:

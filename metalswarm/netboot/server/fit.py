@@ -8,12 +8,12 @@ from fnmatch import fnmatchcase
 
 from metalswarm.host.hardware import Disk, fitting
 from metalswarm.netboot.server.image import DiskImage, Drivers
-from metalswarm.netboot.server.machine import Driver
+from metalswarm.netboot.server.machine import Driver, Machine
 from metalswarm.netboot.task import InstallTask
 from metalswarm.settings.layout import StorageSpec
 from metalswarm.settings.requirements import spell_size
 
-__all__ = ["choose_layout", "lacks", "refuse_disk", "refuse_drivers", "refuse_image", "refuse_small"]
+__all__ = ["choose_layout", "lacks", "refuse_cpu", "refuse_disk", "refuse_drivers", "refuse_image", "refuse_small"]
 
 _SEED = 18 * 2**20
 """Room that install.sh takes at the end of the disk."""
@@ -21,6 +21,8 @@ _LAYOUT = 2**30
 """Room that layout.sh takes for boot partitions, the array's header and packages."""
 _MBR_LIMIT = 2**32 * 512
 _WILD = re.compile(r"[*?[]")
+# Kernels of the RHEL family from release 10. Those of AlmaLinux's build for older CPUs end in `x86_64_v2`.
+_NEEDS_V3 = re.compile(r"\.el[1-9]\d[^.]*\.x86_64$")
 
 
 def refuse_disk(image: DiskImage, disk: Disk, *, uefi: bool | None) -> None:
@@ -76,6 +78,16 @@ def refuse_image(image: DiskImage, task: InstallTask) -> None:
         raise _refusal("`storage` needs an image of Debian with its system on ext4", step)
     if task.network and not image.netplan:
         raise _refusal("`network` needs an image with netplan", step)
+
+
+def refuse_cpu(image: DiskImage, machine: Machine) -> None:
+    """Refuse an image whose programs the CPU cannot run.
+
+    :raises ValueError: with the reason and the next step.
+    """
+    if machine.lacks_avx2 and _NEEDS_V3.search(image.kernel):
+        why = f"the image (kernel {image.kernel}) needs a CPU of level x86-64-v3, and this machine's has no AVX2"
+        raise _refusal(why, "take release 9, Debian or Ubuntu as `system`")
 
 
 def refuse_small(image: DiskImage, disks: Iterable[Disk]) -> None:

@@ -64,6 +64,7 @@ class DiskImage:
     :ivar root_start, root_size: of that partition, in bytes.
     :ivar netplan: it has netplan, without which cloud-init silently creates no bond or VLAN.
     :ivar format: of this description. One with a lower number lacks fields.
+    :ivar kernel: release of the kernel that boots, as `uname -r` shows it; empty if it is not known.
     """
 
     size: int
@@ -79,6 +80,7 @@ class DiskImage:
     root_size: int = 0
     netplan: bool = False
     format: int = 1
+    kernel: str = ""
 
 
 def read_image(disk: Path, apt: Path) -> DiskImage:
@@ -98,6 +100,7 @@ def read_image(disk: Path, apt: Path) -> DiskImage:
     place = next((place for place in files.places() if files.read(f"{place}/etc/os-release")), "")
     number = re.search(r",(?:gpt|msdos)(\d+)\)$", place)
     root = next((each for each in partitions if number and _number(each) == int(number[1])), None)
+    kernel = _newest_kernel(files, place) if place else ""
     names = [table["id"].removeprefix("0x"), *(name for each in partitions for name in _names(disk, each, table["id"]))]
     return DiskImage(
         size=disk.stat().st_size,
@@ -108,11 +111,12 @@ def read_image(disk: Path, apt: Path) -> DiskImage:
         names=tuple(dict.fromkeys(names)),
         root=_number(root) if root and "TYPE=ext4" in _probe(disk, root) else 0,
         release=_read_release(files, place, apt) if place else Release(),
-        drivers=_drivers_of(files, place) if place else Drivers(),
+        drivers=_drivers_of(files, place, kernel) if place else Drivers(),
         root_start=root["start"] * _SECTOR if root else 0,
         root_size=root["size"] * _SECTOR if root else 0,
         netplan=bool(place) and "netplan" in files.list(f"{place}/usr/sbin"),
         format=FORMAT,
+        kernel=kernel,
     )
 
 
@@ -171,10 +175,14 @@ class _Files:
                 yield start + name
 
 
-def _drivers_of(files: _Files, place: str) -> Drivers:
-    """Read the drivers of the newest kernel, which boots."""
+def _newest_kernel(files: _Files, place: str) -> str:
+    """Name the newest kernel, which boots."""
     kernels = [name.rstrip("/") for name in files.list(f"{place}/lib/modules") if name[0].isdigit()]
-    folder = f"{place}/lib/modules/{max(kernels, key=_version, default='')}"
+    return max(kernels, key=_version, default="")
+
+
+def _drivers_of(files: _Files, place: str, kernel: str) -> Drivers:
+    folder = f"{place}/lib/modules/{kernel}"
     return _parse_drivers(lambda name: files.read(f"{folder}/{name}"), files.below(f"{place}/lib/firmware"))
 
 

@@ -30,6 +30,7 @@ class Machine:
     :ivar card: name of this card.
     :ivar uefi: firmware mode; None if it is not known.
     :ivar firmware: files that drivers have loaded.
+    :ivar lacks_avx2: its CPU is below the level x86-64-v3.
     """
 
     serial: str
@@ -42,6 +43,7 @@ class Machine:
     drivers: tuple[Driver, ...] = ()
     firmware: tuple[str, ...] = ()
     nics: tuple[Nic, ...] = ()
+    lacks_avx2: bool = False
 
 
 def parse_machine(text: str, booted: str = "") -> Machine:
@@ -66,4 +68,5 @@ def parse_machine(text: str, booted: str = "") -> Machine:
         drivers=tuple(Driver(*value.split("|", 2)) for value in found.get("driver", ())),
         firmware=tuple(found.get("firmware", ())),
         nics=tuple(nic for nic in parse_nics(found.get("nic", ())) if nic.mac not in found.get("usb_link", ())),
+        lacks_avx2="avx2" in found.get("cpu_lacks", ()),
     )

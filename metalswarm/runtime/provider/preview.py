@@ -18,7 +18,7 @@ from metalswarm.rollout.services import describe_clusters
 from metalswarm.rollout.summary import summarise_fleet
 from metalswarm.rollout.unfinished import Built
 from metalswarm.settings.codec import plain_values
-from metalswarm.settings.spec import OnLeave
+from metalswarm.settings.spec import Fleet, OnLeave
 from metalswarm.volumes.known import read_known
 
 __all__ = ["Preview"]
@@ -121,7 +121,7 @@ class Preview:
             if not new.settings:
                 # With `--target`, the engine may leave out the plan. Every stored resource would then look unwanted.
                 built = Built()
-            last, now = old.fleet, new.fleet
+            last, now = _with_all_systems(old.fleet), new.fleet
             edited = last != now
             drift = [(change.host, key) for change in self._changes.values() for key in change.drift]
             volumes = {name: read_known(now, name, Path.cwd()) for name in now.clusters}
@@ -149,3 +149,12 @@ class Preview:
                 will=tuple(sorted(will)),
                 may=tuple(sorted({action for line in lines for action in line.may} - will)),
             )
+
+
+def _with_all_systems(last: Fleet) -> Fleet:
+    """Add the built-in systems that are newer than the last update. They are no edit of the settings."""
+    if not last.systems:
+        return last
+    from metalswarm.settings.boot import resolve_systems
+
+    return replace(last, systems={**resolve_systems({}), **last.systems})

@@ -5,6 +5,8 @@ from __future__ import annotations
 import subprocess
 from pathlib import Path
 
+import pytest
+
 from metalswarm.netboot.server.machine import Driver, parse_machine
 
 SCRIPT = Path(__file__).parents[3] / "metalswarm/netboot/ram/drivers.sh"
@@ -52,3 +54,10 @@ def test_a_disk_needs_the_driver_of_each_controller_above_it(tmp_path: Path) -> 
     )
     assert machine.firmware == ("bnx2x/bnx2x-e2-7.13.21.0.fw", "tigon/tg3.bin")
     assert machine.uefi is False
+
+
+@pytest.mark.parametrize(("flags", "lacks"), [("sse4_2 avx f16c", True), ("sse4_2 avx bmi1 avx2 bmi2", False)])
+def test_a_cpu_without_avx2_is_reported(tmp_path: Path, flags: str, lacks: bool) -> None:
+    (tmp_path / "cpuinfo").write_text(f"flags\t\t: {flags}\n")
+    told = subprocess.check_output(["sh", SCRIPT, tmp_path, "/dev/null", tmp_path / "cpuinfo"], text=True)
+    assert parse_machine(told).lacks_avx2 == lacks

@@ -114,3 +114,20 @@ def test_packages_come_from_the_mirrors_of_the_boot_host_if_it_has_the_same_dist
     assert choose_sources(OWN, ubuntu) == [("http://u", "noble"), ("http://u", "noble-updates")]
     with pytest.raises(SystemExit, match="neither apt on the boot host nor the image names a mirror of ubuntu"):
         choose_sources(OWN, replace(ubuntu, mirror=""))
+
+
+@pytest.mark.parametrize(
+    ("kernel", "lacks_avx2", "refused"),
+    [
+        ("6.12.0-55.9.1.el10_0.x86_64", True, True),
+        ("6.12.0-170.el10.x86_64", True, True),
+        ("6.12.0-170.el10.x86_64", False, False),
+        ("6.12.0-55.9.1.el10_0.x86_64_v2", True, False),
+        ("5.14.0-570.12.1.el9_6.x86_64", True, False),
+    ],
+)
+def test_release_10_is_refused_on_a_cpu_that_cannot_run_it(kernel: str, lacks_avx2: bool, refused: bool) -> None:
+    machine, image = replace(MACHINE, lacks_avx2=lacks_avx2), replace(IMAGE, kernel=kernel)
+    answer = machine_script(TASK, machine, "http://b", {"disk.zst": "d"}, image)
+    assert answer.startswith("fail ") == refused
+    assert ("has no AVX2; nothing was changed" if refused else "disk=/dev/nvme0n1") in answer

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from metalswarm.cluster.fleet_plan import FleetPlan
 from metalswarm.review.quiet_settings import describe_quiet_settings
+from metalswarm.runtime.provider.preview import Preview
+from metalswarm.settings.boot import resolve_systems
 from metalswarm.settings.codec import pack, unpack
 from metalswarm.settings.spec import Fleet
 from tests.unit.small_fleet import document, small_fleet
@@ -46,3 +50,14 @@ def test_an_override_is_a_change_only_when_it_is_edited(tmp_path: Path) -> None:
     now = small_fleet(tmp_path, {**wanted, "deadlines": {"boot": 60}})
     stored = unpack(Fleet, pack(last))
     assert list(describe_quiet_settings(stored, now, alone=False)) == ["setting deadlines.boot: 900 to 60"]
+
+
+def test_a_system_that_a_newer_release_offers_is_no_edit(tmp_path: Path) -> None:
+    now = replace(small_fleet(tmp_path), systems=resolve_systems({}))
+    stored = replace(now, systems={name: each for name, each in now.systems.items() if name != "rocky-10"})
+    preview = Preview()
+    preview.note_plan(FleetPlan.of(stored), FleetPlan.of(now))
+    assert (preview.report().lines, preview.report().edited) == ((), False)
+    own = replace(now, systems={**now.systems, "rocky-10": replace(now.systems["rocky-10"], url="https://mirror/a")})
+    preview.note_plan(FleetPlan.of(stored), FleetPlan.of(own))
+    assert preview.report().lines[0].endswith("x86_64.qcow2 to https://mirror/a")
