@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from metalswarm.consul import spec as paths
+from metalswarm.consul.binary import install_binary
 from metalswarm.consul.register import (
     render_entry_script,
     render_entry_timer,
@@ -21,7 +22,6 @@ from metalswarm.consul.rotate import Reached, ensure_certificate
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.context import Context
 from metalswarm.host.archive import lacking_tools
-from metalswarm.host.artifact import fetch_artifact
 from metalswarm.host.package_managers import packages_of
 from metalswarm.host.service import ensure_units
 from metalswarm.pki.secrets import ClusterSecrets
@@ -202,7 +202,7 @@ def install(
     ssh.script(_FOLDERS, paths.USER, paths.DATA, paths.CONFIG_FOLDER, paths.OWN_FOLDER)
     for tool in lacking_tools(ssh, spec.artifact.url):
         packages_of(ssh).ensure(tool, "*", packages, pin=False)
-    fetch_artifact(ssh, spec.artifact, paths.BINARY, 0o755)
+    install_binary(ssh, spec.artifact)
     packages = ctx.run.deadline(ctx.fleet.deadlines.packages)
     certificate = ensure_certificate(ctx, ssh, spec, reached, in_service=in_service, deadline=packages)
     service = render_service(spec, secrets)

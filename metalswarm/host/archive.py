@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 
 from metalswarm.advice import disk_full
 from metalswarm.errors import HostError, HostFault
-from metalswarm.host.download import SECONDS, checked_digest, download, without_secrets
+from metalswarm.host.download import CANNOT_RUN, PROBE, SECONDS, CannotRun, checked_digest, download, without_secrets
 from metalswarm.ssh.session import Ssh
 
 __all__ = [
@@ -50,10 +50,10 @@ chown 0:0 -- "$1"
 chmod -- "$2" "$1"
 """
 
-# Arguments: archive, its kind, destination, mode (octal), stamp, the archive's digest. Paths in the archive are never
-# used; the content goes to a temporary file. The stamp is written last, so that an interrupted run is repeated.
+# Arguments: archive, its kind, destination, mode (octal), stamp, the archive's digest, probe. Paths in the archive are
+# never used; the content goes to a temporary file. The stamp is written last, so an interrupted run is repeated.
 _INSTALL = f"""
-archive=$1 kind=$2 destination=$3 mode=$4 stamp=$5 digest=$6
+archive=$1 kind=$2 destination=$3 mode=$4 stamp=$5 digest=$6 probe=$7
 list() {{ case $kind in zip) unzip -Z1 "$archive" ;; *) tar -tzf "$archive" ;; esac; }}
 unpack() {{ case $kind in zip) unzip -p "$archive" "$1" ;; *) tar -xzOf "$archive" -- "$1" ;; esac; }}
 folder=$(dirname -- "$destination")
@@ -71,6 +71,7 @@ unpack "$found" >"$tmp" || exit {_BROKEN}
 [ -s "$tmp" ] || exit {_BROKEN}
 chown 0:0 -- "$tmp"
 chmod -- "$mode" "$tmp"
+{PROBE}
 sync -- "$tmp"
 member=$(sha256sum <"$tmp" | cut -d' ' -f1)
 mv -fT -- "$tmp" "$destination"
@@ -144,7 +145,15 @@ def parse_seen(text: str) -> ArchiveState:
 
 
 def install_member(
-    ssh: Ssh, kind: ArchiveKind, url: str, sha256: str, destination: str, mode: int, *, timeout: float = SECONDS
+    ssh: Ssh,
+    kind: ArchiveKind,
+    url: str,
+    sha256: str,
+    destination: str,
+    mode: int,
+    *,
+    timeout: float = SECONDS,
+    probe: str = "",
 ) -> bool:
     """Install the archive's member that is named like `destination`, owned by root. Return True if anything changed.
 
@@ -152,6 +161,7 @@ def install_member(
 
     :param sha256: digest of the archive, 64 hex digits.
     :param timeout: seconds for the download.
+    :param probe: see :func:`metalswarm.host.download.download`.
     :raises HostError: COMMAND: failed download, wrong digest, broken archive, or not exactly one such member.
         NOT_READY: the host lacks a program for unpacking.
     """
@@ -182,9 +192,12 @@ def install_member(
         f"{mode:o}",
         stamp,
         digest,
+        probe,
         timeout=_UNPACK_SECONDS,
         check=False,
     )
+    if done.rc == CANNOT_RUN:
+        raise CannotRun(destination, url, done.stderr, host=ssh.access.host)
     if done.rc:
         broken = done.rc == _BROKEN and "No space left" not in done.stderr
         name = destination.rsplit("/", 1)[-1]

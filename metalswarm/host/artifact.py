@@ -17,7 +17,9 @@ __all__ = ["digest_of", "fetch", "fetch_artifact", "parse_digests"]
 _HEX = re.compile(r"[0-9a-f]{64}")
 
 
-def fetch(ssh: Ssh, url: str, sha256: str, destination: str, mode: int, *, timeout: float = SECONDS) -> bool:
+def fetch(
+    ssh: Ssh, url: str, sha256: str, destination: str, mode: int, *, timeout: float = SECONDS, probe: str = ""
+) -> bool:
     """Download a file to `destination` on the host. Return True if anything changed.
 
     A URL that ends in .zip, .tar.gz or .tgz is an archive, and the digest is the archive's. Its member that is named
@@ -26,17 +28,20 @@ def fetch(ssh: Ssh, url: str, sha256: str, destination: str, mode: int, *, timeo
 
     :param sha256: digest of the download, 64 hex digits.
     :param timeout: seconds for the download.
+    :param probe: see :func:`metalswarm.host.download.download`.
     :raises HostError: COMMAND: failed download, wrong digest, or an archive without that program.
     """
     kind = archive_kind(url)
     if kind is None:
-        return download(ssh, url, sha256, destination, mode, timeout=timeout)
-    return install_member(ssh, kind, url, sha256, destination, mode, timeout=timeout)
+        return download(ssh, url, sha256, destination, mode, timeout=timeout, probe=probe)
+    return install_member(ssh, kind, url, sha256, destination, mode, timeout=timeout, probe=probe)
 
 
-def fetch_artifact(ssh: Ssh, artifact: Artifact, destination: str, mode: int, *, timeout: float = SECONDS) -> bool:
+def fetch_artifact(
+    ssh: Ssh, artifact: Artifact, destination: str, mode: int, *, timeout: float = SECONDS, probe: str = ""
+) -> bool:
     """Call :func:`fetch` for an artifact from the settings. Read a missing digest from `sha256_url`."""
-    return fetch(ssh, artifact.url, digest_of(ssh, artifact), destination, mode, timeout=timeout)
+    return fetch(ssh, artifact.url, digest_of(ssh, artifact), destination, mode, timeout=timeout, probe=probe)
 
 
 def digest_of(ssh: Ssh, artifact: Artifact) -> str:

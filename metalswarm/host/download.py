@@ -9,19 +9,23 @@ from metalswarm.advice import on_host
 from metalswarm.errors import HostError, HostFault
 from metalswarm.ssh.session import Ssh
 
-__all__ = ["SECONDS", "checked_digest", "curl_line", "download", "without_secrets"]
+__all__ = ["CANNOT_RUN", "PROBE", "SECONDS", "CannotRun", "checked_digest", "curl_line", "download", "without_secrets"]
 
 
 SECONDS = 600.0
 _UNCHANGED = 45
 _DIGEST_DIFFERS = 46
 _CURL_FAILED = 47
+CANNOT_RUN = 49
 _HEX = re.compile(r"[0-9a-f]{64}")
 
-# Arguments: digest, destination, mode (octal), seconds. The URL is passed on standard input, also to curl: it may hold
-# a login, and every user can read argument lists.
+PROBE = f'[ -z "$probe" ] || "$tmp" "$probe" </dev/null >&2 || exit {CANNOT_RUN}'
+"""Line of a script that tries the new program `$tmp` with the argument `$probe`, if there is one."""
+
+# Arguments: digest, destination, mode (octal), seconds, probe. The URL is passed on standard input, also to curl: it
+# may hold a login, and every user can read argument lists.
 _FETCH = f"""
-digest=$1 destination=$2 mode=$3 seconds=$4
+digest=$1 destination=$2 mode=$3 seconds=$4 probe=$5
 IFS= read -r line
 has() {{ [ -f "$1" ] && [ ! -L "$1" ] && [ "$(sha256sum <"$1" | cut -d' ' -f1)" = "$2" ]; }}
 if has "$destination" "$digest"; then
@@ -41,14 +45,37 @@ printf '%s\\n' "$line" |
 if ! has "$tmp" "$digest"; then sha256sum <"$tmp" | cut -d' ' -f1; exit {_DIGEST_DIFFERS}; fi
 chown 0:0 -- "$tmp"
 chmod -- "$mode" "$tmp"
+{PROBE}
 sync -- "$tmp"
 mv -fT -- "$tmp" "$destination"
 if command -v restorecon >/dev/null 2>&1; then restorecon -- "$destination" || true; fi
 """
 
 
+class CannotRun(HostError):
+    """A downloaded program that does not run on the host. The destination was not changed."""
+
+    def __init__(self, destination: str, url: str, said: str, *, host: str) -> None:
+        super().__init__(
+            f"the download for {destination} does not run on this host",
+            fault=HostFault.NOT_READY,
+            host=host,
+            tried=[f"run the program from {without_secrets(url)}"],
+            seen=said.strip()[-500:] or "no output",
+            next_step="set its `url` and `sha256` in the stack file to a build for this host",
+        )
+
+
 def download(
-    ssh: Ssh, url: str, sha256: str, destination: str, mode: int, *, timeout: float = SECONDS, what: str = ""
+    ssh: Ssh,
+    url: str,
+    sha256: str,
+    destination: str,
+    mode: int,
+    *,
+    timeout: float = SECONDS,
+    what: str = "",
+    probe: str = "",
 ) -> bool:
     """Download the file with that digest to `destination` on the host. Return True if anything changed.
 
@@ -57,6 +84,8 @@ def download(
     :param sha256: 64 hex digits.
     :param timeout: limit in seconds.
     :param what: name of the file for errors; default: the destination.
+    :param probe: argument with which a new program must succeed before it replaces the destination.
+    :raises CannotRun: it does not.
     :raises HostError: COMMAND: failed download or wrong digest.
     """
     digest = checked_digest(sha256)
@@ -66,6 +95,7 @@ def download(
         destination,
         format(mode, "o"),
         str(max(1, int(timeout))),
+        probe,
         stdin=curl_line(url),
         timeout=timeout + 30,
         check=False,
@@ -74,6 +104,8 @@ def download(
         return True
     if done.rc == _UNCHANGED:
         return False
+    if done.rc == CANNOT_RUN:
+        raise CannotRun(destination, url, done.stderr, host=ssh.access.host)
     if done.rc == _DIGEST_DIFFERS:
         raise HostError(
             f"the download for {what or destination} has a wrong digest",

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Annotated, Any
 from urllib.parse import urlsplit
 
 from metalswarm.settings.fields import Url, is_private
 from metalswarm.settings.rules import Rules, Setting, problem
 
-__all__ = ["Artifact", "Download", "Sha256", "Version", "check_download"]
+__all__ = ["Artifact", "Download", "Sha256", "Version", "arm64_url", "check_download"]
 
 
 def _sha256(value: str) -> str:
@@ -47,12 +47,27 @@ class Artifact(Setting):
     :ivar url: of the binary, or of the release archive with it.
     :ivar sha256: 64 hex digits.
     :ivar sha256_url: URL of the digest; only a private address, for a lab.
+    :ivar sha256_arm64: digest of the file for arm64 hosts, whose URL has `arm64` in place of `amd64`.
     """
 
     version: Version
     url: Url
     sha256: Sha256 | None = None
     sha256_url: Url | None = None
+    sha256_arm64: Sha256 | None = field(default=None, kw_only=True)
 
 
-Download = Annotated[Artifact, Rules(check_download)]
+def arm64_url(url: str) -> str:
+    """Return the URL of the same file for arm64; empty if its path does not name amd64."""
+    parts = urlsplit(url)
+    return parts._replace(path=parts.path.replace("amd64", "arm64")).geturl() if "amd64" in parts.path else ""
+
+
+def _check_artifact(artifact: Artifact) -> Artifact:
+    check_download(artifact)
+    if artifact.sha256_arm64 and not arm64_url(artifact.url):
+        raise problem("has sha256_arm64, but its url does not name amd64", "a url with amd64 in its path")
+    return artifact
+
+
+Download = Annotated[Artifact, Rules(_check_artifact)]
