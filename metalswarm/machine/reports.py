@@ -49,9 +49,10 @@ def await_report(
     :param judge: returns the result once the reports have it.
     :param macs: of its network cards; empty if unknown.
     :param access: where a system answers that the server should not have booted; None if there is none.
-    :raises HostError: TIMEOUT with what was seen last.
+    :raises HostError: TIMEOUT with what was seen last; NOT_READY: it cannot boot from the boot service.
     """
     finding, due = _STARTED, ctx.run.clock() + LOOK_SECONDS
+    tried = [f"network boot through {boot.interface} of {boot.place}"]
 
     def probe() -> T | Pending:
         nonlocal finding, due
@@ -66,10 +67,18 @@ def await_report(
         elif ctx.run.clock() >= due:
             # Each look takes a session of the BMC.
             finding, due = _look(ctx, boot, last.time, bmc, macs, access), ctx.run.clock() + LOOK_SECONDS
+        if finding.final:
+            raise HostError(
+                "it cannot boot from the network; its disks were not changed",
+                fault=HostFault.NOT_READY,
+                host=host,
+                tried=tried,
+                seen=finding.seen,
+                next_step=finding.next_step,
+            )
         return Pending("; ".join(filter(None, (f"{last.event}: {last.text}", finding.seen))))
 
     def fail(late: str, seen: str) -> HostError:
-        tried = [f"network boot through {boot.interface} of {boot.place}"]
         step = finding.next_step
         # A server that `discover` boots is not in the inventory yet.
         if "console" in step and ctx.fleet.facts(host):

@@ -17,6 +17,10 @@ _ANSWER_SECONDS = 10.0
 
 # Over IPMI, a server without a system does not tell its mode.
 _MODE = "If the firmware uses UEFI, set `boot_mode: uefi` for it"
+_ARM64 = (
+    "if it is in a pool, remove it from there and run `pulumi up`. Once it runs a system that was installed by other "
+    "means, add it to a pool without `system` and `generation`"
+)
 
 
 @dataclass(frozen=True)
@@ -41,10 +45,14 @@ class BootSigns:
 
 @dataclass(frozen=True)
 class Finding:
-    """Result of the signs, with the next step if it does not change."""
+    """Result of the signs, with the next step if it does not change.
+
+    :ivar final: the server cannot boot from the boot service, so waiting is useless.
+    """
 
     seen: str
     next_step: str
+    final: bool = False
 
 
 def explain(boot: BootSpec, signs: BootSigns) -> Finding:
@@ -58,6 +66,11 @@ def explain(boot: BootSpec, signs: BootSigns) -> Finding:
         if each.mac not in signs.macs and each.mac not in signs.others and each.sender is not Sender.SYSTEM
     ]
     last = max(own or (() if signs.macs else unknown), key=lambda each: each.time, default=None)
+    if arm64 := next((each for each in own if each.arm64), last if last and last.arm64 else None):
+        # Without known MACs, the request may be another machine's.
+        return Finding(
+            f"the firmware at {arm64.mac} is for arm64, and the boot service has only x86-64", _ARM64, bool(own)
+        )
     if signs.answers or (last and last.sender is Sender.SYSTEM):
         return Finding(
             "its old system runs: it has booted from disk",

@@ -34,7 +34,9 @@ _TO_DHCP_SERVERS = (
 _MOST_CARDS = 1000
 
 _DISCOVER, _REQUEST = 1, 3
-_TYPE, _VENDOR, _IPXE = 53, 60, 175
+_TYPE, _VENDOR, _ARCHITECTURE, _IPXE = 53, 60, 93, 175
+# UEFI on arm64, booting by PXE and by HTTP.
+_ARM64 = (11, 19)
 
 
 class Sender(StrEnum):
@@ -52,6 +54,7 @@ class DhcpRequest:
     :ivar offered: a DHCP server has offered an address, and the card asks for that one.
     :ivar time: of this request, in seconds since 1970.
     :ivar since: of the first such request in a row.
+    :ivar arm64: the firmware has named this architecture, in this request or before its system started.
     """
 
     mac: str
@@ -59,6 +62,7 @@ class DhcpRequest:
     offered: bool
     time: float = 0.0
     since: float = 0.0
+    arm64: bool = False
 
 
 def parse_request(packet: bytes) -> DhcpRequest | None:
@@ -72,7 +76,8 @@ def parse_request(packet: bytes) -> DhcpRequest | None:
         return None
     is_firmware = options.get(_VENDOR, b"").startswith((b"PXEClient", b"HTTPClient"))
     sender = Sender.LOADER if _IPXE in options else Sender.FIRMWARE if is_firmware else Sender.SYSTEM
-    return DhcpRequest(message[28:34].hex(":"), sender, kind == _REQUEST)
+    arm64 = int.from_bytes(options.get(_ARCHITECTURE, b"")[:2]) in _ARM64
+    return DhcpRequest(message[28:34].hex(":"), sender, kind == _REQUEST, arm64=arm64)
 
 
 def _options(data: bytes) -> Iterator[tuple[int, bytes]]:
@@ -107,6 +112,8 @@ def record_requests(listener: socket.socket, file: Path) -> None:
         if request is None:
             continue
         now, before = round(time.time(), 1), known.pop(request.mac, None)
+        if before and request.sender is Sender.SYSTEM:
+            request = replace(request, arm64=before.arm64)
         same = before is not None and (before.sender, before.offered) == (request.sender, request.offered)
         known[request.mac] = replace(request, time=now, since=before.since if before and same else now)
         for mac in [*known][:-_MOST_CARDS]:

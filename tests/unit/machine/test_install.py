@@ -141,6 +141,19 @@ def test_a_run_says_what_it_sees_while_a_server_does_not_begin(
     assert caught.value.next_step.startswith("allow network boots in its firmware")
 
 
+def test_an_arm64_server_is_refused_before_the_timeout(site: Context, records: HostRecords, log: Log) -> None:
+    log("armed")
+    records.note_boot("n1", "g1", installing=True)
+    request = DhcpRequest("52:54:00:00:00:01", Sender.FIRMWARE, offered=True, time=time.time() + 1, arm64=True)
+    Path(boot_host._folder(site, SERVICE), "requests").write_text(json.dumps(encode(request)))
+    begun = time.monotonic()
+    site = replace(site, run=replace(site.run, clock=lambda: begun + (time.monotonic() - begun) * 100))
+    site = replace(site, fleet=replace(site.fleet, deadlines=replace(site.fleet.deadlines, boot=600.0)))
+    with pytest.raises(HostError, match="it cannot boot from the network; its disks were not changed") as caught:
+        begin_incarnation(site, ACCESS, READY, records, replace(CHASSIS, macs=(request.mac,)))
+    assert caught.value.seen == f"the firmware at {request.mac} is for arm64, and the boot service has only x86-64"
+
+
 @pytest.mark.parametrize("begin", [boot_again, power_first])
 def test_a_generation_that_was_taken_back_is_not_installed(
     site: Context, machine: Machine, records: HostRecords, tmp_path: Path, begin: Callable[..., object]

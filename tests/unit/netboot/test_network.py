@@ -161,3 +161,18 @@ def test_requests_are_seen_behind_a_firewall_too(network: Network, dhcp: Dhcp) -
         (OTHER, Sender.LOADER, True),
         ("52:54:00:00:00:03", Sender.SYSTEM, False),
     ]
+
+
+def test_an_arm64_server_is_known_after_it_has_booted_from_disk(network: Network) -> None:
+    service = network.serve(Dhcp.FULL)
+    assert service.stdout
+    assert service.stdout.readline() == "serves eno2 at http://10.99.0.2:8067\n"
+    wait_for("the report to systemd", lambda: select([network.systemd], [], [], 0)[0], seconds=10)
+    network.ask(MAC, 1, pxe(b"PXEClient:Arch:00011"), bytes((93, 2, 0, 11)))
+    network.ask(MAC, 1)
+    network.ask(OTHER, 1, pxe(b"PXEClient:Arch:00007"), bytes((93, 2, 0, 7)))
+    wait_for("two requests", lambda: len(network.requests()) == 2, seconds=10)
+    assert [(each.sender, each.arm64) for each in network.requests()] == [
+        (Sender.SYSTEM, True),
+        (Sender.FIRMWARE, False),
+    ]

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from metalswarm.netboot.progress import BootSigns, explain
@@ -54,3 +56,13 @@ def test_a_server_without_known_macs_is_the_unknown_one() -> None:
 def test_power_and_an_old_system_count_more_than_requests() -> None:
     assert explain(BootSpec("eno2"), BootSigns([request()], [MAC], off=True)).seen == "its power is off"
     assert "booted from disk" in explain(BootSpec("eno2"), BootSigns([request()], [MAC], answers=True)).seen
+
+
+def test_only_a_server_that_is_known_to_be_arm64_ends_the_wait() -> None:
+    def finding(mac: str, macs: list[str]) -> tuple[bool, bool]:
+        found = explain(BootSpec("eno2"), BootSigns([replace(request(mac), arm64=True)], macs, answers=True))
+        return "is for arm64" in found.seen, found.final
+
+    assert finding(MAC, [MAC]) == (True, True)
+    assert finding(OTHER, []) == (True, False)
+    assert finding(OTHER, [MAC]) == (False, False)
