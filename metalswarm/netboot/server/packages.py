@@ -56,8 +56,10 @@ def fetch_packages(folder: Path, image: DiskImage) -> Drivers:
         added = _fetch(folder, image.release) if image.root and image.release.id in _KERNELS else Drivers()
         record.write_text(json.dumps(encode(added)))
     added = decode(Drivers, json.loads(record.read_text()))
+    # Only a whole kernel lists its built-in drivers. If Ubuntu's image has the newest one, apt adds only extra modules.
+    kept = () if added.builtin else image.drivers.aliases
     return Drivers(
-        added.aliases or image.drivers.aliases,
+        (*kept, *added.aliases),
         added.builtin or image.drivers.builtin,
         (*image.drivers.firmware, *added.firmware),
     )
