@@ -17,6 +17,7 @@ from metalswarm.netboot.server.fit import (
     refuse_cpu,
     refuse_disk,
     refuse_drivers,
+    refuse_firmware,
     refuse_image,
     refuse_small,
 )
@@ -122,7 +123,9 @@ def machine_script(
                 refuse_small(image, disks)
             else:
                 refuse_disk(image, disk, uefi=machine.uefi)
-            refuse_drivers(image.drivers, machine.drivers, (*(each.name for each in (*disks, *data)), machine.card))
+            devices = (*(each.name for each in (*disks, *data)), machine.card)
+            refuse_drivers(image.drivers, machine.drivers, devices)
+            refuse_firmware(image.drivers, machine, devices)
     except ValueError as why:
         return f"fail {shlex.quote(str(why))}\n"
     try:

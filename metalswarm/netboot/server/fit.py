@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from fnmatch import fnmatchcase
 
 from metalswarm.host.hardware import Disk, fitting
@@ -13,7 +13,16 @@ from metalswarm.netboot.task import InstallTask
 from metalswarm.settings.layout import StorageSpec
 from metalswarm.settings.requirements import spell_size
 
-__all__ = ["choose_layout", "lacks", "refuse_cpu", "refuse_disk", "refuse_drivers", "refuse_image", "refuse_small"]
+__all__ = [
+    "choose_layout",
+    "lacks",
+    "refuse_cpu",
+    "refuse_disk",
+    "refuse_drivers",
+    "refuse_firmware",
+    "refuse_image",
+    "refuse_small",
+]
 
 _SEED = 18 * 2**20
 """Room that install.sh takes at the end of the disk."""
@@ -23,6 +32,10 @@ _MBR_LIMIT = 2**32 * 512
 _WILD = re.compile(r"[*?[]")
 # Kernels of the RHEL family from release 10. Those of AlmaLinux's build for older CPUs end in `x86_64_v2`.
 _NEEDS_V3 = re.compile(r"\.el[1-9]\d[^.]*\.x86_64$")
+# These drivers carry traffic without their firmware, with fewer features.
+_FIRMWARE_OPTIONAL = {"ice", "r8169", "tg3"}
+# The image's kernel may ask for another version of a file than that of the RAM system.
+_FIRMWARE_VERSION = re.compile(r"\d+(\.\d+)+[a-z]?")
 
 
 def refuse_disk(image: DiskImage, disk: Disk, *, uefi: bool | None) -> None:
@@ -133,4 +146,26 @@ def refuse_drivers(drivers: Drivers, wanted: Iterable[Driver], devices: Iterable
             f"the image's kernel has no driver for this machine ({', '.join(missing)}), and its distribution has no "
             "package with one",
             "take a newer `system`, or an image with the driver",
+        )
+
+
+def refuse_firmware(drivers: Drivers, machine: Machine, devices: Collection[str]) -> None:
+    """Refuse a system without the firmware of its own disk or of the card that it was installed through.
+
+    A file whose driver was not reported counts as needed. A system whose drivers are not known is not refused.
+
+    :param devices: names of this disk and this card.
+    :raises ValueError: with the missing files and the next step.
+    """
+    vital = {each.name for each in machine.drivers if each.device in devices} - _FIRMWARE_OPTIONAL
+    spare = {file for _, file in machine.loaded} - {file for name, file in machine.loaded if name in vital}
+    present = {_FIRMWARE_VERSION.sub("", file) for file in drivers.firmware}
+    missing = [
+        file for file in machine.firmware if file not in spare and _FIRMWARE_VERSION.sub("", file) not in present
+    ]
+    if missing and drivers.aliases:
+        raise _refusal(
+            f"the image lacks firmware for this machine's network card or disk ({', '.join(missing)})",
+            "take Debian or Ubuntu as `system`, an image with these files in /lib/firmware, or an installer with an "
+            "answer file",
         )

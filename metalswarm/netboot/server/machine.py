@@ -31,6 +31,7 @@ class Machine:
     :ivar uefi: firmware mode; None if it is not known.
     :ivar firmware: files that drivers have loaded.
     :ivar lacks_avx2: its CPU is below the level x86-64-v3.
+    :ivar loaded: pairs of a driver and a file of `firmware` that it has loaded.
     """
 
     serial: str
@@ -44,6 +45,7 @@ class Machine:
     firmware: tuple[str, ...] = ()
     nics: tuple[Nic, ...] = ()
     lacks_avx2: bool = False
+    loaded: tuple[tuple[str, str], ...] = ()
 
 
 def parse_machine(text: str, booted: str = "") -> Machine:
@@ -57,6 +59,7 @@ def parse_machine(text: str, booted: str = "") -> Machine:
         found.setdefault(key, []).append(value.strip())
     cards = {value.rpartition(" ")[2].lower(): value.partition(" ")[0] for value in found.get("mac", ())}
     mode = found.get("firmware_mode")
+    loaded = (value.partition("|") for value in found.get("loaded", ()))
     return Machine(
         serial=known_serial("".join(found.get("serial", ())[:1])) or "",
         uuid="".join(found.get("uuid", ())[:1]).lower(),
@@ -69,4 +72,6 @@ def parse_machine(text: str, booted: str = "") -> Machine:
         firmware=tuple(found.get("firmware", ())),
         nics=tuple(nic for nic in parse_nics(found.get("nic", ())) if nic.mac not in found.get("usb_link", ())),
         lacks_avx2="avx2" in found.get("cpu_lacks", ()),
+        # The log has a driver's own name, which may be spelled unlike its module.
+        loaded=tuple((name.lower().replace("-", "_"), file) for name, _, file in loaded),
     )

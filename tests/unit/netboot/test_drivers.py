@@ -53,6 +53,7 @@ def test_a_disk_needs_the_driver_of_each_controller_above_it(tmp_path: Path) -> 
         Driver("nvme0n1", "vmd", "pci:v00008086d0000201D"),
     )
     assert machine.firmware == ("bnx2x/bnx2x-e2-7.13.21.0.fw", "tigon/tg3.bin")
+    assert machine.loaded == tuple(zip(("bnx2x", "tg3"), machine.firmware, strict=True))
     assert machine.uefi is False
 
 

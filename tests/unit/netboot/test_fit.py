@@ -131,3 +131,32 @@ def test_release_10_is_refused_on_a_cpu_that_cannot_run_it(kernel: str, lacks_av
     answer = machine_script(TASK, machine, "http://b", {"disk.zst": "d"}, image)
     assert answer.startswith("fail ") == refused
     assert ("has no AVX2; nothing was changed" if refused else "disk=/dev/nvme0n1") in answer
+
+
+FIRMWARE = "bnx2x/bnx2x-e2-7.13.21.0.fw"
+
+
+@pytest.mark.parametrize(
+    ("card", "loaded", "present", "refused"),
+    [
+        ("bnx2x", ["bnx2x"], [], True),
+        ("bnx2x", [], [], True),
+        ("bnx2x", ["hpsa", "bnx2x"], [], True),
+        ("bnx2x", ["vmd"], [], True),
+        ("bnx2x", ["bnx2x"], ["bnx2x/bnx2x-e1h-7.13.21.0.fw"], True),
+        ("bnx2x", ["bnx2x"], [FIRMWARE], False),
+        ("bnx2x", ["bnx2x"], ["bnx2x/bnx2x-e2-7.13.15.0.fw"], False),
+        ("bnx2x", ["hpsa"], [], False),
+        ("ice", ["ice"], [], False),
+    ],
+    ids=["card", "unknown", "shared", "disk", "other chip", "present", "other version", "other disk", "optional"],
+)
+def test_an_image_without_the_firmware_of_the_card_or_the_disk_is_refused(
+    card: str, loaded: list[str], present: list[str], refused: bool
+) -> None:
+    drivers = (replace(MACHINE.drivers[0], name=card), *MACHINE.drivers[1:])
+    machine = replace(MACHINE, drivers=drivers, loaded=tuple((name, FIRMWARE) for name in loaded))
+    image = replace(IMAGE, drivers=replace(DRIVERS, firmware=tuple(present)))
+    answer = machine_script(TASK, machine, "http://b", {"disk.zst": "d"}, image)
+    assert answer.startswith("fail ") == refused
+    assert (f"or disk ({FIRMWARE}); nothing was changed" if refused else "disk=/dev/nvme0n1") in answer
