@@ -24,8 +24,10 @@ for path in "$sys"/block/*; do
     [ ! -e "$controller" ] || list_drivers "$name" "$controller/device"
     [ -e "$controller" ] || [ ! -e "$path/device" ] || list_drivers "$name" "$path/device"
 done
-# Debian's kernels write "direct-loading firmware NAME", others only the name. The line begins with the driver's name.
+# Debian's kernels write "direct-loading firmware NAME", others only the name. For a compressed file, as on Ubuntu, it
+# is "f/w decompressing NAME". The line begins with the driver's name.
 { if [ "${2:-}" ]; then cat "$2"; else dmesg; fi; } |
+    sed 's|f/w decompressing |direct-loading |' |
     sed -n 's/^\(\[[^]]*\] \)\{0,1\}\([^ ]*\).* direct-loading \(firmware \)\{0,1\}\([^ ]*\).*$/\2 \4/p' |
     while read -r driver file; do
         echo "firmware=$file"

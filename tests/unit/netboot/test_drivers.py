@@ -62,3 +62,13 @@ def test_a_cpu_without_avx2_is_reported(tmp_path: Path, flags: str, lacks: bool)
     (tmp_path / "cpuinfo").write_text(f"flags\t\t: {flags}\n")
     told = subprocess.check_output(["sh", SCRIPT, tmp_path, "/dev/null", tmp_path / "cpuinfo"], text=True)
     assert parse_machine(told).lacks_avx2 == lacks
+
+
+def test_compressed_firmware_is_reported_without_its_ending(tmp_path: Path) -> None:
+    name = "qed/qed_init_values_zipped-8.59.1.0.bin"
+    (tmp_path / "messages").write_text(
+        f"[    9.1] qede 0000:5d:00.0: Loading firmware from /lib/firmware/{name}.zst\n"
+        f"[    9.1] qede 0000:5d:00.0: f/w decompressing {name}\n"
+    )
+    machine = parse_machine(subprocess.check_output(["sh", SCRIPT, tmp_path, tmp_path / "messages"], text=True))
+    assert (machine.firmware, machine.loaded) == ((name,), (("qede", name),))
