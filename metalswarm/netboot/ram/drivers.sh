@@ -1,6 +1,6 @@
 # Reports what the hardware needs of a system: the firmware mode, the drivers of disks and network cards with those of
 # the controllers and buses that they are attached to, and the firmware files that drivers have loaded.
-# Arguments, for tests: another folder than /sys, and a file with the kernel's messages.
+# Arguments, for tests: another folder than /sys, a file with the kernel's messages, and one like /proc/cpuinfo.
 sys=${1:-/sys}
 
 list_drivers() { # NAME DEVICE: a line for the device and for each one above it, if its driver is a module
@@ -13,6 +13,7 @@ list_drivers() { # NAME DEVICE: a line for the device and for each one above it,
 }
 
 if [ -e "$sys/firmware/efi" ]; then echo firmware_mode=uefi; else echo firmware_mode=bios; fi
+grep -qw avx2 "${3:-/proc/cpuinfo}" || echo cpu_lacks=avx2
 for path in "$sys"/class/net/*; do
     [ ! -e "$path/device" ] || list_drivers "${path##*/}" "$path/device"
 done
@@ -23,6 +24,12 @@ for path in "$sys"/block/*; do
     [ ! -e "$controller" ] || list_drivers "$name" "$controller/device"
     [ -e "$controller" ] || [ ! -e "$path/device" ] || list_drivers "$name" "$path/device"
 done
-# Debian's kernels write "direct-loading firmware NAME", others only the name.
+# Debian's kernels write "direct-loading firmware NAME", others only the name. For a compressed file, as on Ubuntu, it
+# is "f/w decompressing NAME". The line begins with the driver's name.
 { if [ "${2:-}" ]; then cat "$2"; else dmesg; fi; } |
-    sed -n 's/^.*direct-loading \(firmware \)\{0,1\}\([^ ]*\).*$/firmware=\2/p' | sort -u
+    sed 's|f/w decompressing |direct-loading |' |
+    sed -n 's/^\(\[[^]]*\] \)\{0,1\}\([^ ]*\).* direct-loading \(firmware \)\{0,1\}\([^ ]*\).*$/\2 \4/p' |
+    while read -r driver file; do
+        echo "firmware=$file"
+        echo "loaded=$driver|$file"
+    done | sort -u

@@ -3,17 +3,26 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from fnmatch import fnmatchcase
 
 from metalswarm.host.hardware import Disk, fitting
 from metalswarm.netboot.server.image import DiskImage, Drivers
-from metalswarm.netboot.server.machine import Driver
+from metalswarm.netboot.server.machine import Driver, Machine
 from metalswarm.netboot.task import InstallTask
 from metalswarm.settings.layout import StorageSpec
 from metalswarm.settings.requirements import spell_size
 
-__all__ = ["choose_layout", "lacks", "refuse_disk", "refuse_drivers", "refuse_image", "refuse_small"]
+__all__ = [
+    "choose_layout",
+    "lacks",
+    "refuse_cpu",
+    "refuse_disk",
+    "refuse_drivers",
+    "refuse_firmware",
+    "refuse_image",
+    "refuse_small",
+]
 
 _SEED = 18 * 2**20
 """Room that install.sh takes at the end of the disk."""
@@ -21,6 +30,12 @@ _LAYOUT = 2**30
 """Room that layout.sh takes for boot partitions, the array's header and packages."""
 _MBR_LIMIT = 2**32 * 512
 _WILD = re.compile(r"[*?[]")
+# Kernels of the RHEL family from release 10. Those of AlmaLinux's build for older CPUs end in `x86_64_v2`.
+_NEEDS_V3 = re.compile(r"\.el[1-9]\d[^.]*\.x86_64$")
+# These drivers carry traffic without their firmware, with fewer features.
+_FIRMWARE_OPTIONAL = {"ice", "r8169", "tg3"}
+# The image's kernel may ask for another version of a file than that of the RAM system.
+_FIRMWARE_VERSION = re.compile(r"\d+(\.\d+)+[a-z]?")
 
 
 def refuse_disk(image: DiskImage, disk: Disk, *, uefi: bool | None) -> None:
@@ -78,6 +93,16 @@ def refuse_image(image: DiskImage, task: InstallTask) -> None:
         raise _refusal("`network` needs an image with netplan", step)
 
 
+def refuse_cpu(image: DiskImage, machine: Machine) -> None:
+    """Refuse an image whose programs the CPU cannot run.
+
+    :raises ValueError: with the reason and the next step.
+    """
+    if machine.lacks_avx2 and _NEEDS_V3.search(image.kernel):
+        why = f"the image (kernel {image.kernel}) needs a CPU of level x86-64-v3, and this machine's has no AVX2"
+        raise _refusal(why, "take release 9, Debian or Ubuntu as `system`")
+
+
 def refuse_small(image: DiskImage, disks: Iterable[Disk]) -> None:
     """Refuse disks that are too small for `storage`.
 
@@ -121,4 +146,26 @@ def refuse_drivers(drivers: Drivers, wanted: Iterable[Driver], devices: Iterable
             f"the image's kernel has no driver for this machine ({', '.join(missing)}), and its distribution has no "
             "package with one",
             "take a newer `system`, or an image with the driver",
+        )
+
+
+def refuse_firmware(drivers: Drivers, machine: Machine, devices: Collection[str]) -> None:
+    """Refuse a system without the firmware of its own disk or of the card that it was installed through.
+
+    A file whose driver was not reported counts as needed. A system whose drivers are not known is not refused.
+
+    :param devices: names of this disk and this card.
+    :raises ValueError: with the missing files and the next step.
+    """
+    vital = {each.name for each in machine.drivers if each.device in devices} - _FIRMWARE_OPTIONAL
+    spare = {file for _, file in machine.loaded} - {file for name, file in machine.loaded if name in vital}
+    present = {_FIRMWARE_VERSION.sub("", file) for file in drivers.firmware}
+    missing = [
+        file for file in machine.firmware if file not in spare and _FIRMWARE_VERSION.sub("", file) not in present
+    ]
+    if missing and drivers.aliases:
+        raise _refusal(
+            f"the image lacks firmware for this machine's network card or disk ({', '.join(missing)})",
+            "take Debian or Ubuntu as `system`, an image with these files in /lib/firmware, or an installer with an "
+            "answer file",
         )

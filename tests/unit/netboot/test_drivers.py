@@ -5,6 +5,8 @@ from __future__ import annotations
 import subprocess
 from pathlib import Path
 
+import pytest
+
 from metalswarm.netboot.server.machine import Driver, parse_machine
 
 SCRIPT = Path(__file__).parents[3] / "metalswarm/netboot/ram/drivers.sh"
@@ -51,4 +53,22 @@ def test_a_disk_needs_the_driver_of_each_controller_above_it(tmp_path: Path) -> 
         Driver("nvme0n1", "vmd", "pci:v00008086d0000201D"),
     )
     assert machine.firmware == ("bnx2x/bnx2x-e2-7.13.21.0.fw", "tigon/tg3.bin")
+    assert machine.loaded == tuple(zip(("bnx2x", "tg3"), machine.firmware, strict=True))
     assert machine.uefi is False
+
+
+@pytest.mark.parametrize(("flags", "lacks"), [("sse4_2 avx f16c", True), ("sse4_2 avx bmi1 avx2 bmi2", False)])
+def test_a_cpu_without_avx2_is_reported(tmp_path: Path, flags: str, lacks: bool) -> None:
+    (tmp_path / "cpuinfo").write_text(f"flags\t\t: {flags}\n")
+    told = subprocess.check_output(["sh", SCRIPT, tmp_path, "/dev/null", tmp_path / "cpuinfo"], text=True)
+    assert parse_machine(told).lacks_avx2 == lacks
+
+
+def test_compressed_firmware_is_reported_without_its_ending(tmp_path: Path) -> None:
+    name = "qed/qed_init_values_zipped-8.59.1.0.bin"
+    (tmp_path / "messages").write_text(
+        f"[    9.1] qede 0000:5d:00.0: Loading firmware from /lib/firmware/{name}.zst\n"
+        f"[    9.1] qede 0000:5d:00.0: f/w decompressing {name}\n"
+    )
+    machine = parse_machine(subprocess.check_output(["sh", SCRIPT, tmp_path, tmp_path / "messages"], text=True))
+    assert (machine.firmware, machine.loaded) == ((name,), (("qede", name),))

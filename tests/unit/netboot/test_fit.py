@@ -114,3 +114,49 @@ def test_packages_come_from_the_mirrors_of_the_boot_host_if_it_has_the_same_dist
     assert choose_sources(OWN, ubuntu) == [("http://u", "noble"), ("http://u", "noble-updates")]
     with pytest.raises(SystemExit, match="neither apt on the boot host nor the image names a mirror of ubuntu"):
         choose_sources(OWN, replace(ubuntu, mirror=""))
+
+
+@pytest.mark.parametrize(
+    ("kernel", "lacks_avx2", "refused"),
+    [
+        ("6.12.0-55.9.1.el10_0.x86_64", True, True),
+        ("6.12.0-170.el10.x86_64", True, True),
+        ("6.12.0-170.el10.x86_64", False, False),
+        ("6.12.0-55.9.1.el10_0.x86_64_v2", True, False),
+        ("5.14.0-570.12.1.el9_6.x86_64", True, False),
+    ],
+)
+def test_release_10_is_refused_on_a_cpu_that_cannot_run_it(kernel: str, lacks_avx2: bool, refused: bool) -> None:
+    machine, image = replace(MACHINE, lacks_avx2=lacks_avx2), replace(IMAGE, kernel=kernel)
+    answer = machine_script(TASK, machine, "http://b", {"disk.zst": "d"}, image)
+    assert answer.startswith("fail ") == refused
+    assert ("has no AVX2; nothing was changed" if refused else "disk=/dev/nvme0n1") in answer
+
+
+FIRMWARE = "bnx2x/bnx2x-e2-7.13.21.0.fw"
+
+
+@pytest.mark.parametrize(
+    ("card", "loaded", "present", "refused"),
+    [
+        ("bnx2x", ["bnx2x"], [], True),
+        ("bnx2x", [], [], True),
+        ("bnx2x", ["hpsa", "bnx2x"], [], True),
+        ("bnx2x", ["vmd"], [], True),
+        ("bnx2x", ["bnx2x"], ["bnx2x/bnx2x-e1h-7.13.21.0.fw"], True),
+        ("bnx2x", ["bnx2x"], [FIRMWARE], False),
+        ("bnx2x", ["bnx2x"], ["bnx2x/bnx2x-e2-7.13.15.0.fw"], False),
+        ("bnx2x", ["hpsa"], [], False),
+        ("ice", ["ice"], [], False),
+    ],
+    ids=["card", "unknown", "shared", "disk", "other chip", "present", "other version", "other disk", "optional"],
+)
+def test_an_image_without_the_firmware_of_the_card_or_the_disk_is_refused(
+    card: str, loaded: list[str], present: list[str], refused: bool
+) -> None:
+    drivers = (replace(MACHINE.drivers[0], name=card), *MACHINE.drivers[1:])
+    machine = replace(MACHINE, drivers=drivers, loaded=tuple((name, FIRMWARE) for name in loaded))
+    image = replace(IMAGE, drivers=replace(DRIVERS, firmware=tuple(present)))
+    answer = machine_script(TASK, machine, "http://b", {"disk.zst": "d"}, image)
+    assert answer.startswith("fail ") == refused
+    assert (f"or disk ({FIRMWARE}); nothing was changed" if refused else "disk=/dev/nvme0n1") in answer
