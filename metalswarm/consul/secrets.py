@@ -6,6 +6,7 @@ Token IDs are derived from the seed, so creating a token twice gives the same to
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Callable, Iterable
 from typing import Any
 
@@ -276,6 +277,15 @@ def discard_stale_keyring(ssh: Ssh, key: str) -> bool:
     return has_stale_keyring(ssh, key) and ssh.remove(paths.KEYRING)
 
 
+def _has_lost_policy(refusal: str) -> bool:
+    """Return True if a client knows the management token, but not its policy.
+
+    After one failed request for a policy, it treats that policy as missing until it restarts.
+    Source: Consul 1.15, agent/consul/acl.go: collectPoliciesForIdentity.
+    """
+    return bool(re.search(r"AccessorID '(?!0{8}-)[0-9a-f-]{36}' lacks permission 'agent:write'", refusal))
+
+
 def reload_agent(ssh: Ssh, keys: AgentKeys, *, deadline: Deadline) -> None:
     """Reload the agent and wait for its confirmation.
 
@@ -291,7 +301,10 @@ def reload_agent(ssh: Ssh, keys: AgentKeys, *, deadline: Deadline) -> None:
             # cases the reload goes through systemd.
             if isinstance(failed, ConsulSilent) and "CERTIFICATE_VERIFY_FAILED" not in (failed.seen or ""):
                 raise
-            ssh.run(["systemctl", "reload", "--", paths.UNIT], check=False)
+            verb = "restart" if _has_lost_policy(failed.seen or "") else "reload"
+            if verb == "restart":
+                deadline.run.progress(f"{ssh.access.host}: restarting Consul, which has cached a failed ACL request")
+            ssh.run(["systemctl", verb, "--", paths.UNIT], check=False)
             return Pending(failed.seen or failed.what)
         return True
 
