@@ -94,7 +94,6 @@ def settings(stack):
 def stack(pulumi_bin):
     with small_lab(hosts=2, bios=1, uefi=1, redundant=True) as lab, booting_stack(pulumi_bin, lab) as stack:
         stack.fleet = settings(stack)
-        add_floating(stack, pools=["web"])
         yield stack
 
 
@@ -145,7 +144,10 @@ def test_overlays_have_the_mtu_and_one_is_encrypted(stack):
 
 
 def test_a_floating_address_on_the_bond_is_handed_over_with_its_ingress_connections(stack):
+    # Only these two tests have it, because its check keeps an emulated CPU busy.
     address = add_floating(stack, pools=["web"])
+    stack.up(timeout=1800).expect()
+    serves(stack)
     (holder,) = holders(stack, *HOSTS)
     assert " bond0 " in stack.ssh(holder, f"ip -o address show to {address}")
     # httpd drops its requests when it stops, so its task on the holder ends first.
@@ -165,7 +167,7 @@ def test_a_floating_address_on_the_vlan_serves_an_ingress_port(stack):
     (other,) = {*HOSTS} - {holder}
     assert " swarm " in stack.ssh(holder, f"ip -o address show to {address}")
     assert stack.ssh(other, f"curl -sS -m 60 http://{address}:8088/") == "hello"
-    add_floating(stack, pools=["web"])
+    del stack.fleet["clusters"]["blue"]["floating"]
     stack.up(timeout=1800).expect()
 
 
