@@ -96,8 +96,11 @@ def parse_holder(text: str) -> str | None:
     return None
 
 
+# The last stage of cloud-init writes this file, which is much faster to find than its command is to start.
+_FIRST_BOOT_RESULT = "/run/cloud-init/result.json"
 _FIRST_BOOT_SCRIPT = """
 command -v cloud-init >/dev/null 2>&1 || { echo 'status: absent'; exit 0; }
+[ ! -e "$1" ] || { echo 'status: done'; exit 0; }
 cloud-init status || true
 printf 'system: %s\\n' "$(systemctl is-system-running || true)"
 """
@@ -108,7 +111,7 @@ _STARTING = ("initializing", "starting", "")
 
 def first_boot_ended(ssh: Ssh) -> bool | Pending:
     """Check once if cloud-init has finished."""
-    return judge(*parse_status(ssh.script(_FIRST_BOOT_SCRIPT).stdout))
+    return judge(*parse_status(ssh.script(_FIRST_BOOT_SCRIPT, _FIRST_BOOT_RESULT).stdout))
 
 
 def parse_status(text: str) -> tuple[str, str]:
