@@ -15,7 +15,7 @@ from lab.mirror import ensure_packages, index_repository
 from lab.process import put_link
 from metalswarm.wait import Run
 from tests.lab.advice import STATUS, Person
-from tests.lab.floating import add_floating, drained, holders, no_failed_request, request
+from tests.lab.floating import add_floating, holders, no_failed_request, request
 from tests.lab.labs import small_lab
 from tests.lab.running_up import RunningUp, unlock
 from tests.lab.stack import fleet_document
@@ -144,8 +144,10 @@ def test_overlays_have_the_mtu_and_one_is_encrypted(stack):
 
 
 def test_a_floating_address_on_the_bond_is_handed_over_with_its_ingress_connections(stack):
-    # Only these two tests have it, because its check keeps an emulated CPU busy.
-    address = add_floating(stack, pools=["web"])
+    # With a pool for each host, a drain changes only the holder's node. More would overload the emulated CPUs.
+    web = stack.fleet["pools"]["web"]
+    stack.fleet["pools"] = {host: web | {"hosts": [host]} for host in HOSTS}
+    address = add_floating(stack, pools=[*HOSTS])
     stack.up(timeout=1800).expect()
     serves(stack)
     (holder,) = holders(stack, *HOSTS)
@@ -153,14 +155,17 @@ def test_a_floating_address_on_the_bond_is_handed_over_with_its_ingress_connecti
     # httpd drops its requests when it stops, so its task on the holder ends first.
     stack.ssh("n1", f"docker node update --availability drain {holder}")
     wait_for("its task has ended", lambda: not stack.ssh(holder, "docker ps -q"), seconds=180, interval=2)
-    with drained(stack, holder), no_failed_request(address, 8088, every=1):
+    stack.fleet["pools"][holder]["availability"] = "drain"
+    with no_failed_request(address, 8088, every=1):
         assert f"handed {address} over" in stack.up(timeout=1800).expect().output
     assert holders(stack, *HOSTS) == [*{*HOSTS} - {holder}]
     assert not request(address, 8088)
+    stack.fleet["pools"] = {"web": web}
 
 
 def test_a_floating_address_on_the_vlan_serves_an_ingress_port(stack):
-    stack.fleet["clusters"]["blue"]["floating"]["address"] = address = "10.77.20.100"
+    address = "10.77.20.100"
+    stack.fleet["clusters"]["blue"]["floating"] = {"address": address, "pools": ["web"]}
     stack.up(timeout=1800).expect()
     serves(stack)
     (holder,) = holders(stack, *HOSTS)
