@@ -36,17 +36,10 @@ def test_cloud_inits_status_is_read(text: str, status: tuple[str, str]) -> None:
     assert parse_status(text) == status
 
 
-@pytest.fixture(autouse=True)
-def result(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """This machine may have cloud-init too."""
-    monkeypatch.setattr("metalswarm.host.packages._FIRST_BOOT_RESULT", str(tmp_path / "result.json"))
-    return tmp_path / "result.json"
-
-
-def test_cloud_init_is_not_started_once_it_has_written_its_result(tmp_path: Path, result: Path) -> None:
+def test_cloud_init_is_not_started_once_it_has_written_its_result(tmp_path: Path, first_boot_result: Path) -> None:
     host = Replay(tmp_path)
     host.program("cloud-init", "#!/bin/sh\necho 'status: running'\n")
-    result.touch()
+    first_boot_result.touch()
     assert first_boot_ended(host.ssh) is True
 
 
