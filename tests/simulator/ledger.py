@@ -148,8 +148,11 @@ class Ledger:
         if volume not in self.command.restores:
             if not self.command.says(re.compile(f"{time}.*LATER WRITES ARE LOST"), volume):
                 self.report("a backup is restored unannounced", f"{volume} of {time}")
-            home = self._world.hosts[self._binding(volume)["host"]]
-            if (data := home.volumes.get(volume, {}).get(DATA)) and directory.rows & ~data.rows:
+            binding = self._binding(volume)
+            copies = self._world.hosts[binding["host"]].volumes.get(volume, {})
+            # The host may have died between the switch to a restored copy and its renaming.
+            data = ("source" in binding and copies.get("incoming-restore")) or copies.get(DATA)
+            if data and directory.rows & ~data.rows:
                 self.report("the backup of other data is restored", f"{volume} of {time}")
         self._restored.append((volume, directory))
 

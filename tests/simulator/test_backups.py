@@ -21,6 +21,7 @@ HISTORIES = {
     "no host fits": ("timers; place a n2; up; die n2; heal n2; up", "error:", 0),
     "the disks are full": ("timers; die n2; heal n2; fill others; up", "are free", 0),
     "the next host dies before a backup": ("timers; die n2; heal n2; up; die n3; heal n3; up", "status: good", 2),
+    "the next host dies during the restore": ("timers; die n2; heal n2; up die=20:n3; heal n3; up", "n4: shop_db", 2),
     "the dead host returns and backs up": (
         "timers; die n2; heal n2; up; timers; die n3; repair; die n3; timers; heal n3; up",
         "status: good",
