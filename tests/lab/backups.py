@@ -16,7 +16,7 @@ PAUSED = "docker ps --quiet --filter status=paused"
 
 
 def backup_stack(lab, pulumi):
-    spec, more = lab.spec, ("restic", "rclone", "nftables", "restic-rest-server")
+    spec, more = lab.spec, ("restic-rest-server",)
     put_link(spec.directory / "mirror/www" / spec.system, ensure_packages(spec.cache, spec.system, Run(), more=more))
     stack = two_pools(lab, pulumi)
     stack.fleet["clusters"]["blue"] |= {"stacks": {}, "backup": {"automatic": False}}
