@@ -236,7 +236,9 @@ class Packages(ABC):
                 host=self.ssh.access.host,
                 tried=[f"refreshed the host's package sources; {name}"],
                 seen=", ".join(available[:10]) or "no such package",
-                next_step="correct the version in the stack file, or the package sources of the host",
+                next_step="correct the version in the stack file, or the package sources of the host"
+                if available
+                else f"in `metalswarm ssh {self.ssh.access.host}`, add a package source that has {name}",
             )
         if have is not None and not downgrade and self.older(wanted, have):
             raise HostError(
