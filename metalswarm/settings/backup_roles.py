@@ -14,6 +14,8 @@ from metalswarm.settings.volume_backups import BackupRole, VolumeBackups
 
 __all__ = ["with_backups"]
 
+_TAKEN = (22, 2376, 2377, 7946, 8300, 8301, 8501)
+
 
 def with_backups(fleet: Fleet, problems: Problems) -> Fleet:
     """Give the feature `backups` to the members and keepers of the clusters with `backup.volumes`.
@@ -26,6 +28,9 @@ def with_backups(fleet: Fleet, problems: Problems) -> Fleet:
             continue
         for what, allowed in _url_problems(fleet, cluster, wanted) if wanted.url else _problems(fleet, cluster, wanted):
             problems.add(("clusters", cluster.name, "backup", "volumes", "to"), what, allowed, value=[*wanted.to])
+        if {*wanted.keepers} & {*cluster.hosts} and wanted.port in (*_TAKEN, cluster.swarm.port):
+            path = ("clusters", cluster.name, "backup", "volumes", "port")
+            problems.add(path, "is a port of SSH, Docker or Consul", "an unused port", value=wanted.port)
         problems.raise_if_any()
         addresses = {name: hosts[name].access.address for name in wanted.keepers}
         maintainers = wanted.keepers or sorted(cluster.managers, key=lambda name: bool(hosts[name].hold))[:1]

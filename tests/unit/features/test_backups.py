@@ -34,6 +34,7 @@ def fleet_with(root, volumes, more=(), **facts):
         ({"to": "n1"}, "only backup of its own volumes"),
         ({"to": ["n1", "n1"]}, "different hosts"),
         ({"to": ["n1", "n4"]}, "n4, which is not in service"),
+        ({"to": ["n1", "n2"], "port": 2475}, "is a port of SSH, Docker or Consul"),
         ({"to": "/srv/backups"}, "is not a place"),
         ({"to": "rest:https://me:hunter2@example.net/"}, "without a password"),
         ({"to": "rest:http://10.0.0.2:8000/"}, "is on a host of this stack"),
