@@ -31,6 +31,7 @@ MODULES = (
     "metalswarm.rollout.reinstall",
     "metalswarm.rollout.rolling",
     "metalswarm.rollout.system",
+    "metalswarm.runtime.provider.partial",
     "metalswarm.settings.credentials",
     "metalswarm.settings.hooks",
     "metalswarm.stackengine.node",
