@@ -139,14 +139,18 @@ END
 check)
     # It has keepalived's priority, so a slow CPU must spend at most a tenth of its time on it.
     read -r now _ </proc/uptime
-    if [ -s "$run/rest" ] && read -r until why <"$run/rest" && [ "${now%.*}" -lt "$until" ]; then
-        [ -z "$why" ]
+    until=0 was=
+    [ ! -s "$run/rest" ] || read -r until was <"$run/rest"
+    if [ "${now%.*}" -lt "$until" ]; then
+        [ -z "$was" ]
         exit
     fi
     why=$(objection)
     read -r stat </proc/$$/stat
     set -- ${stat##*) } # 14 and 15: CPU time of its children, in hundredths of a second
-    echo "$((${now%.*} + (${14} + ${15}) / 10)) $why" >"$run/rest"
+    until=$((${now%.*} + (${14} + ${15}) / 10))
+    [ -z "$why" ] || [ -n "$was" ] || until=0 # a first failure must not count twice
+    echo "$until $why" >"$run/rest"
     if [ -z "$why" ]; then echo 'ready yes'; else echo "unfit $why"; fi >"$run/verdict.$$"
     mv "$run/verdict.$$" "$run/verdict"
     [ -z "$why" ]
