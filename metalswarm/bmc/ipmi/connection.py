@@ -107,6 +107,7 @@ class IpmiConnection:
         tried: list[str] = []
         pause = _BUSY_PAUSE
         session = self._session
+        refusal: Reply | None = None
         while not limit.passed:
             session = self._session or self._relogin(limit, tried)
             self._pace.wait(self.deadline.run, self.address.host)
@@ -117,6 +118,9 @@ class IpmiConnection:
                 tried.append(f"{what}: {error}")
                 self.close()
                 self._pace.back_off()
+                if refusal and limit.passed:
+                    return refusal  # the deadline has cut off this request, which is no sign of silence
+                refusal = None
                 if not request.repeatable:
                     raise failure(
                         self.address,
@@ -132,10 +136,13 @@ class IpmiConnection:
                 self._pace.back_off()
             if reply.code not in passing or not request.repeatable or limit.remaining <= pause:
                 return reply
+            refusal = reply
             tried.append(f"{what}: {describe(reply.code)}")
             progress.waiting(describe(reply.code))
             self.deadline.run.pause(pause, host=self.address.host)
             pause = min(2 * pause, _LONGEST_PAUSE)
+        if refusal:
+            return refusal
         seen = tried[-1] if tried else "nothing was sent; the deadline had passed"
         raise failure(
             self.address,

@@ -130,6 +130,8 @@ class RedfishConnection:
                 self._wait(_PAUSE, limit)  # the BMC answered before, so it is restarting
                 continue
             except (Silence, Hangup, Garbled) as error:
+                if busy and limit.passed and once.seconds < _ANSWER:
+                    break  # the deadline has cut off this request, which is no sign of silence
                 tried.append(f"{what}: {error}")
                 busy = None
                 if not repeatable:

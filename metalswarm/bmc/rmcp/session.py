@@ -96,21 +96,12 @@ _MIXED_UP = 2
 _SET_PRIVILEGE = 0x3B
 _CLOSED_TO_USER = {0x80, 0x81}
 _BUSY_PAUSE = 0.5
+# Seconds for which a BMC counts as busy after it has said so.
+_STILL_BUSY = 15.0
 
 
 class NoReply(Exception):
     """No usable answer in time. The request may have taken effect."""
-
-
-class _Busy(NoAnswer):
-    """The BMC reported busy until the limit.
-
-    :ivar code: its last completion code.
-    """
-
-    def __init__(self, code: int) -> None:
-        self.code = code
-        super().__init__("the BMC is busy")
 
 
 @dataclass(frozen=True)
@@ -166,6 +157,7 @@ class Session:
         self._request_sequence = 0
         self._privilege = Privilege.ADMINISTRATOR
         self._quickest = 0.0
+        self._busy = (0, 0.0)  # completion code and time of the last such answer
         self._wire: UdpWire | None = None
         self.former: list[FormerSession] = []
         self.unanswered: dict[int, float] = {}
@@ -213,7 +205,6 @@ class Session:
 
     def _login(self, limit: Deadline) -> None:
         refused_slot: LoginRefused | None = None
-        busy = 0
         suites = list(self._suites)
         attempt = mixed_up = silent = 0
         while not limit.passed:
@@ -230,7 +221,6 @@ class Session:
             except NoAnswer as error:
                 self._tried.append(f"{title}: {error}")
                 self._end()
-                busy = error.code if isinstance(error, _Busy) else 0
                 if error.before_suite:
                     silent += 1
                     suite = suites[0].number
@@ -256,7 +246,9 @@ class Session:
                     raise refusal(self._address, error, self._tried) from None
         if refused_slot:
             raise refusal(self._address, refused_slot, self._tried)
-        if busy:
+        busy, said_at = self._busy
+        # The deadline may cut off the last request. That is no sign of silence.
+        if busy and limit.at - said_at < self.patience(_STILL_BUSY):
             raise failure(
                 self._address,
                 BmcFault.TIMEOUT,
@@ -313,9 +305,10 @@ class Session:
                 return
             self._tried.append(f"Set Session Privilege Level {self._privilege.name.lower()}: code {reply.code:#04x}")
             if reply.code in BUSY_CODES:
+                self._busy = (reply.code, self._run.clock())
                 self._run.pause(_BUSY_PAUSE, host=self._address.host)
                 if limit.passed:
-                    raise _Busy(reply.code)
+                    raise NoAnswer("the BMC is busy")
                 continue
             # Some BMCs accept the user as administrator and refuse the privilege here. pyghmi retries in the same way.
             if reply.code in _CLOSED_TO_USER and self._privilege is Privilege.ADMINISTRATOR:

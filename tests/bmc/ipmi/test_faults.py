@@ -22,7 +22,7 @@ from metalswarm.settings.credentials import BmcLogin
 from metalswarm.wait import Limit, Run
 from tests.bmc.ipmi.conftest import PASSWORD, USER, OneLogin, address_of
 from tests.lab.advice import parts_of
-from tests.waiting import hurried, wait_for
+from tests.waiting import Clock, hurried, wait_for
 
 OFF, ON = 0, 1
 
@@ -394,6 +394,24 @@ def test_a_bmc_that_is_busy_to_the_end_is_told_as_busy_and_not_as_silent(start):
     (tried,) = [line for line in str(error).splitlines() if "tried:" in line]
     assert tried.count("Set Session Privilege Level") == 1
     assert f"{len(error.tried) - 1}x Set Session Privilege Level" in tried
+
+
+@pytest.mark.parametrize(("seconds", "word"), [(12, "busy"), (40, "timeout")])
+def test_a_busy_bmc_is_told_as_silent_only_if_it_had_time_to_answer(start, seconds, word):
+    responder = start()
+    responder.faults.set(*kind_named("busy").rules(), Rule("ask:*", Action.FREEZE, latency=600, after=1))
+    assert refused(responder, make_pool(), run=hurried(4), seconds=seconds).word == word
+
+
+def test_a_busy_bmc_stays_busy_if_the_deadline_cuts_off_its_last_command(start):
+    responder, clock = start(), Clock()
+    deadline = Run(clock=clock).deadline(100)
+    with make_pool().open(address_of(responder), deadline=deadline) as bmc:
+        responder.faults.set(*kind_named("busy").rules(), Rule("ask:*", Action.FREEZE, latency=600, after=1))
+        clock.ahead = deadline.remaining - 3
+        with pytest.raises(BmcError) as caught:
+            bmc.power()
+    assert caught.value.word == "busy"
 
 
 def test_a_slow_bmc_is_waited_for(start):

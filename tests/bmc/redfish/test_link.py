@@ -14,7 +14,7 @@ from metalswarm.bmc.interface import Power
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress, BmcProtocol
 from metalswarm.wait import Run
-from tests.waiting import hurried
+from tests.waiting import Clock, hurried
 
 SYSTEM = {"method": "GET", "path": "Systems/1$"}
 OTHER = SystemSpec(id="blade2", uuid="11111111-2222-3333-4455-66778899aabb", serial="LAB0002")
@@ -147,6 +147,19 @@ def test_a_bmc_that_stays_busy_is_one_error_with_its_word(redfish, at, make_pool
     assert "starting" in str(error)
     assert error.word == "busy"
     assert "updates its firmware" in str(error)
+
+
+def test_a_busy_bmc_stays_busy_if_the_deadline_cuts_off_the_last_request(redfish, at, make_pool):
+    responder, clock = redfish(), Clock()
+    deadline = Run(clock=clock).deadline(100)
+    with make_pool().open(at(responder), deadline=deadline) as bmc:
+        bmc.read()
+        responder.fault({"match": SYSTEM, "action": "answer", "status": 503, "retry_after": 1, "count": 1})
+        responder.fault({"match": SYSTEM, "action": "hang"})
+        clock.ahead = deadline.remaining - 4
+        with pytest.raises(BmcError) as caught:
+            bmc.read()
+    assert caught.value.word == "busy"
 
 
 def test_a_dropped_connection_is_made_anew_for_what_may_be_asked_twice(redfish, at, make_pool):
