@@ -98,6 +98,7 @@ class TestKeeper:
             pytest.param(IN_PAUSE.format(RENEW_MARKER), "was moved or replaced meanwhile", id="move begun"),
             pytest.param(f"dumps[{VOLUME}]='tar -cC /data file; exit 3'", "backup.volumes.dump", id="failed dump"),
             pytest.param(f"dumps[{VOLUME}]='tar -cC / data/file'", "none of the files", id="misplaced dump"),
+            pytest.param(f"dump_silence=2 dumps[{VOLUME}]='sleep 500'", "printed nothing for 2 s", id="hung dump"),
         ],
     )
     def test_a_failure_saves_nothing_and_ends_the_pause(self, db, setting, words):

@@ -226,14 +226,29 @@ do_copy_paused() {
     [ -z "$written" ] || fail "$written was written during the copy"
 }
 
+# await_dump PROCESS. A dump that hangs would block the backups of all volumes on this host.
+await_dump() {
+    local before= now
+    until timeout --foreground "${dump_silence:=900}" tail --pid="$1" -s 0.1 -f /dev/null; do
+        now=$(size staging)
+        if [ "$now" = "$before" ]; then
+            echo "the dump has printed nothing for $dump_silence s" >&2
+            kill -KILL 0 # the process group that `guarded` has started
+        fi
+        before=$now
+    done
+    wait "$1"
+}
+
 # dump VOLUME CONTAINER
 do_dump() {
     local path=${dump_paths[$1]:-.} common
     cd -- "$1"
     rm -rf --one-file-system staging .backup/staged
     mkdir -p "staging/$path"
-    command docker --host unix:///var/run/docker.sock exec "$2" sh -ec "${dumps[$1]}" |
-        tar -xi --numeric-owner --acls --xattrs --xattrs-include='*' -f - -C "staging/$path"
+    (command docker --host unix:///var/run/docker.sock exec "$2" sh -ec "${dumps[$1]}" |
+        tar -xi --numeric-owner --acls --xattrs --xattrs-include='*' -f - -C "staging/$path") &
+    await_dump $!
     # Restored into the wrong directory, a database would start empty.
     common=$(comm -12 <(ls -A "_data/$path") <(ls -A "staging/$path"))
     [ -n "$common" ] || fail "the dump has none of the files in $1/$path"

@@ -8,11 +8,13 @@ from dataclasses import replace
 
 import pytest
 
+from metalswarm.compose.checks import check_stacks
 from metalswarm.errors import SettingsError
 from metalswarm.features.backups.files import render_files
 from metalswarm.features.backups.keys import Login, read_login
 from metalswarm.features.backups.plan import FEATURE
 from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.problems import Problems
 from metalswarm.status.backups import compare_backups
 from metalswarm.status.prometheus import format_metrics
 from metalswarm.status.report import FleetStatus
@@ -49,6 +51,20 @@ def test_backups_that_cannot_work_are_refused(tmp_path, volumes, words):
         fleet_with(tmp_path, volumes)
     assert words in str(caught.value)
     assert "hunter2" not in str(caught.value)
+
+
+@pytest.mark.parametrize("key", ["exclude", "dump"])
+@pytest.mark.parametrize(
+    ("name", "refused"),
+    [("shop_dta", True), ("data", True), ("shop-data", True), ("shop_logs", True),
+     ("shop_data", False), ("journal", False), ("manual_data", False)],
+)  # fmt: skip
+def test_a_misspelt_volume_is_refused(tmp_path, key, name, refused):
+    fleet = fleet_with(tmp_path, {"to": "n3", key: [name] if key == "exclude" else {f"{name}/pg": "true"}})
+    problems = Problems()
+    check_stacks(fleet, "blue", (), {"shop": {"volumes": {"data": {}, "logs": {"name": "journal"}}}}, problems)
+    said = f"backup.volumes.{key} = {name}: is not a volume of the Docker stacks; allowed: journal, shop_data"
+    assert [said in line for line in problems.lines] == [True] * refused
 
 
 def test_the_firewall_of_a_keeper_outside_the_cluster_must_admit_the_members(tmp_path):
