@@ -125,6 +125,23 @@ def test_the_address_leaves_a_stopped_engine_and_does_not_start_it(stack):
 
 
 @pytest.mark.job("faults")
+def test_a_hung_engine_holds_the_address_only_while_no_other_host_serves_the_port(stack):
+    hung = next(host for host in HOSTS if not holders(stack, host))
+    signal = "systemctl kill --kill-whom=main --signal={} docker.service".format
+    stack.ssh(hung, signal("STOP"))
+    try:
+        verdict = "cat /run/metalswarm-floating/verdict"
+        wait_for("its check fails", lambda: "does not answer" in stack.ssh(hung, verdict), interval=1)
+        stack.ssh(hung, "systemd-run --unit=site systemd-socket-activate --accept --listen=0.0.0.0:443 true")
+        wait_for("it holds the address", lambda: holders(stack, *HOSTS) == [hung], interval=1)
+        stack.ssh(hung, "systemctl stop site")
+        await_holders(stack, 1, {*HOSTS} - {hung})
+    finally:
+        stack.ssh(hung, signal("CONT"))
+    wait_for("the manager is back", lambda: not stack.metalswarm("status", "--stack", "dev").returncode, seconds=120)
+
+
+@pytest.mark.job("faults")
 @pytest.mark.parametrize("how", [(), ("--hard",)], ids=["shutdown", "cut"])
 def test_the_address_leaves_a_host_without_power_and_does_not_return(stack, address, how):
     (holder,) = holders(stack, *HOSTS)

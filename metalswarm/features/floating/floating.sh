@@ -28,23 +28,26 @@ served() {
         done &
     done | wc -l
 }
+# Prints the highest number of open ports among the other hosts.
+best_peer() { { echo 0; for peer in $peers; do served "$peer" 1 & done; } | sort -n | tail -n 1; }
 # Prints why the host must not hold the address.
 objection() {
     # A request to the socket would start a stopped engine, and systemd keeps the API's port open without one.
     systemctl -q is-active docker.service || { echo 'Docker Engine is stopped'; return; }
-    said=$(curl -fsI -m 4 --noproxy '*' --unix-socket /run/docker.sock http://localhost/_ping) ||
-        { echo 'Docker Engine does not answer'; return; }
+    read -r link own <"$run/link"
+    if ! said=$(curl -fsI -m 4 --noproxy '*' --unix-socket /run/docker.sock http://localhost/_ping); then
+        # Its containers keep running. If they serve the most ports, the other hosts leave the address to this one.
+        [ "$(served "$own" 1 2)" -gt "$(best_peer)" ] || echo 'Docker Engine does not answer'
+        return
+    fi
     case $said in *'Swarm: active'*) ;; *Swarm:*) echo 'it is not in the swarm'; return ;; esac # Docker 23 and later
     [ "$api" = 0 ] || [ -n "$(ss -Hltn "sport = :$api")" ] || { echo 'it does not serve the API'; return; }
     set -- $ports
     # Not 127.0.0.1, where docker-proxy accepts every connection. In ingress mode, an attempt may reach a dead task.
-    read -r link own <"$run/link"
     count=$(served "$own" 1 2 3)
     [ "$count" -lt $# ] || return 0
     # A port that is closed on all hosts must not take the address away from the other ports and the API.
-    for best in $(for peer in $peers; do served "$peer" 1 & done); do
-        [ "$best" -le "$count" ] || { echo 'another host serves more of its ports'; return; }
-    done
+    [ "$(best_peer)" -le "$count" ] || echo 'another host serves more of its ports'
 }
 
 if [ "$1" = survey ]; then # argument: an address that the host does not manage yet
