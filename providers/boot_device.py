@@ -20,6 +20,7 @@ from metalswarm.rollout.change import Installed
 from metalswarm.rollout.disks import known_loss
 from metalswarm.runtime.provider import leftovers
 from metalswarm.runtime.provider.process import process
+from metalswarm.runtime.provider.stack_state import read_architecture
 from metalswarm.settings.codec import decode
 from metalswarm.settings.installation import InstallSpec
 
@@ -128,6 +129,8 @@ class BootDeviceProvider(HostResource):
                 f"{after.host}: has a host_key in the inventory, but its installation makes a new one",
                 next_step=f"remove `hosts.{after.host}.host_key` from the inventory",
             )
+        if install and before and not replaced:
+            _refuse_other_cpu(after)
         if install and install.storage and install.storage.docker and not replaced:
             _refuse_used_disk(after.host, install, str(olds.get("storage", "")))
         return {
@@ -149,6 +152,15 @@ class BootDeviceProvider(HostResource):
             installed=int(props.get("installed", 0)),
             superseded=process.leaving(spec.host) is DeleteReason.REPLACED,
             guid=str(props.get("bmc_guid") or ""),
+        )
+
+
+def _refuse_other_cpu(spec: MachineSpec) -> None:
+    """Refuse a reinstallation that would stop at the network boot, after the host has left its cluster."""
+    if (cpu := read_architecture(spec.owner, spec.host)) not in ("", "x86_64"):
+        raise PlanRefused(
+            f"{spec.host}: its CPU is {cpu}, and the boot service installs only x86-64 servers",
+            next_step=f"keep {spec.host} in a pool without `system` and `generation`, and install it by other means",
         )
 
 

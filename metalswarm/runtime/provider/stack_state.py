@@ -11,7 +11,7 @@ from metalswarm.runtime.command.saved_state import read_revealed_state, read_sta
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.saved_secrets import OURS
 
-__all__ = ["find_empty", "has_swarm", "read_built"]
+__all__ = ["find_empty", "has_swarm", "read_architecture", "read_built"]
 
 _MEMBERS = ("ConsulMember", "SwarmNode")
 
@@ -37,6 +37,12 @@ def has_swarm(owner: str, cluster: str) -> bool:
         return not any(one.operation == "delete" for one in nodes)
     members = _members(owner)
     return members is None or ("SwarmNode", cluster) in members
+
+
+def read_architecture(owner: str, host: str) -> str:
+    """Return the CPU of a host's system, as `uname -m` names it. Empty if the state does not tell."""
+    ready = (one.get("outputs") or {} for kind, one in _resources(owner, read_state) or () if kind == "HostReady")
+    return next((str((one.get("report") or {}).get("arch", "")) for one in ready if one.get("host") == host), "")
 
 
 def read_built(owner: str) -> Built:
