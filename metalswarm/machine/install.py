@@ -56,10 +56,12 @@ class Installed:
 
     :ivar host_key: SSH host key of the new system.
     :ivar identified_by: how the machine was known.
+    :ivar warnings: for the operator, each with the host's name.
     """
 
     host_key: str
     identified_by: str
+    warnings: tuple[str, ...] = ()
 
 
 def boot_installer(ctx: Context, spec: MachineSpec, *, is_up: bool = True) -> str:
@@ -184,7 +186,8 @@ def await_install(ctx: Context, spec: MachineSpec) -> Installed:
                 )
             if report.event == Event.INSTALLED:
                 started = next((each.text for each in reports if each.event == Event.STARTED), "")
-                return Installed(report.text, started.partition("identified by ")[2])
+                warnings = dict.fromkeys(f"{spec.host}: {each.text}" for each in reports if each.event == Event.WARNING)
+                return Installed(report.text, started.partition("identified by ")[2], tuple(warnings))
         return None
 
     return await_report(

@@ -91,7 +91,7 @@ def begin_incarnation(
         _settle_boot(ctx, chassis, chassis.bmc)
     if chassis and installed:
         end_install(ctx, chassis, access)
-        report = replace(report, identified_by=installed.identified_by)
+        report = replace(report, identified_by=installed.identified_by, warnings=installed.warnings + report.warnings)
     ctx.fencing.forget(spec.host)
     entry = Entry(
         report.generation, machine_id=report.machine_id, host_key=report.host_key, hardware=dict(report.hardware)

@@ -24,6 +24,7 @@ class Event(StrEnum):
     ARMED = "armed"
     BOOTED = "booted"
     STARTED = "started"
+    WARNING = "warning"
     FAILED = "failed"
     INSTALLED = "installed"
     INSPECTED = "inspected"

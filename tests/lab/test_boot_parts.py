@@ -109,6 +109,7 @@ def test_an_image_tells_what_it_needs(boot_host: BootHost) -> None:
     image = boot_host.image
     assert (image.size, image.end) == (70 * 2**20, (4096 + 131072) * 512)
     assert (image.gpt, image.uefi, image.bios, image.root) == (True, True, False, 2)
+    assert (image.efi_loader, image.root_block) == (False, 1024)
     assert {ROOT_UUID, "cloud img"} < {*image.names}
     assert (image.release.codename, image.release.mirror) == ("bookworm", "https://mirror.example.net/debian")
     assert image.kernel == "6.1.0-1-cloud-amd64"
@@ -167,7 +168,7 @@ def ram(boot_host: BootHost, tmp_path: Path) -> Path:
     for folder in ("dev", "proc", "sys", "run"):
         (root / folder).mkdir(parents=True)
     run("sh", "-c", 'cd "$1" && cpio --quiet -idu <"$2"', "sh", root, boot_host.folder / "ram/ram")
-    for step in ("common.sh", "others.sh", "packages.sh"):
+    for step in ("common.sh", "others.sh", "entries.sh", "boot_order.sh", "packages.sh"):
         (root / step).write_text((SERVER / step).read_text())
     return root
 
@@ -253,10 +254,10 @@ def test_drivers_that_an_image_lacks_come_from_its_distribution(boot_host: BootH
     images = boot_host.folder / "images"
     virtual = parse_machine("driver=eth0|virtio_pci|pci:v00001AF4d00001000sv00001AF4sd00000001bc02sc00i00")
     said: list[str] = []
-    digests, image = system_files(images, boot_host.system, virtual, said.append)
+    digests, image = system_files(images, boot_host.system, virtual, said.append, pytest.fail)
     assert said == []
     assert ([*digests], image) == (["disk.zst"], boot_host.image)
-    digests, image = system_files(images, boot_host.system, parse_machine(card), said.append)
+    digests, image = system_files(images, boot_host.system, parse_machine(card), said.append, pytest.fail)
     assert said == ["the boot host fetches what the image lacks: bnxt_en"]
     packages = images / boot_host.system.folder / "packages.tar"
     assert digests["packages.tar"] == hashlib.sha512(packages.read_bytes()).hexdigest()
@@ -287,12 +288,14 @@ def test_added_packages_replace_a_kernel_for_virtual_machines(boot_host: BootHos
         (ram / "host").mkdir()
         run("mount", "--bind", "/", ram / "host")
         try:
-            run_inside(ram, f"{table}; mv /packages /run/; disk=$1 root=$2; add_packages", device, str(image.root))
+            add = "disk=$1 root=$2 distribution=debian packages=digest; add_packages /run/packages"
+            run_inside(ram, f"{table}; mv /packages /run/; {add}", device, str(image.root))
         finally:
             run("umount", ram / "host")
     after = read_image(disk, tmp_path / "apt")
     assert BNXT in after.drivers.aliases
     assert "bnx2x/bnx2x-e2-7.13.21.0.fw" in after.drivers.firmware
+    assert " main non-free-firmware\n" in run("grub-fstest", disk, "cat", "(loop0,gpt1)/etc/apt/sources.list")
     status = (tmp_path / "apt/status").read_text()
     assert "Package: linux-image-amd64\nStatus: install ok installed" in status
     assert not re.search(r"^Package: linux-image\S*-cloud-amd64$", status, re.MULTILINE)
@@ -311,3 +314,45 @@ def test_a_disk_for_docker_that_holds_data_is_refused_unless_wipe_names_it(
         run("mke2fs", "-q", device) if content == "a file system" else Path(device).write_bytes(b"precious")
         assert f"failed: {device}, the disk for Docker, holds data" in run_inside(ram, check, device, "/dev/other")
         assert run_inside(ram, check, device, f"/dev/other {device}") == ""
+
+
+def test_a_physical_server_gets_its_microcode_or_a_warning(
+    boot_host: BootHost, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    images, machine, warnings = boot_host.folder / "images", parse_machine("microcode=GenuineIntel"), []
+    with monkeypatch.context() as mirror:
+        mirror.setattr("metalswarm.netboot.server.packages._COMPONENTS", {"debian": "main"})
+        assert [*system_files(images, boot_host.system, machine, print, warnings.append)[0]] == ["disk.zst"]
+    assert ["it gets no microcode" in line for line in warnings] == [True]
+    assert "intel-microcode.tar" in system_files(images, boot_host.system, machine, print, pytest.fail)[0]
+    assert "intel-microcode_" in run("tar", "-t", "-f", images / boot_host.system.folder / "intel-microcode.tar")
+
+
+def test_the_sources_of_a_published_image_get_the_firmware_component_once(ram: Path) -> None:
+    sources = ram / "apt/sources.list.d/debian.sources"
+    sources.parent.mkdir(parents=True)
+    text = "Types: deb deb-src\nComponents: main{0}\n\n# main\nComponents: main{0} contrib\n"
+    sources.write_text(text.format(""))
+    run_inside(ram, "follow_firmware /apt; follow_firmware /apt")
+    assert sources.read_text() == text.format(" non-free-firmware")
+
+
+def test_a_file_system_grows_without_its_inode_tables_being_written(ram: Path, tmp_path: Path) -> None:
+    disk = tmp_path / "disk"
+    run("mke2fs", "-q", "-t", "ext4", disk, "1g")
+    os.truncate(disk, 32 * 2**30)
+    with loop_device(disk) as device:
+        # As on a kernel that has not loaded ext4.
+        run_inside(ram, 'mount -t tmpfs none /sys/fs; mount() { :; }; mount_new "$1"', device)
+    groups = re.findall(r"^Group \d+: .*", run("dumpe2fs", disk), re.MULTILINE)
+    assert len(groups) == 256
+    assert not [group for group in groups[8:] if "ITABLE_ZEROED" in group]
+
+
+def test_firmware_that_takes_no_boot_entry_is_refused_only_beside_an_old_system(boot_host: BootHost, ram: Path) -> None:
+    locked = "mkdir -p /run/efi; EFI=/run/efi others=$1; mount() { :; }; modprobe() { :; }; efibootmgr() { false; }"
+    script = f"{locked}; (check_boot_order; echo written; boot_first /dev/new) || true"
+    with loop_device(boot_host.disk) as old:
+        (said,) = run_inside(ram, script, old).splitlines()
+    assert f"so the old system on {old} could start; nothing was changed" in said
+    assert run_inside(ram, script, "").startswith("written\nwarning the firmware accepts no boot entry for /dev/new")

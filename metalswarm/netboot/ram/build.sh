@@ -13,7 +13,7 @@ root=$work/root stage=$work/stage
 . /etc/os-release
 case $ID in ubuntu) kernel=linux-image-generic ;; *) kernel=linux-image-amd64 ;; esac
 programs='busybox-static kexec-tools kmod udev zstd openssl openssh-client fdisk util-linux ipmitool nvme-cli
-    dosfstools e2fsprogs xfsprogs mdadm'
+    dosfstools e2fsprogs xfsprogs mdadm efibootmgr'
 
 # With an empty list of installed packages, apt fetches everything that they need.
 mkdir -p "$work/debs/partial" "$root/usr/bin" "$root/usr/sbin" "$root/usr/lib" "$root/usr/lib64"
@@ -44,7 +44,7 @@ add() { # PATH: a program and the libraries that it is linked with
 cp "$root/usr/bin/busybox" "$stage/usr/bin/" # static
 ln -s busybox "$stage/usr/bin/sh"
 for program in kmod udevadm zstd openssl ssh-keygen sfdisk blkdiscard blkid blockdev e2fsck fatlabel ipmitool kexec nvme \
-    mdadm resize2fs tune2fs wipefs xfs_db; do
+    efibootmgr mdadm mkfs.fat resize2fs tune2fs wipefs xfs_db; do
     path=$(cd "$root" && ls usr/sbin/$program usr/bin/$program 2>/dev/null | head -n 1)
     add "/$path"
 done
@@ -54,9 +54,11 @@ ln -s ../../bin/udevadm "$stage/usr/lib/systemd/systemd-udevd"
 # Since version 256, udev loads these libraries when it needs them, and is not linked with them.
 for library in libkmod.so.2 libblkid.so.1 libacl.so.1; do add "/usr/lib/x86_64-linux-gnu/$library"; done
 for helper in ata_id scsi_id; do add /usr/lib/udev/$helper; done
-for rules in 50-udev-default 60-block 60-persistent-storage 80-drivers; do
+for rules in 50-udev-default 60-block 60-persistent-storage 75-net-description 80-drivers 80-net-setup-link; do
     cp "$root/usr/lib/udev/rules.d/$rules.rules" "$stage/usr/lib/udev/rules.d/"
 done
+# Network cards get the names that the installed system will give them.
+install -D -m 644 -t "$stage/usr/lib/systemd/network" "$root/usr/lib/systemd/network/99-default.link"
 printf 'root:x:0:0::/:/bin/sh\n' >"$stage/etc/passwd"
 printf 'root:x:0:\n' >"$stage/etc/group"
 cp "$here/init.sh" "$stage/init"
@@ -68,7 +70,7 @@ modules=lib/modules/$version
 choose() { # PATTERN
     grep -E "$1" "$root/$modules/modules.dep" | tr -d : | tr ' ' '\n' | sort -u
 }
-choose '/(virtio_(net|blk|pci|scsi)|nvme|ahci|sd_mod|e1000e?|igb|raid1|ext4|vfat|xfs|crc32c[^/]*|nls_(cp437|ascii|iso8859-1|utf8)|ipmi_(si|devintf))\.ko' \
+choose '/(virtio_(net|blk|pci|scsi)|nvme|ahci|sd_mod|e1000e?|igb|raid1|efivarfs|ext4|vfat|xfs|crc32c[^/]*|nls_(cp437|ascii|iso8859-1|utf8)|ipmi_(si|devintf))\.ko' \
     >"$work/common"
 # Disks can be behind controllers that the kernel counts among the buses, like Intel's VMD.
 choose '/drivers/(ata|block|char/ipmi|message|net/(ethernet|phy|mdio)|nvme|pci/controller|scsi|usb/(host|storage)|virtio)/' \

@@ -1,7 +1,7 @@
-# Reports what the hardware needs of a system: the firmware mode, the drivers of disks and network cards with those of
-# the controllers and buses that they are attached to, and the firmware files that drivers have loaded.
+# Reports what the hardware needs of a system: the firmware mode, microcode, the sector sizes, the drivers of disks and
+# network cards with those of their controllers and buses, and the firmware files that drivers have loaded.
 # Arguments, for tests: another folder than /sys, a file with the kernel's messages, and one like /proc/cpuinfo.
-sys=${1:-/sys}
+sys=${1:-/sys} cpu=${3:-/proc/cpuinfo}
 
 list_drivers() { # NAME DEVICE: a line for the device and for each one above it, if its driver is a module
     at=$(readlink -f "$2") || return 0
@@ -13,12 +13,14 @@ list_drivers() { # NAME DEVICE: a line for the device and for each one above it,
 }
 
 if [ -e "$sys/firmware/efi" ]; then echo firmware_mode=uefi; else echo firmware_mode=bios; fi
-grep -qw avx2 "${3:-/proc/cpuinfo}" || echo cpu_lacks=avx2
+grep -qw avx2 "$cpu" || echo cpu_lacks=avx2
+grep -qw hypervisor "$cpu" || sed -n 's/^vendor_id.*: /microcode=/p' "$cpu" | sort -u
 for path in "$sys"/class/net/*; do
     [ ! -e "$path/device" ] || list_drivers "${path##*/}" "$path/device"
 done
 for path in "$sys"/block/*; do
     name=${path##*/}
+    [ ! -e "$path/queue/logical_block_size" ] || echo "sector=$name|$(cat "$path/queue/logical_block_size")"
     # A disk with several paths is attached to none of its controllers.
     controller=$sys/class/nvme/${name%n*}
     [ ! -e "$controller" ] || list_drivers "$name" "$controller/device"

@@ -9,6 +9,9 @@ export PATH=/usr/sbin:/usr/bin:/sbin:/bin
 /bin/busybox mount -t devtmpfs dev /dev
 /bin/busybox --install -s /bin 2>/dev/null
 mount -t tmpfs -o size=95% run /run
+# Without a serial port, each write to the kernel's console fails, and with it the program that writes.
+for console in /dev/console /dev/tty0 /dev/null; do ! echo >$console || break; done
+exec </dev/null >$console 2>&1
 
 url='' mac='' ip='' mask='' gateway='' secret='' nonce=''
 for word in $(cat /proc/cmdline); do
@@ -26,7 +29,7 @@ sign() { # sign standard input with the secret of the BMC
 }
 
 report() { # EVENT TEXT [TRIES]: one line of the machine's log
-    echo "metalswarm: $1 $2" >/dev/console
+    echo "metalswarm: $1 $2" >$console
     proof=$(printf '%s %s' "$1" "$2" | sign)
     for _ in $(seq "${3:-1}"); do
         wget -q -O /dev/null --post-data "$2" "$url/report?mac=$mac&nonce=$nonce&event=$1&proof=$proof" && return
@@ -74,11 +77,11 @@ udevadm trigger --type=subsystems --action=add
 udevadm trigger --type=devices --action=add
 # A disk that comes late could be the one to keep.
 until udevadm settle --timeout=60; do
-    echo "metalswarm: waits for drivers" >/dev/console
+    echo "metalswarm: waits for drivers" >$console
 done
 card=$(find_card)
 if [ -z "$card" ]; then
-    echo "metalswarm: the RAM system has no driver for the network card $mac" >/dev/console
+    echo "metalswarm: the RAM system has no driver for the network card $mac" >$console
     sleep 30
     reboot -f
 fi

@@ -7,7 +7,7 @@ import hmac
 import json
 import re
 import shlex
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from importlib.resources import files
 
 from metalswarm.host.hardware import Disk, fitting
@@ -19,10 +19,12 @@ from metalswarm.netboot.server.fit import (
     refuse_drivers,
     refuse_firmware,
     refuse_image,
+    refuse_sectors,
     refuse_small,
 )
 from metalswarm.netboot.server.image import DiskImage
 from metalswarm.netboot.server.machine import Machine, parse_machine
+from metalswarm.netboot.server.packages import microcode_file
 from metalswarm.netboot.task import InstallTask
 from metalswarm.settings.identifiers import same_serial, same_uuid
 from metalswarm.settings.installation import Installer
@@ -40,41 +42,36 @@ __all__ = [
     "prove",
 ]
 
+_FUNCTIONS = ("common.sh", "others.sh", "entries.sh", "boot_order.sh", "packages.sh", "seed.sh")
 _FROM_DISK = "#!ipxe\necho {why}: booting from disk\nexit 1\n"
 
 _RAM_SYSTEM = """\
 #!ipxe
-kernel {url}/ram/kernel {initrds} metalswarm.url={url} metalswarm.mac=${{net0/mac}} metalswarm.ip=${{net0/ip}} \
-metalswarm.mask=${{net0/netmask}} metalswarm.gateway=${{net0/gateway}} scsi_mod.scan=sync console=tty0 \
-console=ttyS0,115200 panic=30 quiet
-{loads}
+kernel {url}/ram/kernel initrd=ram initrd=drivers metalswarm.url={url} metalswarm.mac=${{net0/mac}} \
+metalswarm.ip=${{net0/ip}} metalswarm.mask=${{net0/netmask}} metalswarm.gateway=${{net0/gateway}} scsi_mod.scan=sync \
+console=tty0 console=ttyS0,115200 panic=30 quiet
+initrd --name ram {url}/ram/ram
+initrd --name drivers {url}/ram/drivers
 boot
 """
 
 
-def boot_script(url: str, *, armed: bool, ended: bool, maker: str) -> str:
+def boot_script(url: str, *, armed: bool, ended: bool) -> str:
     """Return the script for iPXE: the RAM system for an armed installation, else the disk.
 
     `exit 1` lets UEFI firmware go on with its next boot device; some stop in their setup after a plain `exit`.
 
     :param ended: the machine has begun its installation already.
-    :param maker: manufacturer of the machine. QEMU's machines need only the common drivers.
     """
     if ended or not armed:
         return _FROM_DISK.format(why="installed already" if ended else "no installation is armed")
-    parts = ["ram"] if maker == "QEMU" else ["ram", "drivers"]
-    return _RAM_SYSTEM.format(
-        url=url,
-        initrds=" ".join(f"initrd={part}" for part in parts),
-        loads="\n".join(f"initrd --name {part} {url}/ram/{part}" for part in parts),
-    )
+    return _RAM_SYSTEM.format(url=url)
 
 
 _GRUB = """\
-smbios --type 1 --get-string 4 --set maker
 linux {files}/kernel metalswarm.url={url} metalswarm.mac=$net_default_mac metalswarm.ip=$net_default_ip \
 metalswarm.mask={mask} scsi_mod.scan=sync console=tty0 console=ttyS0,115200 panic=30 quiet
-if [ "$maker" = QEMU ]; then initrd {files}/ram; else initrd {files}/ram {files}/drivers; fi
+initrd {files}/ram {files}/drivers
 boot
 """
 
@@ -85,7 +82,7 @@ def grub_script(url: str, *, armed: bool, ended: bool, mask: str) -> str:
     :param mask: of the machine's network, which GRUB does not tell. Without it, the RAM system asks DHCP again.
     """
     if ended or not armed:
-        return boot_script(url, armed=armed, ended=ended, maker="").removeprefix("#!ipxe\n")
+        return boot_script(url, armed=armed, ended=ended).removeprefix("#!ipxe\n")
     return _GRUB.format(url=url, files=f"(http,{url.removeprefix('http://')})/ram", mask=mask)
 
 
@@ -116,24 +113,15 @@ def machine_script(
         else:
             disk, doomed = choose_disks(task, machine)
             disks, data = [disk], []
+        try:
+            cards = choose_cards(task.network, machine.nics, machine.booted) if task.network else []
+        except ValueError as why:
+            return f"ask_again {shlex.quote(f'{why}. Nothing was changed')}\n"
         if image:
-            refuse_image(image, task)
-            refuse_cpu(image, machine)
-            if task.storage:
-                refuse_small(image, disks)
-            else:
-                refuse_disk(image, disk, uefi=machine.uefi)
-            devices = (*(each.name for each in (*disks, *data)), machine.card)
-            refuse_drivers(image.drivers, machine.drivers, devices)
-            refuse_firmware(image.drivers, machine, devices)
+            used = [*(each.name for each in data), *(card.name for card in machine.nics if card.mac in cards)]
+            _refuse_misfit(task, machine, image, disks, used)
     except ValueError as why:
         return f"fail {shlex.quote(str(why))}\n"
-    try:
-        network = task.network and network_document(
-            task.network, choose_cards(task.network, machine.nics, machine.booted)
-        )
-    except ValueError as why:
-        return f"ask_again {shlex.quote(f'{why}. Nothing was changed')}\n"
     values = {
         "source": system.url.rpartition("/")[2] or system.url,
         "folder": system.folder,
@@ -155,17 +143,22 @@ def machine_script(
         "digest": digests["disk.zst"],
         "user_data": task.user_data,
         "meta_data": f"instance-id: {task.id}",
-        "network_config": json.dumps(network, indent=2) if network else task.network_config,
+        "network_config": task.network_config,
     }
+    if task.network:
+        values["network_config"] = json.dumps(network_document(task.network, cards), indent=2)
     if image:
         kept = (f"/dev/{each.name}" for each in machine.disks if each not in (*disks, *data))
         values |= {
             "packages": digests.get("packages.tar", ""),
+            "microcode_file": microcode_file(machine),
+            "microcode": digests.get(microcode_file(machine), ""),
+            "distribution": image.release.id,
             "root": str(image.root),
             "names": "\n".join(image.names),
             "others": " ".join(each for each in kept if each not in doomed),
         }
-    steps = ["common.sh", "others.sh", "packages.sh", "seed.sh", "layout.sh" if task.storage else "install.sh"]
+    steps = [*_FUNCTIONS, "layout.sh" if task.storage else "install.sh"]
     if task.storage and image:
         values |= {
             "disks": " ".join(f"/dev/{each.name}" for each in disks),
@@ -174,9 +167,30 @@ def machine_script(
             "root_start": str(image.root_start),
             "root_size": str(image.root_size),
             "layout": digests["layout.tar"],
-            "tool": _step("metalswarm-disks.sh"),
+            "tool": _step("metalswarm-disks.sh").replace(". entries.sh\n", _step("entries.sh")),
         }
     return _assignments(values) + "".join(map(_step, steps))
+
+
+def _refuse_misfit(
+    task: InstallTask, machine: Machine, image: DiskImage, disks: Sequence[Disk], others: Sequence[str]
+) -> None:
+    """Refuse an image that would not boot on the machine, or not reach the network.
+
+    :param disks: for the system.
+    :param others: names of the other disks and cards that the system uses.
+    :raises ValueError: with the reason and the next step.
+    """
+    refuse_image(image, task)
+    refuse_cpu(image, machine)
+    refuse_sectors(image, machine, disks, layout=task.storage is not None)
+    if task.storage:
+        refuse_small(image, disks)
+    else:
+        refuse_disk(image, disks[0], uefi=machine.uefi)
+    devices = (*(each.name for each in disks), machine.card, *others)
+    refuse_drivers(image.drivers, machine.drivers, devices)
+    refuse_firmware(image.drivers, machine, devices)
 
 
 # The card that booted is the one that reaches the answer file.

@@ -80,7 +80,7 @@ def configuration(spec: BootSpec, address: IPv4Interface, folder: Path, loaders:
         last=network[-2],
         mask=network.netmask,
         address=address.ip,
-        script=f"http://{address.ip}:{PORT}/boot.ipxe?mac=${{net0/mac:hexhyp}}&maker=${{manufacturer:uristring}}",
+        script=f"http://{address.ip}:{PORT}/boot.ipxe?mac=${{net0/mac:hexhyp}}",
         bios=_BIOS,
         uefi=SHIM if signed else _UEFI,
         gateway=f",{spec.gateway}" if spec.gateway else "",

@@ -21,6 +21,7 @@ __all__ = [
     "refuse_drivers",
     "refuse_firmware",
     "refuse_image",
+    "refuse_sectors",
     "refuse_small",
 ]
 
@@ -59,11 +60,40 @@ def refuse_disk(image: DiskImage, disk: Disk, *, uefi: bool | None) -> None:
             "the image has no EFI system partition, and this machine boots with UEFI",
             "take another image, or set `boot_mode: legacy` for the pool",
         )
+    if uefi and not image.efi_loader:
+        raise _refusal(
+            "the image's EFI system partition has no EFI/BOOT/BOOTX64.EFI, and this machine boots with UEFI",
+            "take an image for x86-64 that is made for clouds",
+        )
     if uefi is False and not image.bios:
         raise _refusal(
             "the image has no boot loader for BIOS, and this machine boots with BIOS",
             "take another image, or set `boot_mode: uefi` for the pool",
         )
+
+
+def refuse_sectors(image: DiskImage, machine: Machine, disks: Sequence[Disk], *, layout: bool) -> None:
+    """Refuse system disks from whose sectors the machine would not boot.
+
+    :param layout: the machine has `storage`, which makes its own partitions.
+    :raises ValueError: with the reason and the next step.
+    """
+    sizes = {machine.sectors.get(disk.name, 512): disk for disk in disks}
+    largest = max(sizes)
+    if largest == 512:
+        return
+    what = f"{sizes[largest].describe()} has sectors of {largest} bytes"
+    if machine.uefi is False:
+        raise _refusal(f"{what}, from which BIOS cannot boot", "set `boot_mode: uefi` for the pool")
+    if not layout:
+        step = "with Debian, select the disk by `storage.system` instead of `disk`. Other systems need an answer file"
+        raise _refusal(f"{what}, and the image's partitions are made for 512", step)
+    if len(sizes) > 1:
+        other = f"{sizes[min(sizes)].describe()} of {min(sizes)}"
+        raise _refusal(f"{what}, and {other}", "choose two disks with equal sectors by `storage.system`")
+    if image.root_block < largest:
+        why = f"{what}, and the image's file system has smaller blocks"
+        raise _refusal(why, "take another image, or choose other disks by `storage.system`")
 
 
 def choose_layout(storage: StorageSpec, disks: Sequence[Disk]) -> tuple[list[Disk], list[Disk]]:
@@ -135,9 +165,9 @@ def _has(drivers: Drivers, driver: Driver) -> bool:
 
 
 def refuse_drivers(drivers: Drivers, wanted: Iterable[Driver], devices: Iterable[str]) -> None:
-    """Refuse a system that cannot use its own disk or the card that it was installed through.
+    """Refuse a system that cannot use its own disks and network cards.
 
-    :param devices: names of this disk and this card.
+    :param devices: their names.
     :raises ValueError: with the missing drivers and the next step.
     """
     missing = lacks(drivers, [each for each in wanted if each.device in devices], ())
@@ -150,11 +180,11 @@ def refuse_drivers(drivers: Drivers, wanted: Iterable[Driver], devices: Iterable
 
 
 def refuse_firmware(drivers: Drivers, machine: Machine, devices: Collection[str]) -> None:
-    """Refuse a system without the firmware of its own disk or of the card that it was installed through.
+    """Refuse a system without the firmware of its own disks and network cards.
 
     A file whose driver was not reported counts as needed. A system whose drivers are not known is not refused.
 
-    :param devices: names of this disk and this card.
+    :param devices: their names.
     :raises ValueError: with the missing files and the next step.
     """
     vital = {each.name for each in machine.drivers if each.device in devices} - _FIRMWARE_OPTIONAL

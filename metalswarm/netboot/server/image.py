@@ -13,7 +13,7 @@ from pathlib import Path
 
 __all__ = ["FORMAT", "DiskImage", "Drivers", "Release", "read_drivers", "read_image"]
 
-FORMAT = 2
+FORMAT = 3
 
 _SECTOR = 512
 _BOOT_CODE = 440
@@ -65,6 +65,8 @@ class DiskImage:
     :ivar netplan: it has netplan, without which cloud-init silently creates no bond or VLAN.
     :ivar format: of this description. One with a lower number lacks fields.
     :ivar kernel: release of the kernel that boots, as `uname -r` shows it; empty if it is not known.
+    :ivar root_block: block size of the root file system.
+    :ivar efi_loader: its EFI system partition has the loader that a boot entry starts.
     """
 
     size: int
@@ -81,6 +83,8 @@ class DiskImage:
     netplan: bool = False
     format: int = 1
     kernel: str = ""
+    root_block: int = 4096
+    efi_loader: bool = True
 
 
 def read_image(disk: Path, apt: Path) -> DiskImage:
@@ -102,14 +106,18 @@ def read_image(disk: Path, apt: Path) -> DiskImage:
     root = next((each for each in partitions if number and _number(each) == int(number[1])), None)
     kernel = _newest_kernel(files, place) if place else ""
     names = [table["id"].removeprefix("0x"), *(name for each in partitions for name in _names(disk, each, table["id"]))]
+    esp = next((each for each in partitions if each["type"].lower() in _ESP), None)
+    loader = esp and f"(loop0,{_number(esp)})/efi/boot/bootx64.efi"
+    file_system = _probe(disk, root) if root else ""
+    block = re.search(r"^BLOCK_SIZE=(\d+)$", file_system, re.MULTILINE)
     return DiskImage(
         size=disk.stat().st_size,
         end=max((each["start"] + each["size"] for each in partitions), default=0) * _SECTOR,
         gpt=table["label"] == "gpt",
         bios=any(code),
-        uefi=any(each["type"].lower() in _ESP for each in partitions),
+        uefi=esp is not None,
         names=tuple(dict.fromkeys(names)),
-        root=_number(root) if root and "TYPE=ext4" in _probe(disk, root) else 0,
+        root=_number(root) if root and "TYPE=ext4" in file_system else 0,
         release=_read_release(files, place, apt) if place else Release(),
         drivers=_drivers_of(files, place, kernel) if place else Drivers(),
         root_start=root["start"] * _SECTOR if root else 0,
@@ -117,6 +125,8 @@ def read_image(disk: Path, apt: Path) -> DiskImage:
         netplan=bool(place) and "netplan" in files.list(f"{place}/usr/sbin"),
         format=FORMAT,
         kernel=kernel,
+        root_block=int(block[1]) if block else 0,
+        efi_loader=bool(loader and files.read(loader)),
     )
 
 

@@ -1,9 +1,10 @@
 # Installs an image on one disk. Runs in the RAM system after the variables of this machine:
-# source folder digest disk wipe name user_data meta_data network_config, and for the image packages root names others
+# source folder digest disk wipe name user_data meta_data network_config, and for the image: packages microcode
+# microcode_file distribution root names others
 
 write_image() {
     fetch "$folder/disk.zst" "$digest" /run/image
-    [ ! "$packages" ] || fetch "$folder/packages.tar" "$packages" /run/packages
+    fetch_packages
     keep_apart $others
     erase_disks $wipe
     report writing "$disk"
@@ -45,11 +46,15 @@ add_seed() { # a small partition at the end of the disk, from which cloud-init l
 }
 
 wait_for_block "$disk"
-if [ "$(cat "/sys/class/block/${disk##*/}/queue/logical_block_size")" != 512 ]; then
-    fail "$disk has sectors of 4096 bytes, and images are made for 512; nothing was changed. Use an answer file"
-fi
+check_boot_order
 write_image
 add_seed
-[ ! "$packages" ] || add_packages
+if [ "$archives" ]; then
+    add_packages $archives
+elif [ "$distribution" = debian ] && [ "$root" != 0 ]; then
+    # Debian 12 would do it at its first boot, which ends in a kernel panic on a server without a serial port.
+    grow_root
+fi
+boot_first "$disk"
 sync
 report installed "$(cut -d ' ' -f 1,2 /run/key.pub)" $END

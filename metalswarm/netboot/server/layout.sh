@@ -55,9 +55,10 @@ uuid() { blkid -p -o value -s UUID "$1"; }
 
 for each in $disks $data; do wait_for_block "$each"; done
 refuse_data
+check_boot_order
 fetch "$folder/disk.zst" "$digest" /run/image
 fetch "$folder/layout.tar" "$layout" /run/layout
-[ ! "$packages" ] || fetch "$folder/packages.tar" "$packages" /run/packages
+fetch_packages
 modprobe -q raid1
 # The first copy of each mirror continues after the boot.
 echo 0 >/proc/sys/dev/raid/speed_limit_min
@@ -78,7 +79,8 @@ zstd -d -q -c /run/image |
     dd of="$system" bs=$block skip=$((root_start / block)) iflag=fullblock,count_bytes count="$root_size" 2>/run/error ||
     fail "cannot write $system: $(cat /run/error)"
 rm /run/image
-must mkdosfs -F 32 -s 1 -n ESP "$esp"
+# Firmware rejects FAT32 below 65,525 clusters. BusyBox's mkdosfs makes fewer on disks with large sectors.
+must mkfs.fat -F 32 -s 1 -n ESP "$esp"
 mount_new "$system"
 
 mkdir -p /run/new/boot/efi /run/new/etc/default/grub.d /run/new/var/lib/cloud/seed/nocloud /dev/disk/by-uuid
@@ -97,7 +99,7 @@ chmod 755 /run/new/usr/local/sbin/metalswarm-disks
 
 report adding "mdadm and the boot loaders"
 initrd_before=$(ls -i /run/new/boot/initrd.img-*)
-install_packages /run/layout ${packages:+/run/packages} || fail "cannot add packages: $(tail -n 3 /run/error)"
+install_packages /run/layout $archives || fail "cannot add packages: $(tail -n 3 /run/error)"
 # An image that has mdadm already knows nothing of these arrays.
 if [ "$initrd_before" = "$(ls -i /run/new/boot/initrd.img-*)" ]; then
     must chroot /run/new /bin/sh -ec '/usr/share/mdadm/mkconf >/etc/mdadm/mdadm.conf; update-initramfs -u -k all'
@@ -105,6 +107,7 @@ fi
 must chroot /run/new /usr/local/sbin/metalswarm-disks loaders
 grep -qs "root=UUID=$(uuid "$system")" /run/new/boot/grub/grub.cfg || must chroot /run/new update-grub
 echo 'post-invoke=/usr/local/sbin/metalswarm-disks loaders-if-changed' >/run/new/etc/dpkg/dpkg.cfg.d/metalswarm
+boot_first $disks
 
 # Last, so that an installation that fails earlier finds these disks empty again.
 if [ "$data" ]; then

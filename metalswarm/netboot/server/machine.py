@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 
 from metalswarm.host.hardware import Disk, Nic, known_serial, parse_disks, parse_nics
 
@@ -32,6 +33,8 @@ class Machine:
     :ivar firmware: files that drivers have loaded.
     :ivar lacks_avx2: its CPU is below the level x86-64-v3.
     :ivar loaded: pairs of a driver and a file of `firmware` that it has loaded.
+    :ivar microcode: vendor of its CPU, as in /proc/cpuinfo; empty for a virtual machine, which loads no microcode.
+    :ivar sectors: logical sector size of each disk, by its name.
     """
 
     serial: str
@@ -46,6 +49,8 @@ class Machine:
     nics: tuple[Nic, ...] = ()
     lacks_avx2: bool = False
     loaded: tuple[tuple[str, str], ...] = ()
+    microcode: str = ""
+    sectors: Mapping[str, int] = field(default_factory=dict)
 
 
 def parse_machine(text: str, booted: str = "") -> Machine:
@@ -60,6 +65,7 @@ def parse_machine(text: str, booted: str = "") -> Machine:
     cards = {value.rpartition(" ")[2].lower(): value.partition(" ")[0] for value in found.get("mac", ())}
     mode = found.get("firmware_mode")
     loaded = (value.partition("|") for value in found.get("loaded", ()))
+    sectors = (value.partition("|") for value in found.get("sector", ()))
     return Machine(
         serial=known_serial("".join(found.get("serial", ())[:1])) or "",
         uuid="".join(found.get("uuid", ())[:1]).lower(),
@@ -74,4 +80,6 @@ def parse_machine(text: str, booted: str = "") -> Machine:
         lacks_avx2="avx2" in found.get("cpu_lacks", ()),
         # The log has a driver's own name, which may be spelled unlike its module.
         loaded=tuple((name.lower().replace("-", "_"), file) for name, _, file in loaded),
+        microcode="".join(found.get("microcode", ())[:1]),
+        sectors={name: int(size) for name, _, size in sectors if size.isdigit()},
     )

@@ -20,6 +20,12 @@ members() { # DEVICE: the working partitions of an array, or a partition itself,
 
 disk_of() { basename "$(dirname "$(readlink -f "/sys/class/block/$1")")"; }
 
+system_disks() {
+    for partition in $(members "$(findmnt --noheadings --output SOURCE --target /)"); do echo "/dev/$(disk_of "$partition")"; done
+}
+
+. entries.sh
+
 versions() {
     dpkg-query --show --showformat '${db:Status-Abbrev} ${Package} ${Version}\n' \
         grub-efi-amd64-signed grub-pc-bin grub2-common shim-signed
@@ -29,8 +35,9 @@ loaders() {
     mountpoint -q /boot/efi || mount /boot/efi
     # Firmware finds the removable path on any disk, without an entry of its own.
     grub-install --target=x86_64-efi --bootloader-id=debian --uefi-secure-boot --no-nvram --force-extra-removable
-    for partition in $(members "$(findmnt --noheadings --output SOURCE --target /)"); do
-        grub-install --target=i386-pc "/dev/$(disk_of "$partition")"
+    for system_disk in $(system_disks); do
+        # BIOS cannot boot from larger sectors.
+        [ "$(blockdev --getss "$system_disk")" != 512 ] || grub-install --target=i386-pc "$system_disk"
     done
     versions >"$stamp"
 }
@@ -42,6 +49,7 @@ is_blank() { # DISK: 64 samples spread over it can be read, and have no data
 }
 
 may_take() { # DISK SOURCE: it is large enough and unused, and has nothing or only old members of this server's arrays
+    [ "$(blockdev --getss "/dev/$1")" = "$(blockdev --getss "/dev/$2")" ] || return 1
     end=$(sfdisk --dump "/dev/$2" | awk -F '[=,]' '/start=/ {end = $2 + $4} END {printf "%.0f", end}')
     [ "$(blockdev --getsize64 "/dev/$1")" -gt $(((end + 34) * $(blockdev --getss "/dev/$2"))) ] || return 1
     [ -z "$(lsblk --noheadings --output TYPE,MOUNTPOINT "/dev/$1" | grep -Ev '^(disk|part) *$')" ] || return 1
@@ -59,7 +67,7 @@ choose() { # SOURCE: the only disk that may take its copy
         ! may_take "$disk" "$1" || echo "$disk"
     done)
     case $(echo $found | wc -w) in
-    0) die "found no empty disk that is large enough for a copy of /dev/$1. Insert one; or run wipefs --all on a used one, and name it: metalswarm-disks rebuild DISK" ;;
+    0) die "found no empty disk that is large enough for a copy of /dev/$1, and has the same sector size. Insert one; or run wipefs --all on a used one, and name it: metalswarm-disks rebuild DISK" ;;
     1) echo "$found" ;;
     *) die "several disks are empty ($(echo $found)). Name one: metalswarm-disks rebuild /dev/$(echo "$found" | head -n 1)" ;;
     esac
@@ -96,6 +104,8 @@ rebuild() {
     for array in $arrays; do
         [ "$(cat "/sys/block/$array/md/degraded")" = 0 ] || die "/dev/$array still lacks a disk; see above, and dmesg"
     done
+    [ ! -d /sys/firmware/efi ] || replace_entries $(system_disks) ||
+        die "the mirrors are complete, but the firmware accepts no boot entry. Put the new disk into its boot order"
 }
 
 case ${1:-} in

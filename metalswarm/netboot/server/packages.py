@@ -1,4 +1,4 @@
-"""Packages that an image needs on real servers: a kernel with all drivers, firmware, and mdadm."""
+"""Packages that an image needs on real servers: a kernel with all drivers, firmware, microcode, and mdadm."""
 
 from __future__ import annotations
 
@@ -12,15 +12,35 @@ from pathlib import Path
 
 from metalswarm.netboot.server.command import run
 from metalswarm.netboot.server.image import DiskImage, Drivers, Release, read_drivers
+from metalswarm.netboot.server.machine import Machine
 from metalswarm.settings.codec import decode, encode
 
-__all__ = ["FIRMWARE", "LAYOUT", "PACKAGES", "choose_sources", "fetch_layout_packages", "fetch_packages", "own_apt"]
+__all__ = [
+    "FIRMWARE",
+    "LAYOUT",
+    "PACKAGES",
+    "choose_sources",
+    "fetch_layout_packages",
+    "fetch_microcode",
+    "fetch_packages",
+    "microcode_file",
+    "own_apt",
+]
 
 PACKAGES = "packages.tar"
 """File with the packages in the folder of an image."""
 LAYOUT = "layout.tar"
 """File with the packages that `storage` needs, and the image lacks."""
-_FOR_LAYOUT = ("e2fsprogs", "fdisk", "grub-efi-amd64-signed", "grub-pc-bin", "grub2-common", "mdadm", "shim-signed")
+_FOR_LAYOUT = (
+    "e2fsprogs",
+    "efibootmgr",
+    "fdisk",
+    "grub-efi-amd64-signed",
+    "grub-pc-bin",
+    "grub2-common",
+    "mdadm",
+    "shim-signed",
+)
 
 FIRMWARE = tuple(
     f"firmware-{name}"
@@ -41,6 +61,7 @@ FIRMWARE = tuple(
 """Debian's packages with firmware of disk controllers and wired network cards. Ubuntu's kernel depends on its own."""
 
 _KERNELS = {"debian": "linux-image-amd64", "ubuntu": "linux-image-generic"}
+_MICROCODE = {"AuthenticAMD": "amd64-microcode", "GenuineIntel": "intel-microcode"}
 _COMPONENTS = {"debian": "main non-free-firmware", "ubuntu": "main restricted"}
 
 
@@ -70,10 +91,27 @@ def fetch_layout_packages(folder: Path, image: DiskImage) -> None:
 
     :raises SystemExit: apt failed.
     """
-    if not (folder / f"{LAYOUT}.sha512").exists():
-        with tempfile.TemporaryDirectory(dir=folder) as work:
-            options = _image_apt(Path(work), folder, image.release)
-            _store(_download(Path(work), [*options, "--no-upgrade"], _FOR_LAYOUT), folder / LAYOUT)
+    _fetch_once(folder / LAYOUT, image.release, _FOR_LAYOUT)
+
+
+def microcode_file(machine: Machine) -> str:
+    """Name the file with a machine's microcode package in the folder of an image; empty if it needs none."""
+    return f"{_MICROCODE[machine.microcode]}.tar" if machine.microcode in _MICROCODE else ""
+
+
+def fetch_microcode(folder: Path, image: DiskImage, machine: Machine) -> None:
+    """Fetch :func:`microcode_file` with its digest into the folder of an image, once.
+
+    :raises SystemExit: apt failed.
+    """
+    _fetch_once(folder / microcode_file(machine), image.release, [_MICROCODE[machine.microcode]])
+
+
+def _fetch_once(file: Path, release: Release, wanted: Sequence[str]) -> None:
+    if not file.with_name(f"{file.name}.sha512").exists():
+        with tempfile.TemporaryDirectory(dir=file.parent) as work:
+            options = _image_apt(Path(work), file.parent, release)
+            _store(_download(Path(work), [*options, "--no-upgrade"], wanted), file)
 
 
 def own_apt(work: Path, release: Release, keys: Path, status: Path) -> list[str]:

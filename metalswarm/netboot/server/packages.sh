@@ -1,10 +1,19 @@
 # Installs packages that the image lacks on this machine. The new system's own dpkg does it, so that later updates keep them.
 
-add_packages() { # from /run/packages
-    # The image is as small as possible, so its file system must grow first.
+fetch_packages() { # sets $archives
+    [ ! "$packages" ] || fetch "$folder/packages.tar" "$packages" /run/packages
+    [ ! "$microcode" ] || fetch "$folder/$microcode_file" "$microcode" /run/microcode
+    archives="${packages:+/run/packages }${microcode:+/run/microcode}"
+}
+
+grow_root() { # only the partition
     echo ', +' | sfdisk --quiet --no-reread --partno "$root" "$disk" 2>/run/error ||
         fail "cannot enlarge partition $root of $disk: $(cat /run/error)"
     read_table
+}
+
+add_packages() { # ARCHIVE...
+    grow_root # the image is as small as possible
     for path in /sys/class/block/"${disk##*/}"/*/partition; do
         [ "$(cat "$path")" != "$root" ] || target=${path%/partition}
     done
@@ -12,23 +21,32 @@ add_packages() { # from /run/packages
     wait_for_block "$target"
     mount_new "$target"
     report adding "drivers and firmware"
-    install_packages /run/packages || fail "cannot add drivers to the new system: $(tail -n 3 /run/error)"
+    install_packages "$@" || fail "cannot add drivers to the new system: $(tail -n 3 /run/error)"
     unmount_new
 }
 
 mount_new() { # DEVICE: enlarges the new system's file system, and mounts it for a chroot at /run/new
     # Status 1 means that errors were corrected.
     e2fsck -f -p "$1" >/run/error 2>&1 || [ $? = 1 ] || fail "cannot check $1: $(tail -n 3 /run/error)"
-    resize2fs "$1" >/run/error 2>&1 || fail "cannot enlarge $1: $(tail -n 3 /run/error)"
+    # Until the kernel has loaded ext4, resize2fs would write all inode tables: 15 GB for each TB.
+    RESIZE2FS_FORCE_LAZY_ITABLE_INIT=1 resize2fs "$1" >/run/error 2>&1 ||
+        fail "cannot enlarge $1: $(tail -n 3 /run/error)"
     mkdir -p /run/new
     mount -t ext4 "$1" /run/new || fail "cannot mount $1"
     for place in dev proc sys; do mount -o bind "/$place" "/run/new/$place"; done
     mount -t tmpfs run /run/new/run
 }
 
+follow_firmware() { # FOLDER of apt: Debian's images have only `main`, so firmware and microcode would get no updates
+    for list in "$1/sources.list" "$1/sources.list.d/debian.sources"; do
+        [ ! -e "$list" ] || sed -Ei '/non-free-firmware/! s/^((Components:|deb) (.* )?main)( |$)/\1 non-free-firmware\4/' "$list"
+    done
+}
+
 install_packages() { # ARCHIVE...: no service may start here
     mkdir -p /run/new/var/tmp/packages
     has_kernel=$(ls /run/packages 2>/dev/null)
+    [ "$distribution" != debian ] || [ ! "$packages$microcode" ] || follow_firmware /run/new/etc/apt
     for archive; do
         chroot /run/new tar -x -C /var/tmp/packages <"$archive" 2>/run/error && rm "$archive" || return
     done

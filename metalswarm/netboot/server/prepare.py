@@ -23,7 +23,15 @@ from metalswarm.netboot.server.command import run
 from metalswarm.netboot.server.fit import lacks
 from metalswarm.netboot.server.image import FORMAT, DiskImage, read_image
 from metalswarm.netboot.server.machine import Machine
-from metalswarm.netboot.server.packages import FIRMWARE, LAYOUT, PACKAGES, fetch_layout_packages, fetch_packages
+from metalswarm.netboot.server.packages import (
+    FIRMWARE,
+    LAYOUT,
+    PACKAGES,
+    fetch_layout_packages,
+    fetch_microcode,
+    fetch_packages,
+    microcode_file,
+)
 from metalswarm.netboot.server.signed import fetch_signed_loaders
 from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.installation import Installer, System
@@ -173,6 +181,7 @@ def _read_facts(folder: Path) -> DiskImage:
 
 def _describe_image(disk: Path, folder: Path) -> None:
     shutil.rmtree(folder / "apt", ignore_errors=True)
+    (folder / f"{LAYOUT}.sha512").unlink(missing_ok=True)  # an earlier version has fetched fewer packages
     new = folder / f".{_FACTS}.new"
     new.write_text(json.dumps(encode(read_image(disk, folder / "apt"))))
     new.replace(folder / _FACTS)
@@ -189,7 +198,13 @@ _fetching = threading.Lock()
 
 
 def system_files(
-    folder: Path, system: System, machine: Machine, say: Callable[[str], None], *, layout: bool = False
+    folder: Path,
+    system: System,
+    machine: Machine,
+    say: Callable[[str], None],
+    warn: Callable[[str], None],
+    *,
+    layout: bool = False,
 ) -> tuple[dict[str, str], DiskImage | None]:
     """Return the SHA-512 of the files that a machine needs, by name, and what the image will have with them.
 
@@ -197,6 +212,7 @@ def system_files(
     for an image are fetched when the first machine needs them.
 
     :param say: called before packages are fetched.
+    :param warn: called if the system will lack an optional package.
     :param layout: the machine has `storage`.
     :raises SystemExit: a download failed.
     """
@@ -218,6 +234,12 @@ def system_files(
             if layout and image.release.id == "debian":
                 fetch_layout_packages(here, image)
                 names.append(LAYOUT)
+            if microcode_file(machine) and image.root and image.release.id == "debian":
+                try:
+                    fetch_microcode(here, image, machine)
+                    names.append(microcode_file(machine))
+                except SystemExit as error:  # the system runs without it, and a mirror may have only `main`
+                    warn(f"it gets no microcode, because the boot host cannot fetch it from non-free-firmware: {error}")
     files = {name: here / f"{name}.sha512" for name in names}
     return {name: file.read_text() for name, file in files.items() if file.exists()}, image
 

@@ -169,7 +169,7 @@ class _Handler(BaseHTTPRequestHandler):
             mask = str(network.netmask) if network and IPv4Address(self.client_address[0]) in network else ""
             self._reply(grub_script(self.server.url, armed=bool(found), ended=ended, mask=mask))
         else:
-            self._reply(boot_script(self.server.url, armed=bool(found), ended=ended, maker=query.get("maker", "")))
+            self._reply(boot_script(self.server.url, armed=bool(found), ended=ended))
 
     def _start(self, query: dict[str, str], hardware: str) -> None:
         """Answer with the machine's script. Its first line proves the rest."""
@@ -192,9 +192,9 @@ class _Handler(BaseHTTPRequestHandler):
         (self.server.folder / "hardware" / task.host).write_text(hardware)
         machine, images = parse_machine(hardware, mac), self.server.folder.parent / "images"
         try:
-            say = partial(tasks.note, task, "preparing")
+            say, warn = (partial(tasks.note, task, event) for event in ("preparing", Event.WARNING))
             files = partial(system_files, images, layout=task.storage is not None)
-            digests, image = files(task.system, machine, say) if task.system else ({}, None)
+            digests, image = files(task.system, machine, say, warn) if task.system else ({}, None)
         except SystemExit as error:
             script = f"fail {shlex.quote(str(error))}\n"
         else:

@@ -72,3 +72,12 @@ def test_compressed_firmware_is_reported_without_its_ending(tmp_path: Path) -> N
     )
     machine = parse_machine(subprocess.check_output(["sh", SCRIPT, tmp_path, tmp_path / "messages"], text=True))
     assert (machine.firmware, machine.loaded) == ((name,), (("qede", name),))
+
+
+@pytest.mark.parametrize(("flags", "vendor"), [("avx2", "GenuineIntel"), ("avx2 hypervisor", "")])
+def test_only_a_physical_cpu_needs_microcode(tmp_path: Path, flags: str, vendor: str) -> None:
+    (tmp_path / "cpuinfo").write_text(f"vendor_id\t: GenuineIntel\nflags\t\t: {flags}\n" * 2)
+    (tmp_path / "block/sda/queue").mkdir(parents=True)
+    (tmp_path / "block/sda/queue/logical_block_size").write_text("4096\n")
+    told = subprocess.check_output(["sh", SCRIPT, tmp_path, "/dev/null", tmp_path / "cpuinfo"], text=True)
+    assert (parse_machine(told).microcode, parse_machine(told).sectors) == (vendor, {"sda": 4096})

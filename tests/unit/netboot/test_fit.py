@@ -55,6 +55,7 @@ def test_an_image_that_fits_is_written() -> None:
             "has an MBR, which ends at 2 TiB, and nvme0n1 nvme 3.201 TB ACME is",
         ),
         (replace(IMAGE, uefi=False), True, "no EFI system partition, and this machine boots with UEFI; nothing was"),
+        (replace(IMAGE, efi_loader=False), True, "has no EFI/BOOT/BOOTX64.EFI, and this machine boots with UEFI"),
         (replace(IMAGE, bios=False), False, "no boot loader for BIOS, and this machine boots with BIOS; nothing was"),
         (
             replace(IMAGE, size=4 * 10**12),

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from metalswarm.netboot.server.answers import grub_script, machine_script, parse_machine
-from metalswarm.netboot.server.image import DiskImage, Release
+from metalswarm.netboot.server.image import DiskImage, Drivers, Release
 from metalswarm.netboot.task import InstallTask
 from metalswarm.settings.installation import System
 from metalswarm.settings.layout import Bond, LinkSpec, NetworkSpec, StorageSpec
@@ -14,6 +14,7 @@ from metalswarm.settings.requirements import Amount, DiskKind, DiskSpec, NicSpec
 FIRST, SECOND = "52:54:00:00:00:02", "52:54:00:00:00:01"
 DISKS = "disk=sda|1875385008|0|A\ndisk=sdb|1875385008|0|A\ndisk=sdc|7814037168|1|B\ndisk=nvme0n1|1875385008|0|C\n"
 CARDS = f"nic=eth0|card|25000|{FIRST}\nnic=eth1|card|25000|{SECOND}\nnic=eth2|card|1000|52:54:00:00:00:03\n"
+LARGE = DISKS + CARDS + "sector=sda|4096\nsector=sdb|4096\nsector=sdc|4096\n"
 IMAGE = DiskImage(2**30, 2**30, True, True, True, root=1, release=Release("debian"), root_size=2**29, netplan=True)
 STORAGE = StorageSpec(
     DiskSpec(Amount(exactly=2), size=Amount(at_most=10**12)), DiskSpec(Amount(exactly=1), DiskKind.NVME)
@@ -42,6 +43,10 @@ def test_a_disk_that_fits_both_selectors_is_for_docker_and_others_are_kept():
         ({"hardware": (DISKS + CARDS).replace("sdb|1875385008", "sdb|2000000")}, "is too small for the system"),
         ({"image": replace(IMAGE, release=Release("ubuntu"))}, "`storage` needs an image of Debian"),
         ({"image": replace(IMAGE, netplan=False)}, "`network` needs an image with netplan"),
+        ({"hardware": LARGE + "firmware_mode=bios"}, "has sectors of 4096 bytes, from which BIOS cannot boot"),
+        ({"hardware": LARGE + "sector=sdb|512"}, "choose two disks with equal sectors"),
+        ({"hardware": LARGE, "image": replace(IMAGE, root_block=1024)}, "file system has smaller blocks"),
+        ({"hardware": LARGE, "storage": None, "disk": DiskSpec(model="B")}, "select the disk by `storage.system`"),
     ],
 )
 def test_nothing_is_written_unless_everything_fits(changes, said):
@@ -61,6 +66,17 @@ def test_cards_that_do_not_fit_get_time_for_their_links(changes, said):
     (line,) = script(**changes).splitlines()
     assert line.startswith("ask_again ")
     assert said in line
+
+
+def test_large_sectors_are_accepted_for_a_mirror_with_uefi_and_for_dockers_disk():
+    for hardware in (LARGE + "firmware_mode=uefi", DISKS + CARDS + "firmware_mode=bios\nsector=nvme0n1|4096"):
+        assert "disks='/dev/sda /dev/sdb'" in script(hardware)
+
+
+@pytest.mark.parametrize(("card", "refused"), [("eth1", True), ("eth2", False)])
+def test_every_card_of_the_network_needs_its_driver(card, refused):
+    said = script(f"{DISKS}{CARDS}driver={card}|ice|pci:v8086", replace(IMAGE, drivers=Drivers(("pci:v14E4*",))))
+    assert ("has no driver for this machine (ice)" in said) == refused
 
 
 def test_grub_starts_the_ram_system_only_for_an_armed_installation():
