@@ -55,6 +55,7 @@ _BOOT_HOST = (
     "dnsmasq-base",
     "dosfstools",
     "e2fsprogs",
+    "efibootmgr",
     "fdisk",
     "grub-common",
     "iproute2",

@@ -22,6 +22,7 @@ _PACKAGES = (
     "ca-certificates",
     "cloud-guest-utils",
     "cloud-init",
+    "cloud-initramfs-growroot",
     "curl",
     "dbus",
     "e2fsprogs",
@@ -52,13 +53,15 @@ p15 : start={esp}, size={esp_size}, type=C12A7328-F81F-11D2-BA4B-00A0C93EC93B, u
 p1 : start={root}, size={root_size}, type=4F68BCE3-E8CD-4DB1-96E7-FBCAF984B709, uuid={root_id}
 """
 
+# An emulated processor does not speculate, and the mitigations slow it down.
+_OPTIONS = "quiet mitigations=off console=tty0 console=ttyS0,115200"
 _FILES = {
     # Only virtio drivers, so that the emulated processor unpacks little.
     "etc/initramfs-tools/conf.d/lab": "MODULES=list\nCOMPRESS=zstd\nCOMPRESSLEVEL=1\nFSTYPE=ext4\n",
     "etc/initramfs-tools/modules": "virtio_pci\nvirtio_blk\nvirtio_scsi\nsd_mod\nvirtio_net\next4\n",
     # For a menu that the system writes anew, after the installation of another kernel.
     "etc/default/grub.d/20_lab.cfg": (
-        'GRUB_TIMEOUT=0\nGRUB_TERMINAL_OUTPUT=console\nGRUB_CMDLINE_LINUX="quiet console=ttyS0,115200"\n'
+        f'GRUB_TIMEOUT=0\nGRUB_TERMINAL_OUTPUT=console\nGRUB_CMDLINE_LINUX="{_OPTIONS}"\n'
     ),
     "etc/default/grub.d/10_cloud.cfg": "GRUB_DISABLE_LINUX_UUID=true\nGRUB_DISABLE_LINUX_PARTUUID=false\n",
 }
@@ -79,7 +82,7 @@ system_info:
 
 _GRUB = """\
 set timeout=0
-linux /boot/{kernel} root=PARTUUID={root} ro quiet console=ttyS0,115200
+linux /boot/{kernel} root=PARTUUID={root} ro {options}
 initrd /boot/{initrd}
 boot
 """
@@ -150,7 +153,9 @@ def _configure(root: Path) -> None:
     kernel, initrd = (next((root / "boot").glob(name)).name for name in ("vmlinuz-*", "initrd.img-*"))
     (root / "boot/grub").mkdir(exist_ok=True)
     shutil.copytree(root / "usr/lib/grub/i386-pc", root / "boot/grub/i386-pc")
-    (root / "boot/grub/grub.cfg").write_text(_GRUB.format(kernel=kernel, initrd=initrd, root=_ROOT_ID))
+    (root / "boot/grub/grub.cfg").write_text(
+        _GRUB.format(kernel=kernel, initrd=initrd, root=_ROOT_ID, options=_OPTIONS)
+    )
     (root / "find-root.cfg").write_text(_FIND_ROOT)
     make = ["grub-mkimage", "-O", "i386-pc", "-p", "/boot/grub", "-c", "/find-root.cfg", "-o", "/core.img"]
     output(["chroot", str(root), *make, "biosdisk", *_GRUB_MODULES])
@@ -179,7 +184,7 @@ def _write_disk(disk: Path, root: Path, work: Path) -> None:
     output(["sh", "-c", 'exec sfdisk --quiet "$1" <"$2"', "sfdisk", str(disk), str(script)])
     place = f"offset={_ROOT_START},lazy_itable_init=1"
     content = ["-U", _FILE_SYSTEM_ID, "-d", str(root)]
-    output(["mke2fs", "-q", "-t", "ext4", *content, "-E", place, str(disk), f"{size // 1024}k"])
+    output(["mke2fs", "-q", "-t", "ext4", "-b", "4096", *content, "-E", place, str(disk), f"{size // 1024}k"])
     esp = work / "esp"
     _make_file(esp, _ROOT_START - _ESP_START)
     output(["mkfs.vfat", "-n", "ESP", str(esp)])

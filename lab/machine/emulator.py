@@ -5,13 +5,13 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import json
-import shutil
 import signal
 import subprocess
 import uuid
-from pathlib import Path
 
-from lab.machine.parts import MONITOR, Part, disk_device, disk_drive, is_pulled
+from lab.machine.parts import MONITOR, Part, disk_device, disk_drive, is_pulled, sectors
+from lab.machine.traits import Trait, has_trait
+from lab.machine.uefi import CARD_SLOT, uefi_options
 from lab.network import BRIDGE
 from lab.process import replace_file
 from lab.spec import Firmware, HostSpec, LabSpec
@@ -35,7 +35,6 @@ PACKAGES = (
 )
 """Debian packages that only labs with emulated machines need."""
 
-_OVMF = Path("/usr/share/OVMF")
 _SYSTEM_SIZE, _DATA_SIZE, _DOCKER_SIZE = 6 * 2**30, 2**28, 3 * 2**30
 
 # QEMU calls it with the name of its tap interface, which then moves to the lab's switch.
@@ -91,43 +90,37 @@ class Emulator:
 
 
 def _command(lab: LabSpec, host: HostSpec, *, from_network: bool) -> list[str]:
-    folder = host.machine_directory
     known = identity_of(host)
     # Secure Boot needs the system management mode, which protects the firmware's keys.
     secure = host.redundant and host.firmware is Firmware.UEFI
-    serial = f"host={host.bmc},port={host.serial_port}"
+    cpu = "qemu64,-hypervisor" if has_trait(host, Trait.BARE_CPU) else "qemu64"
     return [
         "qemu-system-x86_64",
         *("-name", f"{lab.name}-{host.name}", "-machine", "q35,smm=on" if secure else "q35"),
-        *("-accel", "tcg,thread=multi", "-cpu", "qemu64", "-smp", "2", "-m", "1536" if host.redundant else "1024"),
+        *("-accel", "tcg,thread=multi", "-cpu", cpu, "-smp", "2", "-m", "1536" if host.redundant else "1024"),
         *("-nodefaults", "-no-user-config", "-display", "none", "-no-reboot", "-qmp", "stdio"),
         *("-qmp", f"unix:{MONITOR},server=on,wait=off"),
-        *(_uefi(folder, secure=secure) if host.firmware is Firmware.UEFI else ()),
+        *(uefi_options(host, secure=secure, from_network=from_network) if host.firmware is Firmware.UEFI else ()),
         *_cards(lab, host, first=1 if from_network else 3),
         *_disks(host, first=3 if from_network else 1),
         *("-device", "virtio-rng-pci"),
-        *("-smbios", f"type=1,manufacturer=QEMU,serial={known['serial']},uuid={known['uuid']}"),
+        *("-smbios", f"type=1,manufacturer=Metalswarm Lab,serial={known['serial']},uuid={known['uuid']}"),
         # The system interface of the same BMC that answers over the network.
         *("-chardev", f"socket,id=bmc,host={host.bmc},port={host.bmc_port},reconnect=2"),
         *("-device", "ipmi-bmc-extern,id=bmc0,chardev=bmc", "-device", "isa-ipmi-kcs,bmc=bmc0"),
-        # The BMC connects to this port for its serial console. The file gets all output, also without a connection.
-        *("-chardev", f"socket,id=serial,{serial},server=on,wait=off,logfile={folder}/console.log"),
-        *("-serial", "chardev:serial"),
+        *_serial_port(host),
     ]
 
 
-def _uefi(folder: Path, *, secure: bool) -> list[str]:
-    """:param secure: with Microsoft's keys, as servers are delivered."""
-    ending = ".ms.fd" if secure else ".fd"
-    variables = folder / "variables.fd"
-    if not variables.exists():
-        shutil.copy(_OVMF / f"OVMF_VARS_4M{ending}", variables)
-    flash = "if=pflash,format=raw"
-    return [
-        *(("-global", "driver=cfi.pflash01,property=secure,value=on") if secure else ()),
-        *("-drive", f"{flash},unit=0,readonly=on,file={_OVMF}/OVMF_CODE_4M{ending}"),
-        *("-drive", f"{flash},unit=1,file={variables}"),
-    ]
+def _serial_port(host: HostSpec) -> list[str]:
+    # The BMC connects to this port for its serial console. The file gets all output, also without a connection.
+    place = f"host={host.bmc},port={host.serial_port},logfile={host.machine_directory}/console.log"
+    port = ["-device", "VGA,romfile="] if has_trait(host, Trait.NO_SERIAL_PORT) else ["-serial", "chardev:serial"]
+    return ["-chardev", f"socket,id=serial,{place},server=on,wait=off", *port]
+
+
+def _boot_index(host: HostSpec, index: int) -> str:
+    return f",bootindex={index}" if host.firmware is Firmware.BIOS else ""
 
 
 def _cards(lab: LabSpec, host: HostSpec, *, first: int) -> list[str]:
@@ -139,14 +132,16 @@ def _cards(lab: LabSpec, host: HostSpec, *, first: int) -> list[str]:
     for number, mac in enumerate(host.macs, 1):
         # At most 15 characters, and no other lab has it.
         tap = f"tap,id=lan{number},ifname={lab.name}-{host.name}-{number},script={plug},downscript=no"
-        card = f"virtio-net-pci,id=cable-{number},netdev=lan{number},mac={mac}"
-        card += f",bootindex={first}" if number == 1 else ""
+        card = f"virtio-net-pci,id=cable-{number},netdev=lan{number},mac={mac},addr={CARD_SLOT + number - 1}"
+        card += _boot_index(host, first) if number == 1 else ""
         # UEFI has its own network boot, not that of the card.
         card += ",romfile=" if host.firmware is Firmware.UEFI or number > 1 else ""
         if host.redundant:
             # The switch needs complete frames. Without speed and duplex, Linux sends no LACP.
             tap, card = f"{tap},vnet_hdr=off", f"{card},speed=25000,duplex=full"
-        options += ["-netdev", tap, "-device", card]
+        # The firmware lists it as a port of the mainboard, so that Linux calls it eno1 or eno2.
+        onboard = f"type=41,designation=NIC {number},kind=ethernet,instance={number},pcidev=cable-{number}"
+        options += ["-netdev", tap, "-device", card, "-smbios", onboard]
     return options
 
 
@@ -160,15 +155,20 @@ def _disks(host: HostSpec, *, first: int) -> list[str]:
                 content.truncate(size)
         return ["-drive", f"if=none,id={name},file={file},format=raw,cache=unsafe,discard=unmap,detect-zeroes=unmap"]
 
-    if host.redundant:
-        options = ["-device", "virtio-scsi-pci"]
-        for part in (part for part in (Part.DISK_1, Part.DISK_2) if not is_pulled(host, part)):
-            device = f"{disk_device(host, part)},bootindex={first + part.number - 1}"
-            options += ["-drive", disk_drive(host, part), "-device", device]
-    else:
-        device = f"virtio-blk-pci,drive=system,bootindex={first},serial=SYSTEM-{host.name}"
-        options = [*drive("system", _SYSTEM_SIZE), "-device", device]
+    options = []
+    # First on the bus, so that UEFI prefers it to a system disk without a boot entry.
     if not is_pulled(host, Part.DATA):
         size = _DOCKER_SIZE if host.redundant else _DATA_SIZE
-        options += [*drive("data", size), "-device", f"nvme,drive=data,serial=DATA-{host.name}"]
+        options += [*drive("data", size), "-device", f"nvme,drive=data,serial=DATA-{host.name},addr=4"]
+    if host.redundant:
+        options += ["-device", "virtio-scsi-pci,addr=5"]
+        for part in (part for part in (Part.DISK_1, Part.DISK_2) if not is_pulled(host, part)):
+            device = disk_device(host, part) + _boot_index(host, first + part.number - 1)
+            options += ["-drive", disk_drive(host, part), "-device", device]
+    else:
+        device = f"virtio-blk-pci,drive=system,serial=SYSTEM-{host.name},addr=5{sectors(host)}"
+        options += [*drive("system", _SYSTEM_SIZE), "-device", device + _boot_index(host, first)]
+    if has_trait(host, Trait.RAID_CONTROLLER):
+        device = f"scsi-hd,bus=controller.0,drive=raid,product=RAID-{host.name}"
+        options += [*drive("raid", _DATA_SIZE), "-device", "mptsas1068,id=controller", "-device", device]
     return options

@@ -9,11 +9,12 @@ from enum import StrEnum
 from pathlib import Path
 from typing import Any
 
+from lab.machine.traits import Trait, has_trait
 from lab.process import output
 from lab.spec import HostSpec, LabError, LabSpec
 from lab.switch import port_of
 
-__all__ = ["MONITOR", "Part", "disk_device", "disk_drive", "insert_part", "is_pulled", "pull_part"]
+__all__ = ["MONITOR", "Part", "disk_device", "disk_drive", "insert_part", "is_pulled", "pull_part", "sectors"]
 
 MONITOR = "monitor"
 """QEMU's second QMP socket, in the machine's directory."""
@@ -52,7 +53,12 @@ def disk_drive(host: HostSpec, part: Part) -> str:
 
 def disk_device(host: HostSpec, part: Part) -> str:
     """Return QEMU's description of a system disk."""
-    return f"scsi-hd,id=bay-{part},drive={part},scsi-id={part.number},serial={part.upper()}-{host.name}"
+    return f"scsi-hd,id=bay-{part},drive={part},scsi-id={part.number},serial={part.upper()}-{host.name}{sectors(host)}"
+
+
+def sectors(host: HostSpec) -> str:
+    """Return the end of QEMU's description of a system disk."""
+    return ",logical_block_size=4096,physical_block_size=4096" if has_trait(host, Trait.LARGE_SECTORS) else ""
 
 
 def pull_part(lab: LabSpec, host: HostSpec, part: Part, *, running: bool) -> None:

@@ -8,6 +8,7 @@ from pathlib import Path
 import pexpect
 import pytest
 
+from lab.machine.traits import Trait, add_trait
 from tests.lab.labs import small_lab
 from tests.lab.test_netboot import booting_stack
 
@@ -19,7 +20,9 @@ def test_the_console_of_an_installed_server_shows_its_login_prompt(pulumi_bin: P
     with small_lab(hosts=1, bios=1) as lab, booting_stack(pulumi_bin, lab) as stack:
         stack.fleet["pools"]["web"]["hosts"] = ["n1"]
         stack.fleet["deadlines"] |= {"boot": "15m"}
+        add_trait(lab.spec.machine("n1"), Trait.BARE_CPU)
         stack.up(timeout=1500).expect()
+        assert "AuthenticAMD.bin" in stack.ssh("n1", "cpio --quiet --list </initrd.img"), "it boots with microcode"
         arguments = ["-m", "metalswarm.cli.main", "console", "--stack", "dev", "n1"]
         project = stack.project
         with pexpect.spawn(sys.executable, arguments, cwd=project.folder, env=project.variables, timeout=120) as shown:

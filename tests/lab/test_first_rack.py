@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 from pathlib import Path
 
 import pytest
@@ -18,17 +19,24 @@ COVERS = ("docs/installation.md", "lab/machine", "metalswarm/discover", "metalsw
 INVENTORY = "inventory/prod.yaml"
 
 
-def test_a_server_that_is_off_becomes_a_swarm(pulumi_bin: Path) -> None:
-    with small_lab(hosts=1, uefi=1) as lab, booting_stack(pulumi_bin, lab) as stack:
+def test_a_server_that_is_off_becomes_a_swarm_without_ipmi(pulumi_bin: Path) -> None:
+    with (
+        small_lab(hosts=1, uefi=1, redfish_port=6443) as lab,
+        booting_stack(pulumi_bin, lab) as stack,
+        socket.socket(type=socket.SOCK_DGRAM) as deaf,
+    ):
         spec = lab.spec
+        # With IPMI over LAN switched off, a BMC drops these packets, but still answers its own machine.
+        deaf.bind((str(spec.machine("n1").bmc), 0))
         inventory = stack.project.folder / INVENTORY
         inventory.parent.mkdir(exist_ok=True)
-        lab_ports = ("--port", str(spec.bmc_port), "--redfish-port", "0")
+        lab_ports = ("--port", str(deaf.getsockname()[1]), "--redfish-port", str(spec.redfish_port))
         found = (str(spec.machine("n1").bmc), "--credentials", "default", "--hosts", str(spec.subnet), *lab_ports)
-        done = stack.metalswarm("discover", *found, "--write", INVENTORY)
+        done = stack.metalswarm("discover", *found, "--trust-shown", "--write", INVENTORY)
         assert done.returncode == 0, done.stderr
         ((_, server),) = yaml.safe_load(inventory.read_text())["hosts"].items()
         assert server["address"] == str(spec.machine("n1").address)
+        assert server["bmc"]["protocol"] == "redfish"
         inventory.write_text(yaml.safe_dump({"defaults": {"blank": True}, "hosts": {"n1": server}}))
         done = stack.metalswarm("init", "--stack", "prod", "--inventory", INVENTORY, "--cluster", "blue")
         assert done.returncode == 0, done.stderr

@@ -11,6 +11,7 @@ import pytest
 import yaml
 
 from lab.bmc.client import PowerAct
+from lab.machine.traits import Trait, add_trait
 from lab.mirror import ensure_packages, index_repository
 from lab.process import put_link
 from metalswarm.wait import Run
@@ -19,7 +20,7 @@ from tests.lab.floating import add_floating, holders, no_failed_request, request
 from tests.lab.labs import small_lab
 from tests.lab.running_up import RunningUp, unlock
 from tests.lab.stack import fleet_document
-from tests.lab.test_netboot import booting_stack
+from tests.lab.test_netboot import boot_order, booting_stack
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
@@ -64,7 +65,7 @@ def settings(stack):
         "user_data": "mirror.yaml",
         "storage": {"system": {"count": 2, "size": {"at_most": "1TB"}}, "docker": {"kind": "nvme"}},
         "network": {
-            "nics": {"count": 2, "speed": "25Gb/s"},
+            "nics": {"count": 2, "speed": "25Gb/s", "name": "eno*"},
             "bond": "lacp",
             "mtu": 9000,
             "vlans": {"swarm": {"id": 20, "subnet": "10.77.20.0/24"}},
@@ -94,6 +95,8 @@ def settings(stack):
 def stack(pulumi_bin):
     with small_lab(hosts=2, bios=1, uefi=1, redundant=True) as lab, booting_stack(pulumi_bin, lab) as stack:
         stack.fleet = settings(stack)
+        for trait in (Trait.LARGE_SECTORS, Trait.BARE_CPU):
+            add_trait(lab.spec.machine("n2"), trait)
         yield stack
 
 
@@ -115,6 +118,12 @@ def serves(stack):
         )
 
 
+def both_disks_boot_first(stack):
+    order, entries = boot_order(stack, "n2"), stack.ssh("n2", "efibootmgr --verbose | grep Metalswarm")
+    assert [title for title in order if "Metalswarm" in title] == order[:2]
+    assert [uuid in entries for uuid in stack.ssh("n2", "lsblk -dno PARTUUID /dev/sd?2").split()] == [True, True]
+
+
 def test_one_update_makes_a_swarm_of_servers_that_are_off(stack):
     said = stack.up(timeout=3000).expect().output
     assert "on a mirror of 2 disks of at most 1 TB, with Docker's data on 1 nvme disk" in "".join(stack.said)
@@ -122,6 +131,9 @@ def test_one_update_makes_a_swarm_of_servers_that_are_off(stack):
     serves(stack)
     secure_boot = "tail -c 1 /sys/firmware/efi/efivars/SecureBoot-* | od -An -tu1"
     assert stack.ssh("n2", secure_boot) == "1"
+    assert stack.ssh("n2", "blockdev --getss /dev/sda /dev/sdb").split() == ["4096", "4096"]
+    assert "ok installed" in stack.ssh("n2", "dpkg --status amd64-microcode")
+    both_disks_boot_first(stack)
     for host in HOSTS:
         root, data = stack.ssh(host, "findmnt -no SOURCE /; findmnt -no SOURCE /var/lib/docker").split()
         assert (root[:7], data) == ("/dev/md", "/dev/nvme0n1p1")
@@ -194,6 +206,7 @@ def test_the_service_survives_a_pulled_disk_and_cable_and_status_repairs_the_mir
     wait_for("the new disk is there", lambda: stack.ssh("n2", "ls -d /sys/block/sd?").count("sd") == 2, interval=1)
     (advice,) = person.cure(STATUS, steps=1)
     assert "metalswarm-disks rebuild" in advice
+    both_disks_boot_first(stack)
 
 
 def report(stack):

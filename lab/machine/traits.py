@@ -1,0 +1,27 @@
+"""Hardware in which real servers differ, for emulated machines. A trait takes effect at the next start."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+from lab.spec import HostSpec
+
+__all__ = ["Trait", "add_trait", "has_trait"]
+
+
+class Trait(StrEnum):
+    NO_SERIAL_PORT = "no-serial-port"
+    LARGE_SECTORS = "4kn"
+    """The system disks have sectors of 4096 bytes."""
+    BARE_CPU = "bare-cpu"
+    """The CPU reports no hypervisor, so it needs microcode."""
+    RAID_CONTROLLER = "raid-controller"
+    """One more disk, behind a controller whose driver is not among the common ones."""
+
+
+def add_trait(host: HostSpec, trait: Trait) -> None:
+    (host.machine_directory / f"{trait}.trait").touch()
+
+
+def has_trait(host: HostSpec, trait: Trait) -> bool:
+    return (host.machine_directory / f"{trait}.trait").exists()
