@@ -169,6 +169,6 @@ def _disks(host: HostSpec, *, first: int) -> list[str]:
         device = f"virtio-blk-pci,drive=system,serial=SYSTEM-{host.name},addr=5{sectors(host)}"
         options += [*drive("system", _SYSTEM_SIZE), "-device", device + _boot_index(host, first)]
     if has_trait(host, Trait.RAID_CONTROLLER):
-        device = f"scsi-hd,bus=controller.0,drive=raid,product=RAID-{host.name}"
+        device = f"scsi-hd,bus=controller.0,drive=raid,product=RAID-{host.name},wwn=0x5000000000000001"
         options += [*drive("raid", _DATA_SIZE), "-device", "mptsas1068,id=controller", "-device", device]
     return options
