@@ -53,8 +53,9 @@ p15 : start={esp}, size={esp_size}, type=C12A7328-F81F-11D2-BA4B-00A0C93EC93B, u
 p1 : start={root}, size={root_size}, type=4F68BCE3-E8CD-4DB1-96E7-FBCAF984B709, uuid={root_id}
 """
 
-# An emulated processor does not speculate, and the mitigations slow it down.
-_OPTIONS = "quiet mitigations=off console=tty0 console=ttyS0,115200"
+# An emulated processor does not speculate, so it needs no mitigations. With random addresses, the emulator would
+# translate each program anew at every start.
+_OPTIONS = "quiet mitigations=off norandmaps console=tty0 console=ttyS0,115200"
 _FILES = {
     # Only virtio drivers, so that the emulated processor unpacks little.
     "etc/initramfs-tools/conf.d/lab": "MODULES=list\nCOMPRESS=zstd\nCOMPRESSLEVEL=1\nFSTYPE=ext4\n",
