@@ -55,6 +55,11 @@ class EngineRefused(ClusterError):
 class EngineUnready(EngineRefused):
     """Temporary error of the engine (5xx), for example without a swarm leader."""
 
+    @property
+    def is_no_manager(self) -> bool:
+        """True if the engine is a worker or in no swarm, and not only a manager that is starting."""
+        return "not a swarm manager" in (self.seen or "") and "being prepared" not in (self.seen or "")
+
 
 class DockerApi:
     """Calls to one engine. Use it as a context manager, and in one thread at a time.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Any
+from typing import Any, TypeVar
 
 from metalswarm.advice import on_host, restart_docker
 from metalswarm.cluster.quorum import may_remove
@@ -17,8 +17,24 @@ from metalswarm.wait import Deadline, Pending, wait_until
 __all__ = ["ask_role", "await_down", "await_node", "change", "demote", "prune", "remove", "rewrite", "set_availability"]
 
 
-# Temporary errors: during a leader election the managers refuse every call.
-_PASSING = (EngineSilent, EngineUnready)
+T = TypeVar("T")
+
+
+def _patiently(probe: Callable[[], T | Pending]) -> Callable[[], T | Pending]:
+    """Let a probe outlast a leader election, during which the managers refuse every call.
+
+    The error of a manager that has been demoted is raised, so that the caller asks another one.
+    """
+
+    def ask() -> T | Pending:
+        try:
+            return probe()
+        except (EngineSilent, EngineUnready) as error:
+            if isinstance(error, EngineUnready) and error.is_no_manager:
+                raise
+            return Pending(str(error).replace("\n", " "))
+
+    return ask
 
 
 def set_availability(api: DockerApi, node: str, availability: str, *, deadline: Deadline, host: str) -> None:
@@ -81,11 +97,10 @@ def await_node(
 
     return wait_until(
         what,
-        probe,
+        _patiently(probe),
         deadline=deadline,
         fail=lambda late, seen: ClusterError(late, seen=f"{node}: {seen}", next_step=next_step or restart_docker(host)),
         host=host,
-        passing=_PASSING,
     )
 
 
@@ -109,7 +124,7 @@ def await_down(api: DockerApi, node: str, *, deadline: Deadline, host: str, next
         again = "run the same command again: after each leader election, Swarm takes up to 33 s to report a dead node"
         return ClusterError(late, seen=f"{node}: {seen}", next_step=next_step if alive else again)
 
-    wait_until(f"node {node} is down", probe, deadline=deadline, fail=fail, host=host, passing=_PASSING)
+    wait_until(f"node {node} is down", _patiently(probe), deadline=deadline, fail=fail, host=host)
 
 
 def remove(api: DockerApi, node: str, *, deadline: Deadline, host: str) -> None:
@@ -126,11 +141,10 @@ def remove(api: DockerApi, node: str, *, deadline: Deadline, host: str) -> None:
 
     wait_until(
         f"node {node} is removed from the managers' list",
-        probe,
+        _patiently(probe),
         deadline=deadline,
         next_step=f"run {on_host(api.host, f'docker node rm --force {node}')}",
         host=host,
-        passing=_PASSING,
     )
 
 
@@ -216,9 +230,8 @@ def _write(
 
     wait_until(
         what,
-        probe,
+        _patiently(probe),
         deadline=deadline,
         next_step="run `pulumi up --refresh`, which reads the swarm again",
         host=host,
-        passing=_PASSING,
     )

@@ -1,14 +1,19 @@
 """What a look at a manager asks, and when it counts as one."""
 
+from contextlib import nullcontext
 from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding
 
+from metalswarm.docker.api import EngineUnready
 from metalswarm.swarm.managers import ReachableManagers
+from metalswarm.swarm.nodes import set_availability
+from metalswarm.wait import Run
 from tests.unit.small_fleet import small_fleet
 
 SWARM = {"ID": "s1", "DataPathPort": 4790}
@@ -59,3 +64,19 @@ def test_a_manager_of_another_swarm_is_not_asked_for_nodes(tmp_path, cluster):
 def test_a_manager_that_had_no_leader_is_asked_for_its_swarm(tmp_path):
     view, asked = look(tmp_path, cluster={"ID": ""})
     assert (view.swarm, asked) == ("s1", ["info", "certificate", "swarm", "nodes"])
+
+
+@pytest.mark.parametrize(
+    ("seen", "waits"),
+    [
+        ("The swarm does not have a leader.", True),
+        ("This node is not a swarm manager. Manager is being prepared", True),
+        ("This node is not a swarm manager. Worker nodes can't be used", False),
+    ],
+)
+def test_a_change_of_a_node_waits_for_an_election_but_not_for_a_demoted_manager(seen, waits):
+    refusal = EngineUnready("refused", status=503, host="n3", tried="GET /nodes/id1", seen=seen)
+    api = Mock(node=Mock(side_effect=[refusal, {"ID": "id1", "Spec": {"Role": "worker"}, "Version": {"Index": 1}}]))
+    with nullcontext() if waits else pytest.raises(EngineUnready):
+        set_availability(api, "id1", "active", deadline=Run().deadline(60), host="n1")
+    assert api.node_update.called == waits
