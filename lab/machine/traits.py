@@ -16,7 +16,7 @@ class Trait(StrEnum):
     BARE_CPU = "bare-cpu"
     """The CPU reports no hypervisor, so it needs microcode."""
     RAID_CONTROLLER = "raid-controller"
-    """One more disk, behind a controller whose driver is not among the common ones."""
+    """One more disk, behind a controller of a real server."""
 
 
 def add_trait(host: HostSpec, trait: Trait) -> None:

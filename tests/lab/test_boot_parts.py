@@ -128,8 +128,7 @@ def test_an_image_of_an_earlier_version_is_described_once_more(boot_host: BootHo
 
 
 def test_the_ram_system_has_the_drivers_of_all_disks_and_only_their_firmware(boot_host: BootHost) -> None:
-    common, others = boot_host.folder / "ram/ram", boot_host.folder / "ram/drivers"
-    files = run("sh", "-c", 'cpio --quiet -t <"$1"; zstd -dc "$2" | cpio --quiet -t', "sh", common, others)
+    files = run("sh", "-c", 'zstd -dc "$1" | cpio --quiet -t', "sh", boot_host.folder / "ram/ram")
     for driver in ("vmd", "nvme", "hpsa", "mpi3mr", "megaraid_sas", "bnxt_en", "ice"):
         assert f"/{driver}.ko\n" in files
     assert "firmware/isci/isci_firmware.bin\n" in files
@@ -167,7 +166,7 @@ def ram(boot_host: BootHost, tmp_path: Path) -> Path:
     root = tmp_path / "ram"
     for folder in ("dev", "proc", "sys", "run"):
         (root / folder).mkdir(parents=True)
-    run("sh", "-c", 'cd "$1" && cpio --quiet -idu <"$2"', "sh", root, boot_host.folder / "ram/ram")
+    run("sh", "-c", 'cd "$1" && zstd -dc "$2" | cpio --quiet -idu', "sh", root, boot_host.folder / "ram/ram")
     for step in ("common.sh", "others.sh", "entries.sh", "boot_order.sh", "packages.sh"):
         (root / step).write_text((SERVER / step).read_text())
     return root

@@ -118,7 +118,7 @@ def boot_order(stack: LabStack, host: str) -> list[str]:
 def test_servers_that_run_nothing_tell_their_hardware(stack: LabStack) -> None:
     spec = stack.lab.spec
     for machine in spec.machines:
-        add_trait(machine, Trait.RAID_CONTROLLER)  # its driver is in the archive `drivers`
+        add_trait(machine, Trait.RAID_CONTROLLER)
     bmcs = [str(spec.machine(host).bmc) for host in HOSTS]
     network = ["--boot", spec.interface, "--subnet", str(spec.subnet)]
     done = stack.metalswarm(

@@ -1,6 +1,6 @@
 #!/bin/sh
 # build.sh OUT [PACKAGE...]: kernel and file system of the RAM system, made from packages of this machine's release. Nothing of them
-# is installed here. The packages have firmware. OUT gets `kernel`, `ram` with the programs and common drivers, and `drivers` with the others.
+# is installed here. The packages have firmware. OUT gets `kernel`, and `ram` with the programs and drivers.
 set -eu
 out=$1
 shift
@@ -67,16 +67,12 @@ chmod 755 "$stage/init"
 
 # Drivers of disks, network cards and BMCs, each with the modules that it needs: modules.dep lists them in one line.
 modules=lib/modules/$version
-choose() { # PATTERN
-    grep -E "$1" "$root/$modules/modules.dep" | tr -d : | tr ' ' '\n' | sort -u
-}
-choose '/(virtio_(net|blk|pci|scsi)|nvme|ahci|sd_mod|e1000e?|igb|raid1|efivarfs|ext4|vfat|xfs|crc32c[^/]*|nls_(cp437|ascii|iso8859-1|utf8)|ipmi_(si|devintf))\.ko' \
-    >"$work/common"
 # Disks can be behind controllers that the kernel counts among the buses, like Intel's VMD.
-choose '/drivers/(ata|block|char/ipmi|message|net/(ethernet|phy|mdio)|nvme|pci/controller|scsi|usb/(host|storage)|virtio)/' \
-    >"$work/all"
+grep -E -e '/drivers/(ata|block|char/ipmi|message|net/(ethernet|phy|mdio)|nvme|pci/controller|scsi|usb/(host|storage)|virtio)/' \
+    -e '/(virtio_net|raid1|efivarfs|ext4|vfat|xfs|crc32c[^/]*|nls_(cp437|ascii|iso8859-1|utf8))\.ko' \
+    "$root/$modules/modules.dep" | tr -d : | tr ' ' '\n' | sort -u >"$work/modules"
 cp "$root/$modules/modules.order" "$root/$modules"/modules.builtin* "$stage/$modules/"
-(cd "$root/$modules" && cat "$work/common" "$work/all" | sort -u | cpio --quiet -pd "$stage/$modules")
+(cd "$root/$modules" && cpio --quiet -pd "$stage/$modules" <"$work/modules")
 # The RAM system has no libraries to unpack them.
 find "$stage/$modules" -name '*.ko.xz' -exec xz -d {} +
 find "$stage/$modules" -name '*.ko.zst' -exec zstd -q -d --rm {} +
@@ -88,14 +84,9 @@ find "$stage/$modules" -name '*.ko' -exec modinfo -F firmware {} + | sort -u | w
     done
 done
 
-sed -E 's/\.(xz|zst)$//; s|^|./usr/lib/modules/'"$version"'/|' "$work/common" | sort >"$work/keep"
-cd "$stage"
-find . | sort >"$work/files"
-grep -E '\.ko$|^\./usr/lib/firmware/' "$work/files" | grep -vxFf "$work/keep" >"$work/others" || true
-grep -vxFf "$work/others" "$work/files" | cpio --quiet -o -H newc -R 0:0 >"$work/ram"
-{ sed 's|/[^/]*$||' "$work/others" | sort -u; cat "$work/others"; } | cpio --quiet -o -H newc -R 0:0 |
-    zstd -q -T0 -10 >"$work/drivers"
+# One archive: GRUB opens all of them at once, and the download of a second one would wait until it times out.
+(cd "$stage" && find . | sort | cpio --quiet -o -H newc -R 0:0) >"$work/ram"
 mkdir -p "$out"
 cp "$root"/boot/vmlinuz-* "$out/kernel"
-mv "$work/ram" "$work/drivers" "$out/"
+zstd -q -T0 -10 "$work/ram" -o "$out/ram"
 chmod 644 "$out"/*

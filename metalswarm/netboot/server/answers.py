@@ -47,11 +47,10 @@ _FROM_DISK = "#!ipxe\necho {why}: booting from disk\nexit 1\n"
 
 _RAM_SYSTEM = """\
 #!ipxe
-kernel {url}/ram/kernel initrd=ram initrd=drivers metalswarm.url={url} metalswarm.mac=${{net0/mac}} \
+kernel {url}/ram/kernel initrd=ram metalswarm.url={url} metalswarm.mac=${{net0/mac}} \
 metalswarm.ip=${{net0/ip}} metalswarm.mask=${{net0/netmask}} metalswarm.gateway=${{net0/gateway}} scsi_mod.scan=sync \
 console=tty0 console=ttyS0,115200 panic=30 quiet
 initrd --name ram {url}/ram/ram
-initrd --name drivers {url}/ram/drivers
 boot
 """
 
@@ -71,7 +70,7 @@ def boot_script(url: str, *, armed: bool, ended: bool) -> str:
 _GRUB = """\
 linux {files}/kernel metalswarm.url={url} metalswarm.mac=$net_default_mac metalswarm.ip=$net_default_ip \
 metalswarm.mask={mask} scsi_mod.scan=sync console=tty0 console=ttyS0,115200 panic=30 quiet
-initrd {files}/ram {files}/drivers
+initrd {files}/ram
 boot
 """
 

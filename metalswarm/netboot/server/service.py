@@ -21,6 +21,7 @@ import os
 import shlex
 import signal
 import socket
+import struct
 import subprocess
 import sys
 import threading
@@ -128,6 +129,10 @@ class _Handler(BaseHTTPRequestHandler):
         """Write no line for each request; the log of a machine has what matters."""
 
     def do_GET(self) -> None:
+        # GRUB leaves its connections open, and uses the same ports at every boot. A connection that lingers here
+        # would block the next boot, so it ends with a reset: at its timeout, or with this process.
+        linger = struct.pack("ii", not self.close_connection, 0)
+        self.connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, linger)
         url = urlsplit(self.path)
         query = {key: values[0] for key, values in parse_qs(url.query).items()}
         first, _, rest = url.path.strip("/").partition("/")
@@ -272,6 +277,10 @@ class _Server(ThreadingHTTPServer):
         """Write no traceback for a machine that was switched off or starts another kernel."""
         if not isinstance(sys.exception(), ConnectionError | TimeoutError):
             super().handle_error(request, client_address)  # type: ignore[arg-type]
+
+    def shutdown_request(self, request: socket.socket | tuple[bytes, socket.socket]) -> None:
+        """Close without a shutdown, which would come before the reset and leave the connection in TIME_WAIT."""
+        self.close_request(request)
 
     def server_bind(self) -> None:
         """Bind without looking up this host's name, which takes long in a network without DNS."""

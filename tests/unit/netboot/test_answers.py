@@ -44,7 +44,7 @@ def variables(script: str) -> dict[str, str]:
 
 def test_only_an_armed_installation_starts_the_ram_system() -> None:
     armed = boot_script("http://b", armed=True, ended=False)
-    assert "kernel http://b/ram/kernel initrd=ram initrd=drivers metalswarm.url=http://b" in armed
+    assert "kernel http://b/ram/kernel initrd=ram metalswarm.url=http://b" in armed
     for armed_, ended in ((False, False), (True, True)):
         assert boot_script("http://b", armed=armed_, ended=ended).endswith("exit 1\n")
 
