@@ -77,7 +77,7 @@ def install(stack: LabStack, generation: int) -> list[float]:
     """Install the server, and return the seconds from power-on to each step."""
     stack.fleet["pools"]["web"]["generation"] = generation
     answered: list[float] = []
-    record = folder_of(stack.lab) / "logs" / "n1"
+    record = folder_of(stack) / "logs" / "n1"
 
     def wait_for_ssh() -> None:
         # The old system answers until the new one is on the disk.
@@ -101,7 +101,6 @@ def parts() -> dict[str, Path]:
     return {
         "kernel": ROOT / "ram" / "kernel",
         "ramdisk": ROOT / "ram" / "ram",
-        "drivers": ROOT / "ram" / "drivers",
         "image": next(ROOT.glob("images/*/disk.zst")),
     }
 
@@ -120,7 +119,7 @@ def fetch(stack: LabStack, clients: int) -> float:
 @contextmanager
 def serving(stack: LabStack) -> Iterator[None]:
     """Run the boot service as `pulumi up` does."""
-    folder = folder_of(stack.lab)
+    folder = folder_of(stack)
     command = [sys.executable, "-I", str(folder / "boot.pyz"), "serve", str(folder)]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as service:
         assert service.stdout is not None

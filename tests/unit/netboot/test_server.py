@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import http.client
 import json
 import os
+import socket
 import subprocess
 import sys
 import threading
@@ -12,6 +14,7 @@ import urllib.error
 import urllib.parse
 import urllib.request
 from collections.abc import Iterator
+from contextlib import nullcontext
 from ipaddress import IPv4Interface
 from pathlib import Path
 
@@ -253,3 +256,17 @@ def test_both_forms_of_digest_lists_are_read() -> None:
     assert _published_digest(BSD, "debian-13.latest.qcow2", beside) == ("sha256", "c" * 64)
     with pytest.raises(SystemExit, match=r"list has no digest of debian-13$"):
         _published_digest(SUMS, "debian-13", "list")
+
+
+@pytest.mark.parametrize(("header", "resets"), [("User-Agent: GRUB 2.12", True), ("Connection: close", False)])
+def test_a_connection_that_is_left_open_is_reset_so_that_the_next_boot_can_use_its_port(
+    url: str, monkeypatch: pytest.MonkeyPatch, header: str, resets: bool
+) -> None:
+    monkeypatch.setattr(service._Handler, "timeout", 3)
+    with socket.create_connection(("127.0.0.1", int(url.rpartition(":")[2])), 60) as link:
+        link.sendall(f"GET /images/{IMAGE.folder}/disk.zst HTTP/1.1\r\n{header}\r\n\r\n".encode())
+        answer = http.client.HTTPResponse(link)
+        answer.begin()
+        assert answer.read() == b"image"
+        with pytest.raises(ConnectionResetError) if resets else nullcontext():
+            assert link.recv(1) == b""
