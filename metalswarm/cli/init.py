@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Collection, Iterable
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -16,7 +17,7 @@ from metalswarm.local_files import create_files, refuse_existing
 from metalswarm.manual import settings_page
 from metalswarm.project import server_list
 from metalswarm.project.ci_files import ci_files, repository_steps
-from metalswarm.project.new_project import PROGRAM_SECRETS, complete_project, new_project
+from metalswarm.project.new_project import PROGRAM_SECRETS, complete_project, new_project, program_edits
 from metalswarm.project.pulumi_cli import find_project, project_name, pulumi_path
 from metalswarm.settings.checks import CONSUL
 from metalswarm.settings.credentials import secret_names, setup_commands
@@ -26,7 +27,7 @@ from metalswarm.settings.inventory import read_inventory
 from metalswarm.settings.load import fleet_of, load_fleet, load_stack_file
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.render import settings_text
-from metalswarm.settings.spec import Fleet
+from metalswarm.settings.spec import Fleet, HostSpec
 from metalswarm.settings.validate import natural
 from metalswarm.settings.yaml_files import read_yaml
 
@@ -116,8 +117,11 @@ def init(
             return
     no_hosts = not (entries or inventory or source or cluster or user)
     texts, commands = (
-        complete_project(root) if project else new_project(root, own_program=no_hosts and not is_configured)
+        complete_project(root, repair=setup)
+        if project
+        else new_project(root, own_program=no_hosts and not is_configured)
     )
+    commands += [] if no_hosts else program_edits(root)
     texts |= ci_files(root) if ci else {}
     head = [f"Written by `metalswarm init`. {settings_page(root)} explains every key."]
     if is_configured or (no_hosts and (ci or texts or setup)):
@@ -261,12 +265,18 @@ def _settings(
     return document, load_fleet(document, root=root, owner=f"metalswarm/{stack}")
 
 
+def _is_invented(host: HostSpec) -> bool:
+    return host.name == re.sub("[.:]+", "-", f"host-{host.access.address}")
+
+
 def _next_steps(stack: str, fleet: Fleet, inventory: list[str], commands: list[str]) -> list[str]:
     files = " or ".join(inventory)
     held = sorted((host.name for host in fleet.hosts.values() if host.hold), key=natural)
     lines = [f"{each.name}: managers {', '.join(each.managers)}" for each in fleet.clusters.values()]
     if held:
         lines += ["", f"On hold: {', '.join(held)}. Set their addresses in {files}, then remove `hold`."]
+    if commands and (unnamed := [name for name, host in fleet.hosts.items() if host.cluster and _is_invented(host)]):
+        lines += ["", f"Replace {', '.join(unnamed)} with the servers' host names, in {files} and Pulumi.{stack}.yaml."]
     if commands:
         lines += ["", "Next:", *(f"  {command}" for command in commands), "  pulumi preview # contacts no server"]
     if any(host.bmc for host in fleet.hosts.values()):

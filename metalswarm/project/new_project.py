@@ -14,7 +14,7 @@ from metalswarm.errors import SettingsError
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.yaml_files import read_yaml
 
-__all__ = ["LOAD_ENVRC", "OLDEST_PULUMI", "PROGRAM_SECRETS", "complete_project", "new_project"]
+__all__ = ["LOAD_ENVRC", "OLDEST_PULUMI", "PROGRAM_SECRETS", "complete_project", "new_project", "program_edits"]
 
 OLDEST_PULUMI = "3.259.0"
 LOAD_ENVRC = ". ./.envrc"
@@ -45,14 +45,13 @@ import metalswarm
 # n1 = metalswarm.DockerHost("n1", address="10.77.1.11", bmc="none")
 """
 # Lines of lists, by a word that says that the user has such a line. In a CI run, .venv is a link.
-_IGNORED = {".metalswarm": "/.metalswarm/", ".venv": "/.venv", "__pycache__": "__pycache__/"}
+_IGNORED = {".metalswarm": "/.metalswarm/", "__pycache__": "__pycache__/"}
 _VARIABLES = {
     "PULUMI_CONTINUE_ON_ERROR": "export PULUMI_CONTINUE_ON_ERROR=true",
     "PULUMI_PARALLEL": "export PULUMI_PARALLEL=${PULUMI_PARALLEL:-128}",
     "PULUMI_RUN_PROGRAM": "export PULUMI_RUN_PROGRAM=true",
     "PULUMI_SKIP_CHECKPOINTS": "export PULUMI_SKIP_CHECKPOINTS=${PULUMI_SKIP_CHECKPOINTS:-true}",
     "PULUMI_SKIP_UPDATE_CHECK": "export PULUMI_SKIP_UPDATE_CHECK=true",
-    ".venv/bin": 'export PATH="$PWD/.venv/bin:$PATH"',
 }
 
 
@@ -73,9 +72,10 @@ def new_project(folder: Path, *, own_program: bool = False) -> tuple[dict[Path, 
     return {**texts, **more}, commands
 
 
-def complete_project(folder: Path) -> tuple[dict[Path, str], list[str]]:
+def complete_project(folder: Path, *, repair: bool = False) -> tuple[dict[Path, str], list[str]]:
     """Return what a Pulumi project lacks, as :func:`new_project` does; nothing for one that has Metalswarm.
 
+    :param repair: also look at the environment of a project that has Metalswarm.
     :raises SettingsError: its programs are in another language.
     """
     file, problems = folder / "Pulumi.yaml", Problems()
@@ -89,18 +89,28 @@ def complete_project(folder: Path) -> tuple[dict[Path, str], list[str]]:
             next_step="run the same command in an empty folder outside this project, which gets a project of its own",
         )
     plugins = project.get("plugins") or {}
-    toolchain = str((runtime.get("options") or {}).get("toolchain")) if isinstance(runtime, dict) else "pip"
+    options = (runtime.get("options") or {}) if isinstance(runtime, dict) else {}
+    toolchain, venv = str(options.get("toolchain")), str(options.get("virtualenv") or ".venv")
     into = [f"cd {shlex.quote(str(folder))}"] if folder != Path() else []
     if named := [one for one in plugins.get("providers") or () if one.get("name") == "pulumi-python"]:
         # A copy of an example names the plugin, but does not have it.
-        if Path(str(named[0].get("path"))) != Path("plugin") or (folder / "plugin" / _LAUNCHER).exists():
+        if Path(str(named[0].get("path"))) != Path("plugin") or (
+            (folder / "plugin" / _LAUNCHER).exists() and not repair
+        ):
             return {}, []
-        texts, commands = _environment(folder, toolchain)
+        texts, commands = _environment(folder, toolchain, venv)
         return texts, [*into, *commands]
-    texts, commands = _environment(folder, toolchain)
+    texts, commands = _environment(folder, toolchain, venv)
     # A comment does no harm when it is pasted with the commands.
     add = f"# In Pulumi.yaml, add {_PLUGIN[-1].strip()[2:]} to plugins.providers" if plugins else _append(file, _PLUGIN)
     return texts, [*into, add, *commands]
+
+
+def program_edits(folder: Path) -> list[str]:
+    """Return a shell comment with the edit without which an existing program ignores the hosts of a stack file."""
+    program = folder / "__main__.py"
+    ignores = program.exists() and b"metalswarm" not in program.read_bytes()
+    return ["# In __main__.py, add the lines `import metalswarm` and `metalswarm.run()`"] if ignores else []
 
 
 def _append(file: Path, lines: Iterable[str]) -> str:
@@ -111,30 +121,36 @@ def _append(file: Path, lines: Iterable[str]) -> str:
     return f"printf '%s\\n' {shlex.join(whole)} >> {file.name}"
 
 
-def _environment(folder: Path, toolchain: str = "pip") -> tuple[dict[Path, str], list[str]]:
+def _environment(folder: Path, toolchain: str = "pip", venv: str = ".venv") -> tuple[dict[Path, str], list[str]]:
     """Return the files and commands that give a project its environment.
 
     :param toolchain: the option of Pulumi.yaml. Poetry and uv have their own environment and list of packages.
+    :param venv: its option `virtualenv`.
     """
     launcher = folder / "plugin" / _LAUNCHER
-    texts = {launcher: files("metalswarm.project").joinpath("launcher", _LAUNCHER).read_text("utf-8")}
+    text = files("metalswarm.project").joinpath("launcher", _LAUNCHER).read_text("utf-8")
+    texts = {} if launcher.exists() else {launcher: text}
     commands = []
-    lists = {"requirements.txt": {"metalswarm": _requirement()}, ".gitignore": _IGNORED, ".envrc": _VARIABLES}
+    lists = {
+        "requirements.txt": {"metalswarm": _requirement()},
+        ".gitignore": {**_IGNORED, venv: f"/{venv}"},
+        ".envrc": {**_VARIABLES, f"{venv}/bin": f'export PATH="{Path("$PWD", venv)}/bin:$PATH"'},
+    }
     if toolchain in ("poetry", "uv"):
         commands.append(f"{toolchain} add {shlex.quote(lists.pop('requirements.txt')['metalswarm'])}")
     if toolchain == "poetry":
         lists[".envrc"] = {**_VARIABLES, "poetry env": 'export PATH="$(poetry env info --path)/bin:$PATH"'}
-        del lists[".envrc"][".venv/bin"]
     for file, lines in lists.items():
         path = folder / file
         if path.exists():
             before = path.read_text(encoding="utf-8")
-            if missing := [line for word, line in lines.items() if word not in before]:
+            if missing := [line for word, line in lines.items() if word not in before and line not in before]:
                 commands.append(_append(path, missing))
         else:
             texts[path] = "".join(f"{line}\n" for line in lines.values())
-    if "requirements.txt" in lists and not (folder / ".venv").exists():
-        commands.append("python3 -m venv .venv && .venv/bin/pip install -r requirements.txt")
+    if "requirements.txt" in lists and not (folder / venv / "bin/metalswarm").exists():
+        create = "" if (folder / venv / "bin/pip").exists() else f"python3 -m venv {shlex.quote(venv)} && "
+        commands.append(f"{create}{shlex.quote(venv)}/bin/pip install -r requirements.txt")
     return texts, [*commands, LOAD_ENVRC]
 
 

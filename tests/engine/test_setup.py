@@ -81,6 +81,9 @@ def test_the_program_of_the_readme_has_a_preview_after_one_command(user: User) -
 def test_seed_and_passphrase_are_made_once_and_never_replaced(user: User) -> None:
     init, state = f"{SETUP} n1=root@127.0.9.1 --cluster blue", user.home / "metalswarm-state"
     (user.folder / ".gitignore").write_text("notes\n")
+    user.passphrase.touch()
+    assert "has no passphrase" in user.types(init, code=2)
+    user.passphrase.unlink()
     said = user.types(init)
     assert "BMC" not in said
     assert "/.metalswarm/" in (user.folder / ".gitignore").read_text()
@@ -96,6 +99,8 @@ def test_seed_and_passphrase_are_made_once_and_never_replaced(user: User) -> Non
     assert "not with these hosts" in user.types(f"{init} root@127.0.9.2", code=2)
     assert "incorrect passphrase" in user.types(f"PULUMI_CONFIG_PASSPHRASE=other {init}", code=2)
     assert "state is not in this backend" in user.types(f"PULUMI_HOME=~/other {init}", code=2)
+    twin = f"mkdir -p ~/twin/servers; cp -P .venv ~/twin/servers; cd ~/twin/servers; {init}"
+    assert "which another directory created" in user.types(twin, code=2)
     copy = user.passphrase.rename(user.home / "copy")
     assert "restore that file" in user.types(init, code=2)
     assert not user.passphrase.exists()

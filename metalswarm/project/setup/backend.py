@@ -48,6 +48,12 @@ def ensure_stack(stack: Stack) -> list[str]:
             next_step="log in to the backend with its state: see `pulumi login --help`. If the stack has no state "
             f"anywhere, run `pulumi stack init {stack.name}`",
         )
+    if exists and not url.startswith("http") and not {"encryptionsalt", "secretsprovider"} & content.keys():
+        raise SettingsError(
+            [f"{file.name}: is new, but {url} has the stack {stack.owner} already, which another directory created"],
+            next_step="change `name` in Pulumi.yaml. If that stack is no longer used, run "
+            f"`pulumi stack rm --preserve-config {stack.name}` instead",
+        )
     kept = []
     # Pulumi Cloud and key services encrypt secrets without a passphrase.
     provider = content.get("secretsprovider", "service" if url.startswith("http") else "passphrase")
@@ -128,6 +134,8 @@ def _ensure_passphrase(stack_file: Path, *, is_used: bool) -> str:
             os.fsync(draft.fileno())
             os.link(draft.name, file)
         typer.echo(f"wrote {file}")
+    elif not is_used and not (file.is_file() and file.read_bytes().strip()):
+        raise SettingsError([f"{file}: has no passphrase"], next_step=f"`rm {file}`, so that a new one is created")
     os.environ[_FILE] = str(file)
     if _FILE not in (before := _envrc(stack_file.parent)):
         write_file(stack_file.with_name(".envrc").resolve(), f"{before.rstrip()}\n{_EXPORT}")

@@ -6,11 +6,12 @@ import os
 import re
 import shutil
 import subprocess
-from collections.abc import Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field, replace
 from pathlib import Path
+from typing import TypeVar
 
-from metalswarm.errors import HostError, HostFault, InputError
+from metalswarm.errors import SILENT, HostError, HostFault, InputError
 from metalswarm.lists.arguments import read_arguments
 from metalswarm.lists.servers import take_servers
 from metalswarm.settings.access import Access
@@ -20,10 +21,13 @@ from metalswarm.settings.ssh_login import has_passphrase
 from metalswarm.ssh.pool import SshPool
 from metalswarm.wait import Run
 
-__all__ = ["Key", "name_hosts", "user_keys"]
+__all__ = ["Key", "choose_key", "name_hosts", "user_keys"]
+
+T = TypeVar("T")
 
 _FILES = ("metalswarm", "id_ed25519", "id_ecdsa", "id_rsa")
 _SECONDS = 15
+_REFUSED = (HostFault.AUTH, HostFault.SETUP)
 
 
 @dataclass(frozen=True)
@@ -66,34 +70,49 @@ def name_hosts(entries: Sequence[str]) -> tuple[list[str], Key | None]:
     hosts = {one.place: Access(one.address, one.address, user=one.user) for one in servers if not one.full_name}
     if not hosts:
         return list(entries), None
+    key, names = _try_keys(user_keys(), lambda pool: _read_names(hosts, pool))
+    return [f"{names[entry]}={entry}" if entry in names else entry for entry in entries], key
+
+
+def choose_key(running: Sequence[Access]) -> Key:
+    """Return the user's only key, or the first one that all these hosts accept.
+
+    :raises HostError: a host does not answer, or accepts no key.
+    """
+
+    def log_in(pool: SshPool) -> None:
+        for access in running:
+            pool.connect(replace(access, key="default"), deadline=Run().deadline(_SECONDS), auth_grace=0)
+
     keys = user_keys()
-    while True:
-        key = keys.pop(0)
-        try:
-            names = _read_names(hosts, key)
-        except HostError as error:
-            if keys and error.fault in (HostFault.AUTH, HostFault.SETUP):
-                continue
-            error.next_step = (
-                "check the address and the user, and load a key that all hosts accept with `ssh-add`. "
-                "Give a server that is off as NAME=ADDRESS,bmc=ADDRESS"
-            )
-            raise
-        return [f"{names[entry]}={entry}" if entry in names else entry for entry in entries], key
+    return keys[0] if len(keys) == 1 else _try_keys(keys, log_in)[0]
 
 
-def _read_names(hosts: dict[str, Access], key: Key) -> dict[str, str]:
+def _try_keys(keys: Sequence[Key], use: Callable[[SshPool], T]) -> tuple[Key, T]:
+    try:
+        with SshPool(Credentials.from_config({"metalswarm:ssh-default": keys[0].text})) as pool:
+            return keys[0], use(pool)
+    except HostError as error:
+        if len(keys) > 1 and error.fault in _REFUSED:
+            return _try_keys(keys[1:], use)
+        if error.fault is HostFault.AUTH:
+            error.next_step = "check the user, and load a key that all hosts accept with `ssh-add`"
+        elif error.fault in SILENT:
+            error.next_step = "check the address. Give a server that is off as NAME=ADDRESS,bmc=ADDRESS"
+        raise
+
+
+def _read_names(hosts: dict[str, Access], pool: SshPool) -> dict[str, str]:
     names: dict[str, str] = {}
-    with SshPool(Credentials.from_config({"metalswarm:ssh-default": key.text})) as pool:
-        for entry, access in hosts.items():
-            ssh = pool.connect(access, deadline=Run().deadline(_SECONDS), auth_grace=0)
-            name = ssh.run(["uname", "-n"]).stdout.strip().partition(".")[0]
-            if not is_name(name) or name in ("localhost", *names.values()):
-                rename = f"{'' if access.user == 'root' else 'sudo '}hostnamectl set-hostname"
-                new = re.sub("[.:]+", "-", f"host-{access.address}")
-                raise InputError(
-                    [f"HOST = {entry}: has the host name {name!r}; allowed: a unique name of a-z, 0-9 and hyphens"],
-                    next_step=f"`ssh {access.user}@{access.address} {rename} {new}`",
-                )
-            names[entry] = name
+    for entry, access in hosts.items():
+        ssh = pool.connect(access, deadline=Run().deadline(_SECONDS), auth_grace=0)
+        name = ssh.run(["uname", "-n"]).stdout.strip().partition(".")[0]
+        if not is_name(name) or name in ("localhost", *names.values()):
+            rename = f"{'' if access.user == 'root' else 'sudo '}hostnamectl set-hostname"
+            new = re.sub("[.:]+", "-", f"host-{access.address}")
+            raise InputError(
+                [f"HOST = {entry}: has the host name {name!r}; allowed: a unique name of a-z, 0-9 and hyphens"],
+                next_step=f"`ssh {access.user}@{access.address} {rename} {new}`",
+            )
+        names[entry] = name
     return names

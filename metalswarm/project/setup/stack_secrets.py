@@ -5,13 +5,13 @@ from __future__ import annotations
 import base64
 import json
 import os
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 
 import typer
 
 from metalswarm.errors import InputError, SettingsError
 from metalswarm.project.pulumi_cli import store_secret
-from metalswarm.project.setup.ssh import Key, user_keys
+from metalswarm.project.setup.ssh import Key
 from metalswarm.project.stack import Stack
 from metalswarm.settings.credentials import SEED_BYTES, Credentials, correction
 from metalswarm.status.last_update import was_updated
@@ -19,10 +19,12 @@ from metalswarm.status.last_update import was_updated
 __all__ = ["ensure_secrets"]
 
 
-def ensure_secrets(stack: Stack, names: Iterable[str], key: Key | None, logins: Mapping[str, str]) -> Credentials:
+def ensure_secrets(
+    stack: Stack, names: Iterable[str], key_for: Callable[[str], Key], logins: Mapping[str, str]
+) -> Credentials:
     """Store the secrets that neither the stack nor the environment has, and return all.
 
-    :param key: default: the user's first one.
+    :param key_for: returns the key for an SSH profile.
     :param logins: BMC credentials by profile. The user is asked for the others.
     :raises SettingsError: the stack's secrets cannot be read, or its seed is lost.
     """
@@ -39,7 +41,7 @@ def ensure_secrets(stack: Stack, names: Iterable[str], key: Key | None, logins: 
         if kind == "seed":
             config[setting] = _new_seed(stack, setting)
         elif kind == "ssh":
-            key = key or user_keys()[0]
+            key = key_for(profile)
             config[setting], source = key.text, f" from {key.source}"
         elif kind == "bmc":
             config[setting] = logins.get(profile) or _ask_login(profile)

@@ -12,9 +12,10 @@ from metalswarm.project.new_project import LOAD_ENVRC, PROGRAM_SECRETS
 from metalswarm.project.pulumi_cli import typed_in
 from metalswarm.project.setup.backend import ensure_stack
 from metalswarm.project.setup.bmcs import check_bmcs
-from metalswarm.project.setup.ssh import Key
+from metalswarm.project.setup.ssh import Key, choose_key
 from metalswarm.project.setup.stack_secrets import ensure_secrets
 from metalswarm.project.stack import Stack
+from metalswarm.settings.access import Access
 from metalswarm.settings.credentials import secret_names
 from metalswarm.settings.spec import Fleet
 
@@ -28,13 +29,14 @@ def set_up(
 
     :param fleet: None if the program has the hosts.
     :param commands: those of :func:`metalswarm.project.new_project.complete_project`.
-    :param key, logins: as in :func:`ensure_secrets`.
+    :param key: that the hosts have accepted already.
+    :param logins: as in :func:`ensure_secrets`.
     :raises typer.Exit: a BMC has failed. Everything else is done.
     """
     _run(stack, [command for command in commands if not command.startswith(("#", "cd ", LOAD_ENVRC))])
     kept = ensure_stack(stack)
     names = secret_names(fleet) if fleet else PROGRAM_SECRETS
-    credentials = ensure_secrets(stack, names, key, logins)
+    credentials = ensure_secrets(stack, names, lambda profile: key or choose_key(_running(fleet, profile)), logins)
     credentials.check(names)
     failures = check_bmcs(stack, fleet, credentials) if fleet else []
     for error in failures:
@@ -46,6 +48,12 @@ def set_up(
     typer.echo("\n  ".join(["\nKeep copies of these in a safe place:", *kept]))
     if failures:
         raise typer.Exit(1)
+
+
+def _running(fleet: Fleet | None, profile: str) -> list[Access]:
+    """Return the hosts that must accept a profile's key now. Those with a BMC may be off, or have no system."""
+    hosts = [host.access for host in fleet.hosts.values() if not (host.bmc or host.hold)] if fleet else []
+    return [access for access in hosts if access.key == profile and not access.jump]
 
 
 def _run(stack: Stack, commands: Sequence[str]) -> None:

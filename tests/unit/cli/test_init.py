@@ -19,9 +19,11 @@ from metalswarm.discover.write import write_down
 from metalswarm.errors import SettingsError
 from metalswarm.project.ci_files import ci_files
 from metalswarm.project.new_project import complete_project
+from metalswarm.project.setup.ssh import choose_key
 from metalswarm.settings.load import load_stack_file
 from metalswarm.settings.spec import Fleet
 from tests.unit.discover.test_write import FOUND, discovery
+from tests.unit.ssh.loopback_sshd import make_key
 
 A, B, C, D = (f"r{rack}-0{n}=10.77.{rack}.{n},bmc=10.9.{rack}.{n},rack=r{rack}" for rack, n in ("11", "12", "21", "31"))
 
@@ -396,3 +398,31 @@ def test_a_checkout_has_its_own_script() -> None:
 def test_the_container_logs_of_a_new_cluster_are_limited(project: Path) -> None:
     fleet, _ = written(project, "n1=10.0.0.1,bmc=none", "--cluster=blue")
     assert fleet.docker.daemon == {"log-driver": "local"}
+
+
+def test_a_project_of_pulumi_new_is_told_its_edit_and_keeps_its_environment(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("Pulumi.yaml").write_text("name: own\nruntime: {name: python, options: {virtualenv: venv}}\n")
+    Path("__main__.py").write_text("import pulumi\n")
+    Path("venv/bin").mkdir(parents=True)
+    Path("venv/bin/pip").touch()
+    said = CliRunner().invoke(app, ["root@127.0.9.1", "--cluster", "blue"]).output
+    assert "\n  venv/bin/pip install -r requirements.txt\n" in said
+    assert "`metalswarm.run()`" in said
+    assert "Replace host-127-0-9-1 with the servers' host names" in said
+    assert '"$PWD/venv/bin:' in Path(".envrc").read_text()
+
+
+def test_a_second_setup_finishes_the_environment(project):
+    (project / ".venv").mkdir()
+    texts, commands = complete_project(project, repair=True)
+    assert {file.name for file in texts} == {".envrc", ".gitignore", "requirements.txt"}
+    assert "python3 -m venv .venv && .venv/bin/pip install -r requirements.txt" in commands
+
+
+def test_setup_chooses_the_key_that_the_hosts_accept(sshd, tmp_path, monkeypatch):
+    monkeypatch.setenv("HOME", str(tmp_path))
+    (tmp_path / ".ssh").mkdir()
+    make_key(tmp_path / ".ssh/id_ed25519")
+    (tmp_path / ".ssh/id_rsa").write_text((sshd.folder / "login").read_text())
+    assert choose_key([sshd.access()]).source.endswith("id_rsa")
