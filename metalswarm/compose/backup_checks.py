@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from difflib import get_close_matches
 from typing import Any
 
 from metalswarm.compose.objects import object_name
@@ -11,9 +12,11 @@ from metalswarm.settings.spec import ClusterSpec
 
 __all__ = ["check_backup_names"]
 
+_TYPO = 0.85
+
 
 def check_backup_names(cluster: ClusterSpec, normal: Mapping[str, Mapping[str, Any]], problems: Problems) -> None:
-    """Refuse a name that is meant for a Docker stack of the settings, but is none of its volumes.
+    """Refuse a name that only resembles a volume of the Docker stacks.
 
     Other names may belong to services that were deployed by hand.
 
@@ -21,19 +24,12 @@ def check_backup_names(cluster: ClusterSpec, normal: Mapping[str, Mapping[str, A
     """
     if not (wanted := cluster.backup.volumes):
         return
-    known = {
-        object_name(stack, "volumes", key, document): key
-        for stack, document in normal.items()
-        for key in document.get("volumes") or ()
-    }
-    prefixes = tuple(f"{stack}_" for stack in normal)
-    similar = {_simplified(name) for name in (*known, *known.values())}
+    declared = [(stack, key) for stack, document in normal.items() for key in document.get("volumes") or ()]
+    known = {object_name(stack, "volumes", key, normal[stack]) for stack, key in declared}
+    spellings = {*known, *(name for stack, key in declared for name in (key, f"{stack}_{key}"))}
+    allowed = f"{', '.join(sorted(known))}, or another volume that a Compose file declares as `external`"
     for key, names in (("exclude", wanted.exclude), ("dump", [one.partition("/")[0] for one in wanted.dump])):
         for name in names:
-            if name not in known and (name.startswith(prefixes) or _simplified(name) in similar):
+            if name not in known and get_close_matches(name, spellings, cutoff=_TYPO):
                 path = ("clusters", cluster.name, "backup", "volumes", key)
-                problems.add(path, "is not a volume of the Docker stacks", ", ".join(sorted(known)), value=name)
-
-
-def _simplified(name: str) -> str:
-    return name.lower().replace("-", "_").replace(".", "_")
+                problems.add(path, "is not a volume of the Docker stacks", allowed, value=name)

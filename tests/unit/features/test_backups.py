@@ -56,8 +56,8 @@ def test_backups_that_cannot_work_are_refused(tmp_path, volumes, words):
 @pytest.mark.parametrize("key", ["exclude", "dump"])
 @pytest.mark.parametrize(
     ("name", "refused"),
-    [("shop_dta", True), ("data", True), ("shop-data", True), ("shop_logs", True),
-     ("shop_data", False), ("journal", False), ("manual_data", False)],
+    [("shop_dta", True), ("data", True), ("shop-data", True), ("shop_logs", True), ("shpo_data", True),
+     ("shop_data", False), ("journal", False), ("shop_old_data", False)],
 )  # fmt: skip
 def test_a_misspelt_volume_is_refused(tmp_path, key, name, refused):
     fleet = fleet_with(tmp_path, {"to": "n3", key: [name] if key == "exclude" else {f"{name}/pg": "true"}})
