@@ -322,7 +322,9 @@ def test_a_physical_server_gets_its_microcode_or_a_warning(
     with monkeypatch.context() as mirror:
         mirror.setattr("metalswarm.netboot.server.packages._COMPONENTS", {"debian": "main"})
         assert [*system_files(images, boot_host.system, machine, print, warnings.append)[0]] == ["disk.zst"]
-    assert ["it gets no microcode" in line for line in warnings] == [True]
+    system_files(images, boot_host.system, machine, print, warnings.append)  # the next server does not try again
+    assert ["it gets no microcode" in line for line in warnings] == [True, True]
+    monkeypatch.setattr("metalswarm.netboot.server.packages._RETRY_SECONDS", 0)
     assert "intel-microcode.tar" in system_files(images, boot_host.system, machine, print, pytest.fail)[0]
     assert "intel-microcode_" in run("tar", "-t", "-f", images / boot_host.system.folder / "intel-microcode.tar")
 
@@ -355,3 +357,10 @@ def test_firmware_that_takes_no_boot_entry_is_refused_only_beside_an_old_system(
         (said,) = run_inside(ram, script, old).splitlines()
     assert f"so the old system on {old} could start; nothing was changed" in said
     assert run_inside(ram, script, "").startswith("written\nwarning the firmware accepts no boot entry for /dev/new")
+
+
+def test_with_bios_another_disk_with_a_boot_loader_is_named(ram: Path) -> None:
+    for name, code in (("old", b"\xeb"), ("data", b"\0")):
+        (ram / name).write_bytes(code + bytes(509) + b"\x55\xaa")
+    said = run_inside(ram, "EFI=/none disk=/dev/new others='/old /data'; check_boot_order")
+    assert said == "warning /old has a boot loader too. If it starts, put /dev/new first in the BIOS setup\n"

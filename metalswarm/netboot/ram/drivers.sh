@@ -16,6 +16,7 @@ if [ -e "$sys/firmware/efi" ]; then echo firmware_mode=uefi; else echo firmware_
 grep -qw avx2 "$cpu" || echo cpu_lacks=avx2
 grep -qw hypervisor "$cpu" || sed -n 's/^vendor_id.*: /microcode=/p' "$cpu" | sort -u
 for path in "$sys"/class/net/*; do
+    [ ! -e "$path/flags" ] || [ $(($(cat "$path/flags") & 1)) = 1 ] || echo "off=${path##*/}"
     [ ! -e "$path/device" ] || list_drivers "${path##*/}" "$path/device"
 done
 for path in "$sys"/block/*; do

@@ -113,12 +113,11 @@ def machine_script(
             disk, doomed = choose_disks(task, machine)
             disks, data = [disk], []
         try:
-            cards = choose_cards(task.network, machine.nics, machine.booted) if task.network else []
+            cards = _started_cards(task, machine)
         except ValueError as why:
             return f"ask_again {shlex.quote(f'{why}. Nothing was changed')}\n"
         if image:
-            used = [*(each.name for each in data), *(card.name for card in machine.nics if card.mac in cards)]
-            _refuse_misfit(task, machine, image, disks, used)
+            _refuse_misfit(task, machine, image, disks, [*(each.name for each in data), *cards.values()])
     except ValueError as why:
         return f"fail {shlex.quote(str(why))}\n"
     values = {
@@ -145,7 +144,7 @@ def machine_script(
         "network_config": task.network_config,
     }
     if task.network:
-        values["network_config"] = json.dumps(network_document(task.network, cards), indent=2)
+        values["network_config"] = json.dumps(network_document(task.network, [*cards]), indent=2)
     if image:
         kept = (f"/dev/{each.name}" for each in machine.disks if each not in (*disks, *data))
         values |= {
@@ -169,6 +168,19 @@ def machine_script(
             "tool": _step("metalswarm-disks.sh").replace(". entries.sh\n", _step("entries.sh")),
         }
     return _assignments(values) + "".join(map(_step, steps))
+
+
+def _started_cards(task: InstallTask, machine: Machine) -> dict[str, str]:
+    """Return the names of the cards of `network` by MAC, in the order of :func:`choose_cards`.
+
+    :raises ValueError: they do not match, or one is off, so that its firmware is not known.
+    """
+    names = {card.mac: card.name for card in machine.nics}
+    macs = choose_cards(task.network, machine.nics, machine.booted) if task.network else []
+    cards = {mac: names.get(mac, machine.card) for mac in macs}
+    if off := ", ".join(name for name in cards.values() if name in machine.off):
+        raise ValueError(f"{off} cannot be switched on; the apt sources of the boot host may lack non-free-firmware")
+    return cards
 
 
 def _refuse_misfit(

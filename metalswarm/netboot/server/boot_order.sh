@@ -6,14 +6,20 @@ rival_disks() { # the disks that stay, and from which the firmware could boot
     for other in $others; do [ ! "$(efi_partition "$other")" ] || printf '%s ' "$other"; done
 }
 
+warn_of_boot_code() { # a legacy BIOS does not tell its order
+    for other in $others; do
+        [ "$(od -An -tx1 -j 510 -N 2 "$other")" != ' 55 aa' ] || [ "$(head -c 440 "$other" | tr -d '\000' | wc -c)" = 0 ] ||
+            report warning "$other has a boot loader too. If it starts, put $disk first in the BIOS setup"
+    done
+}
+
 check_boot_order() { # before a disk is changed. Without a rival, firmware finds the new system by itself.
-    [ -d $EFI ] || return 0
+    [ -d $EFI ] || { warn_of_boot_code; return; }
     modprobe -q efivarfs
     mount -t efivarfs efivarfs $EFI/efivars
-    [ "$(rival_disks)" ] || return 0
-    # Firmware deletes this variable at the next boot, and ignores a number without an entry.
-    probe=$EFI/efivars/BootNext-8be4df61-93ca-11d2-aa0d-00e098032b8c
-    printf '\007\000\000\000\376\377' | dd of=$probe bs=6 iflag=fullblock 2>/run/error && rm $probe ||
+    set -- $(rival_disks)
+    [ $# != 0 ] || return 0
+    { add_entry "$1" 'Metalswarm test' && delete_entries $(list_entries 'Metalswarm test'); } 2>/run/error ||
         fail "the firmware accepts no boot entry ($(head -n 1 /run/error)), so the old system on $(rival_disks)could \
 start; nothing was changed. Next: unlock the boot order in the firmware's setup, or erase that disk with \`wipe\`"
 }

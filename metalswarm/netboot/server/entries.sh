@@ -4,13 +4,20 @@ efi_partition() { # DISK: the number of its EFI system partition, if it has one
     sfdisk --dump "$1" 2>/dev/null | sed -En 's/^.*[^0-9]([0-9]+) : start=.*type=(C12A7328-|ef).*/\1/p' | head -n 1
 }
 
-replace_entries() { # DISK...: puts an entry for each one first in the boot order, and removes our earlier ones
-    listing=$(efibootmgr) || return
-    for entry_disk; do
-        efibootmgr --quiet --create --disk "$entry_disk" --part "$(efi_partition "$entry_disk")" \
-            --label "Metalswarm ${entry_disk##*/}" --loader '\EFI\BOOT\BOOTX64.EFI' || return
-    done
-    for entry in $(printf '%s\n' "$listing" | sed -En 's/^Boot([0-9A-F]{4})[* ] Metalswarm .*/\1/p'); do
-        efibootmgr --quiet --bootnum "$entry" --delete-bootnum || return
-    done
+list_entries() { # TITLE: the numbers of the entries whose title begins with it
+    efibootmgr | sed -En "s/^Boot([0-9A-F]{4})[* ] $1.*/\\1/p"
+}
+
+add_entry() { # DISK TITLE: first in the boot order
+    efibootmgr --quiet --create --disk "$1" --part "$(efi_partition "$1")" --label "$2" --loader '\EFI\BOOT\BOOTX64.EFI'
+}
+
+delete_entries() { # NUMBER...
+    for entry; do efibootmgr --quiet --bootnum "$entry" --delete-bootnum || return; done
+}
+
+replace_entries() { # DISK...: adds an entry for each one, and removes our earlier ones
+    earlier=$(list_entries 'Metalswarm ')
+    for entry_disk; do add_entry "$entry_disk" "Metalswarm ${entry_disk##*/}" || return; done
+    delete_entries $earlier
 }

@@ -35,6 +35,7 @@ class Machine:
     :ivar loaded: pairs of a driver and a file of `firmware` that it has loaded.
     :ivar microcode: vendor of its CPU, as in /proc/cpuinfo; empty for a virtual machine, which loads no microcode.
     :ivar sectors: logical sector size of each disk, by its name.
+    :ivar off: names of the cards that are not switched on. Some drivers load their firmware only then.
     """
 
     serial: str
@@ -51,6 +52,7 @@ class Machine:
     loaded: tuple[tuple[str, str], ...] = ()
     microcode: str = ""
     sectors: Mapping[str, int] = field(default_factory=dict)
+    off: tuple[str, ...] = ()
 
 
 def parse_machine(text: str, booted: str = "") -> Machine:
@@ -82,4 +84,5 @@ def parse_machine(text: str, booted: str = "") -> Machine:
         loaded=tuple((name.lower().replace("-", "_"), file) for name, _, file in loaded),
         microcode="".join(found.get("microcode", ())[:1]),
         sectors={name: int(size) for name, _, size in sectors if size.isdigit()},
+        off=tuple(found.get("off", ())),
     )

@@ -7,6 +7,7 @@ import json
 import sys
 import tarfile
 import tempfile
+import time
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -62,6 +63,8 @@ FIRMWARE = tuple(
 
 _KERNELS = {"debian": "linux-image-amd64", "ubuntu": "linux-image-generic"}
 _MICROCODE = {"AuthenticAMD": "amd64-microcode", "GenuineIntel": "intel-microcode"}
+_RETRY_SECONDS = 300
+_failures: dict[Path, tuple[float, str]] = {}
 _COMPONENTS = {"debian": "main non-free-firmware", "ubuntu": "main restricted"}
 
 
@@ -102,9 +105,17 @@ def microcode_file(machine: Machine) -> str:
 def fetch_microcode(folder: Path, image: DiskImage, machine: Machine) -> None:
     """Fetch :func:`microcode_file` with its digest into the folder of an image, once.
 
-    :raises SystemExit: apt failed.
+    :raises SystemExit: apt failed, now or a moment ago. A whole rack would wait for the same mirror.
     """
-    _fetch_once(folder / microcode_file(machine), image.release, [_MICROCODE[machine.microcode]])
+    file = folder / microcode_file(machine)
+    failed_at, why = _failures.get(file, (0.0, ""))
+    if why and time.monotonic() - failed_at < _RETRY_SECONDS:
+        sys.exit(why)
+    try:
+        _fetch_once(file, image.release, [_MICROCODE[machine.microcode]])
+    except SystemExit as error:
+        _failures[file] = (time.monotonic(), str(error))
+        raise
 
 
 def _fetch_once(file: Path, release: Release, wanted: Sequence[str]) -> None:

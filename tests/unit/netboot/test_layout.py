@@ -59,6 +59,7 @@ def test_nothing_is_written_unless_everything_fits(changes, said):
     ("changes", "said"),
     [
         ({"hardware": DISKS + CARDS.replace("eth1|card|25000", "eth1|card|")}, "1 cards fit `network.nics`"),
+        ({"hardware": DISKS + CARDS + "off=eth1\noff=eth2"}, "'eth1 cannot be switched on"),
         ({"booted": "52:54:00:00:00:03"}, "leaves out 52:54:00:00:00:03"),
     ],
 )
