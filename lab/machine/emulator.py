@@ -161,7 +161,8 @@ def _disks(host: HostSpec, *, first: int) -> list[str]:
         size = _DOCKER_SIZE if host.redundant else _DATA_SIZE
         options += [*drive("data", size), "-device", f"nvme,drive=data,serial=DATA-{host.name},addr=4"]
     if host.redundant:
-        options += ["-device", "virtio-scsi-pci,addr=5"]
+        # A controller for each disk, because OVMF ends its scan of a bus at the first empty place.
+        options += ["-device", "virtio-scsi-pci,id=port1,addr=5", "-device", "virtio-scsi-pci,id=port2,addr=6"]
         for part in (part for part in (Part.DISK_1, Part.DISK_2) if not is_pulled(host, part)):
             device = disk_device(host, part) + _boot_index(host, first + part.number - 1)
             options += ["-drive", disk_drive(host, part), "-device", device]
