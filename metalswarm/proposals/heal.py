@@ -132,10 +132,13 @@ def _replaced(draft: Draft, found: FleetStatus, dead: HostStatus, restores: bool
     edits = draft.describe(joining, spec.pool)
     if cluster and (spec.is_manager or spec.is_consul_server or spec.is_container_manager):
         new = joining[0].host.name if joining else _promotable(draft, found, cluster, racks or {})
-        if not new:
+        if new:
+            draft.replace_manager(cluster, name, new)
+            edits.append(f"{cluster.name}: {new} replaces {name} as manager")
+        elif volumes:
+            edits.append(f"{cluster.name}: has one manager fewer until {name} returns, because no host can replace it")
+        else:
             return Finding(f"{what}. No other host can become a manager of {cluster.name}")
-        draft.replace_manager(cluster, name, new)
-        edits.append(f"{cluster.name}: {new} replaces {name} as manager")
     elif not (joining or volumes):
         return Finding(f"{what}. No free server fits into {spec.pool}")
     edits += replace_keeper(draft, name, [one.host.name for one in joining])

@@ -187,6 +187,11 @@ def _silent(hosts: Sequence[HostStatus]) -> Iterator[str]:
             f"Afterwards {UP}. To continue without {names_in_short(dark)}, run `metalswarm heal`, or set {holds} "
             "in the stack file"
         )
+    if manual := [host.host for host in silent if host.power.state == "no BMC"]:
+        yield (
+            f"check the network and the power of {names_in_short(manual)}: SSH does not answer, and there is no BMC "
+            f"to ask. Afterwards {UP}. To replace a dead host, run `metalswarm heal {manual[0]}`"
+        )
     running = [host.host for host in silent if host.power.state == "on"]
     if running:
         first = running[0]

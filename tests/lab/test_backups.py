@@ -7,6 +7,7 @@ import json
 import subprocess
 
 import pytest
+import yaml
 
 from tests.lab.backups import HOME, PAUSED, REPOSITORY, backup_stack, configure, says
 from tests.lab.database import DB, VOLUME, Database
@@ -223,3 +224,28 @@ class TestUrls:
         stack.up(timeout=1200).expect()
         says(stack, f"volume restore {VOLUME} --time {time}")
         assert stack.ssh("n1", show) == wanted
+
+
+@pytest.mark.job("managers")
+def test_the_volume_of_a_dead_manager_is_restored_although_no_host_can_replace_it(pulumi_bin):
+    with small_lab() as lab:
+        stack = backup_stack(lab, pulumi_bin)
+        stack.fleet["clusters"]["blue"]["managers"] = ["n1", "n2", "n3"]
+        db = Database(stack)
+        db.write({"db": {**DB, "image": "busybox:1.37", "deploy": {}}})
+        configure(stack, to=["n1", "n2"], schedule="weekly")
+        stack.up(timeout=1200).expect()
+        dead, rows = db.host(), db.rows()
+        says(stack, "volume backup")
+        lab.host(dead).kill()
+        wait_for(
+            "the other managers report its volume",
+            lambda: "LATER WRITES ARE LOST" in stack.metalswarm("heal", dead, "--stack", "dev").stdout,
+            seconds=180,
+        )
+        edited = yaml.safe_load((stack.project.folder / "Pulumi.dev.yaml").read_text())
+        stack.fleet = edited["config"]["metalswarm:fleet"]
+        stack.up(timeout=1200).expect()
+        (volume,) = json.loads(says(stack, "status --json"))["volumes"]
+        restored = stack.ssh(volume["home"], "docker exec $(docker ps -qf name=shop_db) cat /data/rows")
+        assert [line.split() for line in restored.splitlines()[: len(rows)]] == rows

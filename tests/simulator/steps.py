@@ -28,9 +28,11 @@ _EDITS = re.compile(r"`(limits\.\w+: [^`]*)`")
 
 @cache
 def _started(shape: str) -> Simulation:
-    simulation = Simulation(*((3, 2) if shape == "large" else (1, 3)))
-    simulation.stacks["shop"] = database(WEB)
-    if shape != "small":
+    simulation = Simulation(*{"large": (3, 2), "managers": (3, 0)}.get(shape, (1, 3)))
+    simulation.stacks["shop"] = database() if shape == "managers" else database(WEB)
+    if shape == "managers":
+        del simulation.inventory["hosts"]["n4"]
+    elif shape != "small":
         blog = simulation.stacks["blog"] = database()
         blog["volumes"]["files"] = {}
         blog["services"]["db"]["volumes"].append({"type": "volume", "source": "files", "target": "/files"})
@@ -47,7 +49,8 @@ def started(shape: str = "small") -> Simulation:
     """Return a cluster after its first update.
 
     :param shape: `small` has manager n1, workers n2 to n4, and stack shop. `mixed` adds stack blog, with two volumes
-        and two services without data. `large` has both stacks, managers n1 to n3, and workers n4 and n5.
+        and two services without data. `large` has both stacks, managers n1 to n3, and workers n4 and n5. `managers`
+        has stack shop on n1 to n3, and no other host.
     """
     return _started(shape).copy()
 

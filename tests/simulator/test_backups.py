@@ -44,8 +44,8 @@ HISTORIES = {
 }
 
 
-def trace_of(steps):
-    result = play(f"start small 0; backups n1 n2; up; {steps}; ls; status".split("; "))
+def trace_of(steps, shape="small"):
+    result = play(f"start {shape} 0; backups n1 n2; up; {steps}; ls; status".split("; "))
     trace = "\n".join(result.trace)
     assert result.violation is None, trace
     return trace
@@ -65,3 +65,9 @@ def test_a_restore_is_finished_or_undone_after_a_kill(steps):
         if "is killed" not in trace:
             break
     assert at > 15
+
+
+@pytest.mark.parametrize("later", ["", "; repair; unhold; forget; up"])
+def test_the_database_of_a_dead_manager_returns_although_no_host_can_replace_it(later):
+    trace = trace_of(f"place a n2; up; place a any; up; timers; die n2; heal n2; up{later}", "managers")
+    assert (trace.count(RESTORED), trace.endswith("status: good")) == (1, True), trace
