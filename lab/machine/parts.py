@@ -53,7 +53,8 @@ def disk_drive(host: HostSpec, part: Part) -> str:
 
 def disk_device(host: HostSpec, part: Part) -> str:
     """Return QEMU's description of a system disk."""
-    return f"scsi-hd,id=bay-{part},drive={part},bus=port{part.number}.0,scsi-id=0,serial={part.upper()}-{host.name}{sectors(host)}"
+    place = f"id=bay-{part},bus=port{part.number}.0,scsi-id=0"
+    return f"scsi-hd,{place},drive={part},serial={part.upper()}-{host.name}{sectors(host)}"
 
 
 def sectors(host: HostSpec) -> str:

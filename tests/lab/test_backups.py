@@ -247,5 +247,6 @@ def test_the_volume_of_a_dead_manager_is_restored_although_no_host_can_replace_i
         stack.fleet = edited["config"]["metalswarm:fleet"]
         stack.up(timeout=1200).expect()
         (volume,) = json.loads(says(stack, "status --json"))["volumes"]
-        restored = stack.ssh(volume["home"], "docker exec $(docker ps -qf name=shop_db) cat /data/rows")
+        (host,) = volume["hosts"]
+        restored = stack.ssh(host, "docker exec $(docker ps -qf name=shop_db) cat /data/rows")
         assert [line.split() for line in restored.splitlines()[: len(rows)]] == rows
