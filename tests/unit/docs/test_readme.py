@@ -38,7 +38,8 @@ def test_the_configuration_is_whole_and_needs_no_bmc(tmp_path: Path) -> None:
 
 
 def test_without_setup_the_first_command_only_writes_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    (tmp_path / ".venv").mkdir()
+    (tmp_path / ".venv/bin").mkdir(parents=True)
+    (tmp_path / ".venv/bin/metalswarm").touch()  # step 1 has installed it
     monkeypatch.chdir(tmp_path)
     for way_out in ("socket.socket", "subprocess.Popen"):
         monkeypatch.setattr(way_out, None)
