@@ -198,10 +198,11 @@ class LabHost:
         """Set the number of unclaimed network installs to 0."""
         self._disk.reset_counter()
 
-    def ssh_answers(self, *, timeout: float = 0.5) -> bool:
-        """Wait up to `timeout` seconds for the greeting of the SSH server."""
+    def ssh_answers(self, *, timeout: float = 0.5, greeting: float = 0) -> bool:
+        """Wait up to `timeout` seconds for the SSH server, and at least `greeting` seconds for its greeting."""
         try:
             with socket.create_connection((str(self.spec.address), 22), timeout=timeout) as connection:
+                connection.settimeout(max(timeout, greeting))
                 return connection.recv(4) == b"SSH-"
         except OSError:
             return False
@@ -213,7 +214,8 @@ class LabHost:
         """
         wait_until(
             "SSH answers",
-            lambda: True if self.ssh_answers() else Pending(self._state()),
+            # An emulated server greets late, and each connection that is given up makes it slower.
+            lambda: True if self.ssh_answers(greeting=min(seconds, _CONNECT_SECONDS)) else Pending(self._state()),
             deadline=self._run.deadline(seconds),
             fail=lambda what, seen: LabError("SSH does not answer", seen=seen),
             interval=0.1,
