@@ -135,7 +135,7 @@ def _ensure_passphrase(stack_file: Path, *, is_used: bool) -> str:
             os.link(draft.name, file)
         typer.echo(f"wrote {file}")
     elif not is_used and not (file.is_file() and file.read_bytes().strip()):
-        raise SettingsError([f"{file}: has no passphrase"], next_step=f"`rm {file}`, so that a new one is created")
+        raise SettingsError([f"{file}: has no passphrase"], next_step="delete that file, so that a new one is created")
     os.environ[_FILE] = str(file)
     if _FILE not in (before := _envrc(stack_file.parent)):
         write_file(stack_file.with_name(".envrc").resolve(), f"{before.rstrip()}\n{_EXPORT}")

@@ -52,7 +52,10 @@ DARK = host("n3", power=NO_BMC, ready=SILENT)
         ),
         (fleet(host("n1"), DARK), "look at the power cables and the network of n3: neither SSH nor the BMC answers"),
         (fleet(host("n3", ready=SILENT)), "look at the console of n3: the power is on, but SSH does not answer"),
-        (fleet(host("n3", power=Check("no BMC"), ready=SILENT)), "check the network and the power of n3"),
+        (
+            fleet(host("n3", power=Check("no BMC"), ready=SILENT)),
+            "check the network and the power of n3: SSH does not answer, and there is no BMC to ask",
+        ),
         (fleet(host("n3", ready=Check("unclaimed", False, "has no marker"))), UP),
         (fleet(host("n4", engine=Check("stopped", False))), f"{UP}: it starts Docker Engine on n4"),
         (
