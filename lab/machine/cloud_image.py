@@ -67,6 +67,9 @@ _FILES = {
     "etc/default/grub.d/10_cloud.cfg": "GRUB_DISABLE_LINUX_UUID=true\nGRUB_DISABLE_LINUX_PARTUUID=false\n",
 }
 
+# The lab cannot give the RAM system `norandmaps`, so dpkg has that effect when the RAM system calls it in the image.
+_FIXED_ADDRESSES = "pre-invoke=! grep -qs metalswarm.url= /proc/cmdline || echo 0 >/proc/sys/kernel/randomize_va_space"
+
 # Modules that an installed host needs. Each costs the emulated processor about a second.
 _CLOUD = """\
 datasource_list: [NoCloud, None]
@@ -145,6 +148,7 @@ def _configure(root: Path) -> None:
     (root / "etc/machine-id").write_text("")
     # cloud-init replaces this file by the user's sources, and no other.
     next((root / "etc/apt/sources.list.d").iterdir()).rename(root / "etc/apt/sources.list")
+    (root / "etc/dpkg/dpkg.cfg.d/lab").write_text(f"{_FIXED_ADDRESSES}\n")
     (root / "etc/fstab").write_text(_FSTAB)
     (root / "boot/efi").mkdir(exist_ok=True)
     # With this file, an update of grub-cloud-amd64 installs the boot loaders.
