@@ -223,7 +223,7 @@ def _document(components: Sequence[Declared]) -> dict[str, Any]:
     if gives_hosts(stack, Path.cwd()):
         raise SettingsError(
             ["metalswarm:fleet: has hosts, and the program has swarms of its own; allowed: one of the two"],
-            next_step="call `metalswarm.run()` for the settings, or move all their hosts into the program",
+            next_step="call `metalswarm.run()` for the configuration, or move all their hosts into the program",
         )
     swarms = [one.arguments for one in components if one.kind is Kind.SWARM]
     others = [one for one in components if one.kind is not Kind.SWARM]

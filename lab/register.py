@@ -38,7 +38,7 @@ def add_lab(spec: LabSpec, *, setting: Path = _LIMIT, register: Path = _REGISTER
         if folder := other_lab(spec, register=register):
             raise LabError(
                 f"another lab {spec.name} is up on this machine",
-                seen=f"its folder is {folder}",
+                seen=f"its directory is {folder}",
                 next_step=f"metalswarm lab --name {spec.name} --directory {folder} down",
             )
         register.mkdir(exist_ok=True)

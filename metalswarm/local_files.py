@@ -77,7 +77,7 @@ def check_data(data: DataFolder, root: Path) -> None:
         if not os.path.exists(data.path):
             # A folder below the mount point of a missing share would hide the data on the share.
             raise SettingsError(
-                [f"folder = {data.path}: is missing; allowed: an existing folder"],
+                [f"folder = {data.path}: is missing; allowed: an existing directory"],
                 next_step="if it is on a share, mount that. "
                 f"Otherwise `mkdir -p {shlex.quote(str(data.path))}` creates it",
             )
@@ -148,11 +148,12 @@ def check_folder(folder: Path, purpose: str, *, files: bool = True) -> None:
     if not existing.is_dir():
         file = shlex.quote(str(existing))
         raise SettingsError(
-            [f"{existing}: is not a folder; allowed: a folder, or no file at all"], next_step=f"`mv {file} {file}.old`"
+            [f"{existing}: is not a directory; allowed: a directory, or no file at all"],
+            next_step=f"`mv {file} {file}.old`",
         )
     if not os.access(existing, os.R_OK | os.W_OK | os.X_OK, effective_ids=_EFFECTIVE):
         raise SettingsError(
-            [f"{existing}: cannot be read and written; allowed: a writable folder for {purpose}"],
+            [f"{existing}: cannot be read and written; allowed: a writable directory for {purpose}"],
             next_step=needed(folder, files=files),
         )
 

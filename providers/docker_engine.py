@@ -106,8 +106,8 @@ class DockerEngineProvider(FeatureResource):
         if ours and moved and olds["parent_id"] == news["parent_id"]:
             keys = " and ".join(moved)
             raise PlanRefused(
-                f"{news['host']}: its containers, volumes and swarm membership would stay in the old folder, because "
-                f"{keys} changes",
+                f"{news['host']}: its containers, volumes and swarm membership would stay in the old directory, "
+                f"because {keys} changes",
                 next_step=f"restore {keys} in `docker.daemon` or in the tuning profile; or increase the "
                 "`generation` of the host, which installs it anew and erases its disks",
             )

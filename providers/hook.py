@@ -75,7 +75,7 @@ class HookProvider(FeatureResource):
         ctx, host, name = process.ctx(str(props["owner"])), str(props["host"]), str(props["hook"])
         wanted = ctx.fleet.hosts.get(host) if process.leaving(host) is DeleteReason.DESTROYED else None
         if wanted and name not in wanted.hooks:
-            process.warn(f"{host}: hook {name} is no longer in the settings, so its last command does not run")
+            process.warn(f"{host}: hook {name} is no longer in the configuration, so its last command does not run")
             return
         try:
             spec = decode(HookSpec, props)

@@ -5,5 +5,5 @@ runtime:
   options: {virtualenv: .venv}
 plugins:
   providers:
-    # `metalswarm init` writes this folder.
+    # `metalswarm init` writes this directory.
     - {name: pulumi-python, path: ./plugin}

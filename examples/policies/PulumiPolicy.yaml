@@ -1,4 +1,4 @@
-# Rules of a company. Copy this folder into your project, and change its rules.
+# Rules of a company. Copy this directory into your project, and change its rules.
 description: Rules for servers and swarms
 runtime:
   name: python

@@ -58,7 +58,7 @@ def docker_part(state: ClusterState, notes: list[str]) -> dict[str, Any]:
         hidden = sorted(set(daemons[0]) - set(public))
         if hidden:
             notes.append(
-                f"docker.daemon: {', '.join(hidden)} may contain a login, so it is not copied into the settings"
+                f"docker.daemon: {', '.join(hidden)} may contain a login, so it is not copied into the configuration"
             )
     elif any(daemons):
         notes.append("docker.daemon: daemon.json differs between hosts; set it before you remove `engine: keep`")
@@ -316,7 +316,7 @@ def adopted(state: ClusterState, spec: AdoptOptions) -> Adopted:
         fill_in.append(f"seed_number: set it to {seed_number}, and store all {seed_number} seeds of the old stack")
     if ca > 1:
         entry["identity"] = {"ca": ca}
-        fill_in.append(f"clusters.{cluster}.identity: add gossip and acl from the old settings; ca is {ca}")
+        fill_in.append(f"clusters.{cluster}.identity: add gossip and acl from the old configuration; ca is {ca}")
     if len(managers) % 2 == 0:
         fill_in.append(
             f"clusters.{cluster}.managers: {len(managers)} managers are not allowed; promote or demote one by hand, "

@@ -83,7 +83,7 @@ _NEXT_STEPS = {
 
 # For a profile that comes from the password journal and not from the settings.
 _CHANGED_NEXT_STEP = (
-    "use '{named}' of the settings again: `metalswarm bmc password {host} --forget`. This is right if the BMC was "
+    "use '{named}' of the configuration again: `metalswarm bmc password {host} --forget`. This is right if the BMC was "
     "reset after an earlier `metalswarm bmc password` to profile '{profile}'. If it was not, " + _STORE + _ONCE
 )
 

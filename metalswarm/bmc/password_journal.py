@@ -99,7 +99,7 @@ class Records:
                 "cannot read the local journal of its BMC's password",
                 host=address.host,
                 seen=text[:80],
-                next_step=f"run `metalswarm bmc password {address.host} --forget`, if the login in the settings is "
+                next_step=f"run `metalswarm bmc password {address.host} --forget`, if the configured login is "
                 f"right. The damaged file is {path}",
             ) from None
         return change if change.at == spell(address) else None

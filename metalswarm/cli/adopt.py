@@ -111,7 +111,7 @@ def _project(root: Path) -> str:
     path = root / "Pulumi.yaml"
     if not path.is_file():
         raise SettingsError(
-            [f"{root.absolute()}: is not a Pulumi project; allowed: a folder with Pulumi.yaml"],
+            [f"{root.absolute()}: is not a Pulumi project; allowed: a directory with Pulumi.yaml"],
             next_step=TO_PROJECT,
         )
     return project_name(root)

@@ -88,7 +88,7 @@ def discover(
 
     Exit code 0: the inventory has every BMC that was found. Exit code 1: a BMC needs a decision. It is new without
     --write, has moved without --update, conflicts with the inventory, or refuses the login. Exit code 2: a range, an
-    option or the settings are invalid.
+    option or the configuration is invalid.
     """
     from metalswarm.discover.scan import ScanOptions
     from metalswarm.discover.write import left
@@ -154,7 +154,7 @@ def _discover(
         raise InputError([f"--ca = {spec.ca}: is not a file; allowed: a CA certificate in PEM"])
     if write is not None and not write.parent.is_dir():
         raise InputError(
-            [f"--write = {write}: there is no folder {write.parent}; allowed: a file in an existing folder"]
+            [f"--write = {write}: there is no directory {write.parent}; allowed: a file in an existing directory"]
         )
     _check_files(write, files if update else [])
     scheme = Scheme(hosts, own_addresses(hosts)) if hosts else None

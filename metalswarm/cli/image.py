@@ -98,6 +98,6 @@ def _chosen(fleet: Fleet, cluster: str | None) -> str:
     if cluster is not None:
         return named_cluster(fleet, cluster).id
     if len(fleet.clusters) != 1:
-        names = ", ".join(each.name for each in fleet.clusters.values()) or "none, the settings have no cluster"
+        names = ", ".join(each.name for each in fleet.clusters.values()) or "none, the configuration has no cluster"
         raise InputError([f"--cluster: is missing; allowed: {names}"])
     return next(iter(fleet.clusters))

@@ -109,7 +109,7 @@ def init(
             return
         if known and (cluster or user or ci):
             raise InputError(
-                [f"--from = {source}: only adds servers, because the stack has settings; allowed: no other option"],
+                [f"--from = {source}: only adds servers, because the stack is configured; allowed: no other option"],
                 next_step=f"`metalswarm init --from {source} --stack {stack}`",
             )
         if known:

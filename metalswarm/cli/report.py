@@ -39,7 +39,9 @@ def report(
     from metalswarm.update_log import read_logs
 
     if output and not output.parent.is_dir():
-        raise InputError([f"--output = {output}: {output.parent} is no folder; allowed: a file in an existing folder"])
+        raise InputError(
+            [f"--output = {output}: {output.parent} is not a directory; allowed: a file in an existing directory"]
+        )
     last, found = observe_stack(stack)
     data = last.fleet.data(project_folder())
     logs = read_logs(data.updates)

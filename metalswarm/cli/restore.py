@@ -19,7 +19,7 @@ _HELP = "Replace the cluster's Consul data and its swarm by backups. Read `All m
 
 @app.command(help=_HELP.format(page=manual("recovery.md")))
 def restore(
-    cluster: Annotated[str, typer.Argument(help="Name of the cluster in the settings.")],
+    cluster: Annotated[str, typer.Argument(help="Name of the cluster in the configuration.")],
     file: Annotated[
         Path | None, typer.Argument(help="A file from `metalswarm backup`; default: the newest of both kinds.")
     ] = None,

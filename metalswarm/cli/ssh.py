@@ -115,5 +115,5 @@ def _hosts(stack: str | None) -> tuple[Fleet, Credentials]:
             if not any(name.startswith("METALSWARM_SSH_") for name in os.environ):
                 raise error from None
             credentials = Credentials.from_config({}, os.environ)
-        typer.echo(f"the settings of the last update are used, because of {error.problems[0]}", err=True)
+        typer.echo(f"the configuration of the last update is used, because of {error.problems[0]}", err=True)
         return fleet, credentials

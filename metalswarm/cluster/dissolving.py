@@ -66,7 +66,9 @@ def describe_known(plan: FleetPlan, cluster: str, contents: SwarmContents | None
         known = f"{name} had {text} at an earlier update" if text else f"no update has read the services of {name} yet"
     if not stacks:
         return known
-    return f"{known}; the settings deploy the Docker {'stacks' if len(stacks) > 1 else 'stack'} {', '.join(stacks)}"
+    return (
+        f"{known}; the configuration deploys the Docker {'stacks' if len(stacks) > 1 else 'stack'} {', '.join(stacks)}"
+    )
 
 
 def refuse_dissolving(
@@ -88,7 +90,7 @@ def refuse_dissolving(
     else:
         keep = f"put {_settings(names)} back into the stack file, with the same pools as before"
     raise PlanRefused(
-        "; ".join(f"the settings no longer have cluster {name}, and it would be deleted" for name in names),
+        "; ".join(f"the configuration no longer has cluster {name}, and it would be deleted" for name in names),
         seen="; ".join(describe_known(old, one.id, observed.get(one.id), texts.get(one.id, "")) for one in refused),
         next_step=f"{keep}. To delete {' and '.join(names)} instead, which erases all services, secrets and configs "
         f"there, {_allow(new, names)}",

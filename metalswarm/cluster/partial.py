@@ -61,7 +61,7 @@ def refuse_partial_update(flag: str, parts: Collection[Part], old: FleetPlan, wa
         reasons += [text.partition("\n")[0] for text in cut_off(old.fleet, new.fleet)]
     changed = _restructured(old, new)
     if changed and len({one.selected for one in parts if one.kind == "FleetPlan" or one.name in changed}) > 1:
-        reasons.append(f"the settings change the system, role or keys of {names_in_short(sorted(changed))}")
+        reasons.append(f"the configuration changes the system, role or keys of {names_in_short(sorted(changed))}")
     if reasons:
         raise PlanRefused(
             f"`{flag}` leaves out checks or steps that this update needs; nothing was touched",

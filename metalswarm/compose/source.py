@@ -125,7 +125,7 @@ def read_source(
         try:
             reader.read(os.path.normpath(path))
         except OSError as error:
-            allowed = "a path relative to the project's folder"
+            allowed = "a path relative to the project's directory"
             problems.add((*place, "files", number), f"cannot be read ({error.strerror})", allowed, value=path)
         except SettingsError as error:
             problems.lines += [f"{path}: {problem}" for problem in error.problems]

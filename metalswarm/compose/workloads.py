@@ -46,7 +46,7 @@ def translate_workloads(
                 elif not written:
                     attached[f"{kind}/{name}"] = values[name].encode()
             except OSError as error:
-                what, allowed = f"cannot be read ({error.strerror})", "a path relative to the project's folder"
+                what, allowed = f"cannot be read ({error.strerror})", "a path relative to the project's directory"
                 problems.add(f"{where}.file", what, allowed, value=written["file"])
             except KeyError:
                 problems.add(where, "has no value", f"the secret metalswarm:secret-{name}")

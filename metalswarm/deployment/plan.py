@@ -213,14 +213,14 @@ class _Plan:
             them, names = "them" if several else "it", sorted(services)
             yield Refusal(
                 f"stack {stack} has the {'services' if several else 'service'} {', '.join(names)}, "
-                "which these settings have not created",
+                "which this configuration has not created",
                 f"add {them} to the Compose file, or choose another name for the stack; "
                 f"or end {them} with {self._docker('service', 'rm', *names)}",
             )
 
     def _foreign(self) -> Iterator[Refusal]:
         """Describe objects that are in the way, and that these settings have not made."""
-        where = "which these settings have not created"
+        where = "which this configuration has not created"
         for service in self._seen.services:
             name = name_of(service)
             if self._has_deployed(service) or any(name in names for names in self._others.values()):

@@ -328,8 +328,8 @@ def check_writable(path: Path, what: str) -> None:
     except OSError as error:
         reason = f"{path.parent} is not writable" if error.filename == str(new) else "cannot be read"
         raise InputError(
-            [f"{what} = {path}: {reason} ({error.strerror}); allowed: a file in a writable folder"],
-            next_step="name another file, or correct the folder's owner and mode; nothing was sent to any BMC",
+            [f"{what} = {path}: {reason} ({error.strerror}); allowed: a file in a writable directory"],
+            next_step="name another file, or correct the directory's owner and mode; nothing was sent to any BMC",
         ) from None
 
 

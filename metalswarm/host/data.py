@@ -75,7 +75,7 @@ def refuse_lost_data(ssh: Ssh, data: DataFolder) -> None:
     _, kind, name = f"{answer} ".split(" ", 2)
     name, cause = name.strip(), ""
     host = ssh.access.host
-    restore = f"mount its disk or restore the folder, then run {on_host(host, f'systemctl restart {data.unit}')}"
+    restore = f"mount its disk or restore the directory, then run {on_host(host, f'systemctl restart {data.unit}')}"
     if kind != "none":
         cause = f", because {name} is not {'mounted' if kind == 'fstab' else 'active'}"
         mount = "mount" if kind == "fstab" else "systemctl start"
@@ -86,7 +86,7 @@ def refuse_lost_data(ssh: Ssh, data: DataFolder) -> None:
         fault=HostFault.NOT_READY,
         host=host,
         tried=[f"searched {data.path} for files from before the last update"],
-        seen="the folder is empty or has only newer files",
+        seen="the directory is empty or has only newer files",
         next_step=f"{restore}. If it was restored without its file {_MARK}, or to start anew, which gives up the data: "
         + on_host(host, f"mkdir -p {folder} && touch {folder}/{_MARK}"),
     )

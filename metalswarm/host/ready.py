@@ -133,7 +133,7 @@ def check_enough(ssh: Ssh, spec: ReadySpec, facts: Facts, deadline: Deadline, *,
     if any(not (running and each.tolerated) for each in found):
         lacking = plan.shortfalls(spec, facts, measure_skew(ssh))
         raise HostError(
-            "the host does not meet the requirements in the settings",
+            "the host does not meet the requirements in the configuration",
             fault=HostFault.NOT_READY,
             host=spec.host,
             tried=["compared " + ", ".join(requirements(spec))],

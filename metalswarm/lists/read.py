@@ -35,8 +35,8 @@ def read_list(path: Path, named: Named | None = None) -> ServerList:
     try:
         if path.is_dir():
             raise InputError(
-                [f"{path}: is a folder; allowed: a file"],
-                next_step=f"for a folder of Ansible, `ansible-inventory --list -i {path} > servers.json` writes a file",
+                [f"{path}: is a directory; allowed: a file"],
+                next_step=f"for Ansible's directory, `ansible-inventory --list -i {path} > servers.json` writes a file",
             )
         with path.open("rb") as opened:
             content = opened.read(_LARGEST + 1)

@@ -214,7 +214,7 @@ def _refuse_lower_generation(ctx: Context, spec: MachineSpec, records: HostRecor
     cancel_install(ctx, spec)
     records.note_missed(spec.host, spec.incarnation)
     raise HostError(
-        f"generation {spec.generation} was begun and is not installed, but the settings have {wanted.generation}",
+        f"generation {spec.generation} was begun and is not installed, but the configuration has {wanted.generation}",
         fault=HostFault.NOT_READY,
         host=spec.host,
         next_step=f"remove {spec.host} from its pool, run `pulumi up`, and add it again with generation 0, which uses "

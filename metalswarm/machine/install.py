@@ -113,7 +113,7 @@ def _service(ctx: Context, spec: MachineSpec) -> BootSpec:
     boot = ctx.fleet.boot_service(spec.access)
     if boot is None:
         raise HostError(
-            "the settings have no boot service for this host any more, and it needs one",
+            "the configuration has no boot service for this host any more, and it needs one",
             fault=HostFault.NOT_READY,
             host=spec.host,
             next_step="restore `boot` in the stack file, and remove it after the hosts that it installs",
@@ -125,7 +125,7 @@ def _system(ctx: Context, host: str, install: InstallSpec) -> System:
     system = ctx.fleet.systems.get(install.system)
     if system is None:
         raise HostError(
-            f"the settings have no system {install.system} any more, and this host needs it",
+            f"the configuration has no system {install.system} any more, and this host needs it",
             fault=HostFault.NOT_READY,
             host=host,
             next_step=f"restore `systems.{install.system}` in the stack file",

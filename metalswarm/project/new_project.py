@@ -86,7 +86,7 @@ def complete_project(folder: Path, *, repair: bool = False) -> tuple[dict[Path, 
     if language not in (None, "python"):
         raise SettingsError(
             [f"{file}: runtime = {language}: cannot run Metalswarm; allowed: python"],
-            next_step="run the same command in an empty folder outside this project, which gets a project of its own",
+            next_step="run the same command in an empty directory outside this project, which gets its own project",
         )
     plugins = project.get("plugins") or {}
     options = (runtime.get("options") or {}) if isinstance(runtime, dict) else {}

@@ -56,7 +56,7 @@ def _install(programs: Path) -> None:
                 "the Pulumi CLI cannot be downloaded",
                 seen=str(getattr(error, "output", None) or error),
                 next_step="install Pulumi on this runner, as https://www.pulumi.com/docs/install/ explains, "
-                "and add its folder to PATH",
+                "and add its directory to PATH",
             ) from None
         # `pulumi` comes last, so that it is never there without its other programs.
         for program in sorted(Path(draft, "bin").iterdir(), key=lambda path: path.name == "pulumi"):

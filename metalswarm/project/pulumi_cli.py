@@ -36,7 +36,7 @@ _PULUMI_SECONDS = 60
 TO_PROJECT = (
     f"`cd {shlex.quote(str(CHECKOUT))}`"
     if CHECKOUT
-    else "change into the folder of your project. `metalswarm init --help` explains how to create one"
+    else "change into the directory of your project. `metalswarm init --help` explains how to create one"
 )
 """Advice for a command outside a project."""
 
@@ -56,7 +56,7 @@ def project_folder(start: Path | None = None) -> Path:
     if found := find_project(start):
         return found
     raise SettingsError(
-        [f"{start}: is not in a Pulumi project; allowed: a folder with Pulumi.yaml, or one below it"],
+        [f"{start}: is not in a Pulumi project; allowed: a directory with Pulumi.yaml, or one below it"],
         next_step=TO_PROJECT,
     )
 
@@ -113,7 +113,7 @@ def pulumi_path() -> str:
     found = shutil.which("pulumi")
     if found is None:
         raise SettingsError(
-            ["PATH: contains no pulumi; allowed: a folder with the Pulumi CLI"],
+            ["PATH: contains no pulumi; allowed: a directory with the Pulumi CLI"],
             next_step=_get_pulumi(find_project(Path.cwd()) or Path.cwd()),
         )
     return found
@@ -200,7 +200,7 @@ def _cure(said: str, folder: Path, stack: str) -> str:
     if "PULUMI_ACCESS_TOKEN" in said:
         # Without `metadata=skip`, a run that is killed while it writes the state can leave a file that Pulumi refuses.
         login = '`mkdir -p ~/metalswarm-state && pulumi login --non-interactive "file://$HOME/metalswarm-state?metadata=skip"`'
-        other = f"log in to the folder or bucket with the stack's state. For a new folder: {login}"
+        other = f"log in to the directory or bucket with the stack's state. For a new directory: {login}"
         return f"for the demo {load_demo}; or {other}" if demo.exists() else other
     if any(words in said for words in ("no stack selected", "no stack named", "a stack name may")):
         return _select(folder, stack)
@@ -213,7 +213,7 @@ def _cure(said: str, folder: Path, stack: str) -> str:
     if "failed to load checkpoint" in said and (commands := _repair_state(folder)):
         return commands
     if "unable to open state directory" in said:
-        return "mount or restore this folder: it has the state of your stacks"
+        return "mount or restore this directory: it has the state of your stacks"
     return f"correct what Pulumi names. `{typed_in(folder, 'pulumi stack')}` shows when it works"
 
 
@@ -286,7 +286,7 @@ def _select(folder: Path, stack: str) -> str:
     if not stack and known:
         return "; or ".join(f"`{typed_in(folder, f'pulumi stack select {name}')}`" for name in known)
     if not stack and not files:
-        return "`metalswarm init --help` explains how to write the first settings"
+        return "`metalswarm init --help` explains how to write the first configuration"
     variables = ("PULUMI_CONFIG_PASSPHRASE", "PULUMI_CONFIG_PASSPHRASE_FILE", "PULUMI_ACCESS_TOKEN")
     before = "" if any(name in os.environ for name in variables) else f"{set_passphrase()}, then "
     choices = [stack] if stack else files

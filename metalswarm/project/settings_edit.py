@@ -61,7 +61,9 @@ class StackSettings:
         path = folder / f"Pulumi.{found.short_name}.yaml"
         if not path.exists():
             files = ", ".join(sorted(file.name for file in folder.glob("Pulumi.*.yaml")))
-            raise InputError([f"{path.name}: does not exist; allowed: a stack with settings, here {files or 'none'}"])
+            raise InputError(
+                [f"{path.name}: does not exist; allowed: a stack with a configuration, here {files or 'none'}"]
+            )
         problems = Problems()
         data = read_yaml(path, path.name, problems, StackLoader) or {}
         document = fleet_of(data.get("config"))

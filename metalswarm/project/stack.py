@@ -161,7 +161,7 @@ def open_last_update(stack: str | None = None) -> LastUpdate:
     records = HostRecords(data.records)
     installing = records.installing(files.hosts, saved_host_keys(state))
     if is_locked(data.lock):
-        note = "an update is running, so hosts and services are compared with the settings files"
+        note = "an update is running, so hosts and services are compared with the configuration files"
         return LastUpdate(files, credentials, note, updating=True, installing=installing, state=state)
     fleet, note = compared_fleet(files, state)
     changes = read_unsaved(data).values()
@@ -273,5 +273,5 @@ def named_cluster(fleet: Fleet, name: str) -> ClusterSpec:
     :raises InputError: the settings have no such cluster.
     """
     clusters = {cluster.name: cluster for cluster in fleet.clusters.values()}
-    known_names("CLUSTER", [name], clusters, "cluster in the settings")
+    known_names("CLUSTER", [name], clusters, "cluster in the configuration")
     return clusters[name]

@@ -73,7 +73,7 @@ class Draft:
         allowed = [one for one in self.intent.pools if one not in self._free]
         found = self.intent.pools.get(name)
         if found is None or name not in allowed:
-            what = "has only free hosts" if found else "is no pool in the settings"
+            what = "has only free hosts" if found else "is no pool in the configuration"
             raise InputError([f"POOL = {name}: {what}; allowed: {', '.join(allowed) or 'none'}"])
         return found
 

@@ -64,7 +64,7 @@ def _read_answers(system: SystemModel, path: Path, root: Folder, problems: Probl
     try:
         text = (root / system.answers).read_text(encoding="utf-8")
     except (OSError, ValueError):
-        problems.add(path, "cannot be read", "a text file, relative to the project's folder", value=system.answers)
+        problems.add(path, "cannot be read", "a text file, relative to the project's directory", value=system.answers)
         return ""
     for line, what in check_answers(system.installer, text, release=system.tree or ""):
         problems.add(f"line {line}" if line else "", what, file=system.answers)

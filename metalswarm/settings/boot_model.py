@@ -51,7 +51,7 @@ class SystemModel(Model):
     digest: Digest | None = Field(default=None, description="SHA-256 or SHA-512 of the image")
     digests: Url | None = Field(default=None, description="list of the publisher, read once")
     installer: Installer | None = None
-    tree: Url | None = Field(default=None, description="folder with the installer's kernel")
+    tree: Url | None = Field(default=None, description="directory with the installer's kernel")
     iso: Url | None = Field(default=None, description="installation medium, for autoinstall")
     answers: str | None = Field(default=None, description="answer file, a template")
 

@@ -267,7 +267,7 @@ def _line(value: str) -> str:
 
 def _folder(value: str) -> str:
     if not value.strip() or not value.isprintable() or re.match("~(?!/)", value):
-        raise problem("is not a folder", "a path; `~/` is your home folder")
+        raise problem("is not a directory", "a path; `~/` is your home directory")
     return value
 
 

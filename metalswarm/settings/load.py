@@ -215,7 +215,7 @@ def load_fleet(
         stack = owner.rpartition("/")[2]
         raise SettingsError(
             [f"Pulumi.{stack}.yaml: config.{FLEET_KEY}: is missing; allowed: the fleet document, a map"],
-            next_step="write the first settings, with the addresses of your servers and BMCs. For example: "
+            next_step="write the first configuration, with the addresses of your servers and BMCs. For example: "
             f"metalswarm init --stack {stack} r1-01=10.77.1.11,bmc=10.9.1.11. Secrets in the file stay there",
         )
     problems = Problems()

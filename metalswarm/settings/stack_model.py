@@ -457,14 +457,16 @@ InventoryFile = Annotated[str | Mapping[str, Any], PlainValidator(_inventory_fil
 class FleetModel(StackFeatures):
     """The wanted state of a stack: the value of `metalswarm:fleet`, and the format of included files."""
 
-    inventory: list[InventoryFile] = Field(default=[], description="inventory files, relative to the project's folder")
+    inventory: list[InventoryFile] = Field(
+        default=[], description="inventory files, relative to the project's directory"
+    )
     include: str | list[str] = Field(
-        default=[], description="files to merge, relative to the project's folder; this document has priority"
+        default=[], description="files to merge, relative to the project's directory; this document has priority"
     )
     folder: Folder = Field(
         default=USUAL_FOLDER,
-        description="folder for backups, host records and what a killed update has left, relative to the project's "
-        "folder; `~/` is your home folder",
+        description="directory for backups, host records and what a killed update has left, relative to the project's "
+        "directory; `~/` is your home directory",
     )
     seed_number: Annotated[int, Field(strict=True, ge=1, le=100)] = Field(
         default=1, description="an increase derives all keys and certificates from the secret `seed-<number>`"

@@ -124,7 +124,7 @@ class VolumeModel(_Compose):
 class ConfigModel(_Compose):
     """A file for services."""
 
-    file: Any = Field(default=None, description="relative to the project's folder")
+    file: Any = Field(default=None, description="relative to the project's directory")
     content: Any = None
 
 

@@ -188,7 +188,7 @@ def read_yaml(
 
     :param shown: name of the file in messages.
     """
-    allowed = "a path relative to the project's folder"
+    allowed = "a path relative to the project's directory"
     try:
         with path.open("rb") as opened:
             content = opened.read(_LARGEST + 1)

@@ -48,7 +48,7 @@ def openssh(access: Access, credentials: Credentials, host_key: str) -> Iterator
     """
     if missing := [name for name in ("ssh", "ssh-add", "ssh-agent") if shutil.which(name) is None]:
         raise SettingsError(
-            [f"PATH: contains no {', '.join(missing)}; allowed: a folder with OpenSSH's client"],
+            [f"PATH: contains no {', '.join(missing)}; allowed: a directory with OpenSSH's client"],
             next_step="install the package openssh-client (Debian, Ubuntu) or openssh-clients (RHEL) on this computer",
         )
     logins: dict[str, tuple[Access | Jump, str]] = {"host": (access, host_key)}

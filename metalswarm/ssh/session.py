@@ -70,7 +70,7 @@ write() (
   fi
   folder=$(dirname -- "$path")
   mkdir -p -- "$folder"
-  [ ! -d "$path" ] || { echo "$path is a folder" >&2; exit 1; }
+  [ ! -d "$path" ] || { echo "$path is a directory" >&2; exit 1; }
   tmp=$(mktemp -- "$folder/.metalswarm.XXXXXXXX")
   trap 'rm -f -- "$tmp"' EXIT
   trap 'exit 143' HUP INT TERM

@@ -287,7 +287,7 @@ class _Api:
                 host=self._host,
                 tried=[shown],
                 seen=f"{response.status_code}: {response.text.strip()[:200]}",
-                next_step="run `pulumi up`, which gives all nodes the key of the settings"
+                next_step="run `pulumi up`, which gives all nodes the key of the configuration"
                 if response.status_code == 401
                 else restart,
             )

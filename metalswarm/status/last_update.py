@@ -92,15 +92,15 @@ def compared_fleet(files: Fleet, state: Mapping[str, Any]) -> tuple[Fleet, str]:
     """
     fleet = applied_fleet(state)
     if fleet is None:
-        return files, "this stack has no update yet, so the hosts are compared with the settings files"
+        return files, "this stack has no update yet, so the hosts are compared with the configuration files"
     changed = list(_differences(plain_values(fleet), plain_values(files)))
     if not changed:
         return files, ""
     hosts = {name: _contacted(host, files.facts(name)) for name, host in fleet.hosts.items()}
     return (
         replace(fleet, hosts=hosts, folder=files.folder),
-        f"the settings differ from the last update ({'; '.join(changed)}), so hosts and services are compared with "
-        "that update. `pulumi preview` shows what the next one changes",
+        f"the configuration differs from the last update ({'; '.join(changed)}), so hosts and services are compared "
+        "with that update. `pulumi preview` shows what the next one changes",
     )
 
 

@@ -127,7 +127,7 @@ def _steps(found: FleetStatus) -> Iterator[str]:
     if found.killed:
         names = names_in_short(found.killed)
         why = "the last update was killed while it changed these hosts"
-        yield f"run `pulumi up`, which brings {names} to the present settings: {why}"
+        yield f"run `pulumi up`, which brings {names} to the present configuration: {why}"
     yield _switched(hosts)
     yield from _silent(hosts)
     # Without its BMC, nothing tells why a host is unreachable.

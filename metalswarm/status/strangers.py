@@ -81,6 +81,6 @@ def _shown(node: Node) -> str:
 def _wanted_of(fleet: Fleet, name: str) -> str:
     host = fleet.hosts.get(name)
     if host is None:
-        return "is in the inventory, but in no pool" if name in fleet.unmanaged else "is not in the settings"
+        return "is in the inventory, but in no pool" if name in fleet.unmanaged else "is not in the configuration"
     assignment = f"swarm {host.cluster}" if host.cluster else host.purpose.value
-    return f"belongs to pool {host.pool} in the settings ({assignment})"
+    return f"belongs to pool {host.pool} in the configuration ({assignment})"

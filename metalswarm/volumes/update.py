@@ -184,7 +184,9 @@ class ClusterVolumes:
         }
         for name, doubt in now.doubts.items():
             if not now.is_deleted(name):
-                lines[name] = f"volume {name} {doubt.why}; the update names the choices, unless the settings have one"
+                lines[name] = (
+                    f"volume {name} {doubt.why}; the update names the choices, unless the configuration has one"
+                )
         moving = (name for name, one in seen.bindings.items() if one.is_moving and now.census.is_running(one.host))
         return lines | {name: f"the move of volume {name} is finished or rolled back" for name in moving}
 

@@ -168,7 +168,7 @@ def test_a_changed_password_is_used_before_the_settings_name_it_and_none_is_gues
     responder.set_password("set-back")
     found = rack.examine()["n1"]
     assert codes(found)[0] == "login-authentication"
-    assert "use 'old' of the settings again: `metalswarm bmc password n1 --forget`" in found.findings[0].next_step
+    assert "use 'old' of the configuration again: `metalswarm bmc password n1 --forget`" in found.findings[0].next_step
     wait_for("the login that was refused is given up", lambda: responder.open_slots == 0)
     responder.log.clear()
     rack.changed("n1", Phase.CHANGING, before="old", after="new")

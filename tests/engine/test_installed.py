@@ -93,6 +93,6 @@ def test_errors_name_only_commands_that_a_team_has(team: Project) -> None:
         assert done.returncode == 2, done.stderr
         return done.stderr.partition("next: ")[2]
 
-    assert told().startswith("change into the folder of your project. `metalswarm init --help`")
+    assert told().startswith("change into the directory of your project. `metalswarm init --help`")
     metalswarm(team, "init", "n1=127.0.9.1,bmc=none")
     assert told().startswith("install Pulumi, as https://www.pulumi.com/docs/install/")

@@ -111,7 +111,7 @@ def test_destroy_is_refused_before_anything_is_deleted(stack) -> None:
     gone = {**wanted, "pools": {"engines": wanted["pools"]["engines"]}}
     del gone["clusters"], gone["consul"]
     refused = stack.up_with(gone).expect(ok=False)
-    assert "the settings no longer have cluster blue" in refused.output
+    assert "the configuration no longer has cluster blue" in refused.output
     assert not {"n1", "n2", "formed"} & set(stack.log.read_text().split())
 
     stack.up_with({**wanted, "limits": {"destroy": "allow"}}).expect()

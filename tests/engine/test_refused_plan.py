@@ -192,7 +192,7 @@ def test_a_refused_plan_stops_every_host_also_without_a_preview(stack) -> None:
     for wanted, goes_on, reason in (
         (all_managers_reinstalled(), "true", last),
         (all_managers_reinstalled(), "false", last),
-        (a_cluster_is_renamed(), "true", "the settings no longer have cluster blue"),
+        (a_cluster_is_renamed(), "true", "the configuration no longer has cluster blue"),
     ):
         stack.environment |= {"PLAN_IS_LATE": "yes", "PULUMI_CONTINUE_ON_ERROR": goes_on}
         refused, notes = stack.up_with(wanted)

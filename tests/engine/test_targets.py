@@ -60,5 +60,5 @@ def test_an_update_of_some_resources_skips_no_rule(stack: Project) -> None:
     configure(stack, n1={"labels": {"tier": "db"}}, n2={"generation": 2})
     assert changed(stack.up("--target", "**::n1")) == {"n1"}
     half = stack.up("--target", "**:FleetPlan::*", "--target", "**:BootDevice::n2").expect(ok=False)
-    assert "the settings change the system, role or keys of n2" in half.output
+    assert "the configuration changes the system, role or keys of n2" in half.output
     assert changed(stack.up("--exclude", "**::n4")) == {"dev", "n2"}

@@ -126,7 +126,7 @@ def test_a_renamed_cluster_restarts_nothing_and_the_only_manager_hands_over(stac
     for pool in pools.values():
         pool.update({"cluster": "green"} if "cluster" in pool else {})
     refused = stack.up().expect(ok=False)
-    assert "the settings no longer have cluster blue, and it would be deleted" in refused.output
+    assert "the configuration no longer has cluster blue, and it would be deleted" in refused.output
     assert stack.links(refused) == []
     clusters["green"]["id"] = "blue"
     assert {link for _, link, _ in stack.links(stack.up().expect())} == {"FleetPlan"}

@@ -236,7 +236,7 @@ def test_services_of_others_are_never_changed(stack: LabStack, shop: dict[str, A
     shop["services"]["theirs"] = {"image": IMAGE}
     del shop["services"]["web"]
     write(stack, "shop.yml", shop)
-    assert "service shop_theirs exists, which these settings have not created" in stack.up().expect(ok=False).output
+    assert "service shop_theirs exists, which this configuration has not created" in stack.up().expect(ok=False).output
     assert tasks(stack) == before, "a refused change does nothing"
     stack.docker("/services/shop_theirs", method="DELETE")
     write(stack, "shop.yml", SHOP)

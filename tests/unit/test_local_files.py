@@ -25,7 +25,7 @@ def test_a_file_in_its_place_is_named(tmp_path: Path) -> None:
     data = DataFolder.of(tmp_path, "shop/dev")
     data.records.mkdir(parents=True)
     (data.records / "bmc").write_text("")
-    with pytest.raises(SettingsError, match=r"bmc: is not a folder") as caught:
+    with pytest.raises(SettingsError, match=r"bmc: is not a directory") as caught:
         check_data(data, tmp_path)
     subprocess.run(caught.value.next_step.strip("`"), shell=True, check=True)
     check_data(data, tmp_path)

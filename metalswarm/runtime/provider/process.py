@@ -102,7 +102,7 @@ class ProviderProcess:
         except SettingsError as error:
             self._is_outdated = True
             self.session.warn(
-                "the settings and passwords of the last update are used, because those of today cannot be read: "
+                "the configuration and passwords of the last update are used, because those of today cannot be read: "
                 f"{error.problems[0]}\n  next: type `export PULUMI_RUN_PROGRAM=true` to use those of today"
             )
         else:

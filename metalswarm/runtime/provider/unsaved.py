@@ -170,4 +170,4 @@ def warnings(fleet: Fleet) -> list[str]:
         return []
     whom = "them" if len(hosts) > 1 else "it"
     names = names_in_short(hosts)
-    return [f"the last run was killed while it changed {names}; `pulumi up` brings {whom} to the present settings"]
+    return [f"the last run was killed while it changed {names}; `pulumi up` brings {whom} to the present configuration"]

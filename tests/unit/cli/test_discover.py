@@ -22,7 +22,7 @@ def test_a_file_in_no_folder_is_refused_before_anything_is_asked(
     monkeypatch.setattr(room, "discover", lambda *given, **named: pytest.fail("it asked"))
     done = CliRunner().invoke(discover.app, ["127.0.0.1", "--write", str(tmp_path / "typo" / "found.yaml")])
     assert isinstance(done.exception, InputError)
-    assert "there is no folder" in str(done.exception)
+    assert "there is no directory" in str(done.exception)
     assert not (tmp_path / "typo").exists()
 
 

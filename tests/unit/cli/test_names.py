@@ -16,7 +16,7 @@ from tests.unit.small_fleet import small_fleet
 
 HOSTS = "no such host in the inventory; allowed: n1, n2, "
 LAB = "no such host in lab lab; allowed: n1 to n6"
-CLUSTER = "CLUSTER = green: no such cluster in the settings; allowed: blue"
+CLUSTER = "CLUSTER = green: no such cluster in the configuration; allowed: blue"
 
 
 @pytest.mark.parametrize(

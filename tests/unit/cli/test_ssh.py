@@ -171,7 +171,7 @@ def test_invalid_settings_files_do_not_keep_an_operator_from_a_host(start: Start
     (tmp_path / "checkout" / "inventory.yaml").write_text("hosts: [")
     code, out, err = answer(start("n1", "echo here"))
     assert (code, out) == (0, "here\n")
-    assert "the settings of the last update are used, because of inventory.yaml: line 1" in err
+    assert "the configuration of the last update is used, because of inventory.yaml: line 1" in err
 
 
 def test_an_option_behind_the_host_and_an_unknown_host_are_refused(start: Start) -> None:

@@ -118,7 +118,7 @@ def test_a_ledger_that_cannot_be_kept_is_told_before_anybody_is_asked(project: P
     (project / "checkout" / ".metalswarm").mkdir()
     (project / "checkout" / ".metalswarm" / "ledger").write_text("in the way")
     fleet, credentials = open_stack()
-    with pytest.raises(SettingsError, match=r"\.metalswarm/ledger: is not a folder"):
+    with pytest.raises(SettingsError, match=r"\.metalswarm/ledger: is not a directory"):
         open_context(fleet, credentials, Run())
 
 

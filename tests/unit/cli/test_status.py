@@ -130,14 +130,14 @@ def test_the_reason_of_a_hold_is_shown_and_is_no_error(asked) -> None:
 
 
 def test_what_is_not_as_wanted_is_said_below_and_by_the_exit_code(asked) -> None:
-    stranger = Problem("swarm blue: n9 (x, down) is not in the settings", "remove node x")
+    stranger = Problem("swarm blue: n9 (x, down) is not in the configuration", "remove node x")
     asked(FleetStatus({"n1": N1, "n2": BAD}, (stranger,)))
     done = CliRunner().invoke(status.app, [])
     assert done.exit_code == 1
     said = done.output.splitlines()[3:]
     assert said == [
         "n2: power: n2 [reset]",
-        "swarm blue: n9 (x, down) is not in the settings",
+        "swarm blue: n9 (x, down) is not in the configuration",
         "next: remove node x",
     ]
 
@@ -190,10 +190,10 @@ def test_a_fault_without_details_has_a_line_too(asked) -> None:
 
 
 def test_changed_settings_are_told_and_are_no_error(asked) -> None:
-    asked(FleetStatus({"n1": N1}), "the settings differ")
+    asked(FleetStatus({"n1": N1}), "the configuration differs")
     done = CliRunner().invoke(status.app, [])
     assert done.exit_code == 0
-    assert done.output.splitlines()[2:] == ["note: the settings differ"]
+    assert done.output.splitlines()[2:] == ["note: the configuration differs"]
 
 
 def test_only_the_named_hosts_are_asked_and_an_unknown_one_is_refused_with_those_allowed(asked) -> None:

@@ -89,5 +89,5 @@ def test_a_missing_compose_file_has_the_path_in_the_settings(tmp_path):
     read_source("shop", DockerStackSpec(("gone.yml",)), tmp_path, {}, problems, ("stacks", "shop"))
     assert problems.lines == [
         "stacks.shop.files[0] = gone.yml: cannot be read (No such file or directory); "
-        "allowed: a path relative to the project's folder"
+        "allowed: a path relative to the project's directory"
     ]

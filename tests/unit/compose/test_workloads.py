@@ -174,7 +174,7 @@ def test_a_missing_secret_and_file_are_named(tmp_path):
     assert list(refused.value.problems) == [
         "clusters.blue.workloads.secrets.db: has no value; allowed: the secret metalswarm:secret-db",
         "clusters.blue.workloads.configs.page.file = gone.html: cannot be read (No such file or directory); "
-        "allowed: a path relative to the project's folder",
+        "allowed: a path relative to the project's directory",
     ]
 
 

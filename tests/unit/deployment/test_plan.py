@@ -59,7 +59,7 @@ def test_a_stack_with_services_of_somebody_else_is_refused_until_the_file_has_th
     refused = plan(stack("shop", {"web": {}}), services=seen)
     assert refused.refused == (
         Refusal(
-            "stack shop has the services shop_api, shop_db, which these settings have not created",
+            "stack shop has the services shop_api, shop_db, which this configuration has not created",
             "add them to the Compose file, or choose another name for the stack; "
             "or end them with `metalswarm ssh n1 'docker service rm shop_api shop_db'`",
         ),

@@ -66,7 +66,7 @@ def test_a_clock_that_nobody_holds_in_step_is_told_by_what_was_asked() -> None:
 
 def test_what_is_too_small_is_told_at_once_without_a_word_of_clocks() -> None:
     error = refused(Host(0), memory=2**20)
-    assert error.what == "the host does not meet the requirements in the settings"
+    assert error.what == "the host does not meet the requirements in the configuration"
     assert "time" not in str(error.next_step)
     assert "stack file" in str(error.next_step)
 

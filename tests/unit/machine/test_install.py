@@ -161,7 +161,7 @@ def test_a_generation_that_was_taken_back_is_not_installed(
     hosts = small_fleet(tmp_path, document()).hosts
     records.note_boot("n1", "g2", installing=True)
     machine.disk, machine.device = marker(state="released"), BootDevice(BootTarget.PXE, once=True)
-    with pytest.raises(HostError, match="generation 2 was begun and is not installed, but the settings have 1"):
+    with pytest.raises(HostError, match="generation 2 was begun and is not installed, but the configuration has 1"):
         begin(replace(site, fleet=replace(site.fleet, hosts=hosts)), replace(CHASSIS, generation=2), records)
     assert (machine.acts, machine.device) == ([], BootDevice(BootTarget.DEFAULT))
 

@@ -182,7 +182,7 @@ def test_a_cluster_is_deleted_only_by_name_and_renamed_by_its_id(fleet, begin, t
     with pytest.raises(PlanRefused) as refused:
         PROVIDER.diff("x", state, gone)
     for part in (
-        "the settings no longer have cluster blue, and it would be deleted",
+        "the configuration no longer has cluster blue, and it would be deleted",
         "last seen: blue had 2 services (db, web), 1 volume (data) on 2026-12-23 21:04 UTC\n",
         "next: if green is its new name, set `clusters.green.id: blue` in the stack file. To delete blue instead, "
         "which erases all services, secrets and configs there, set `limits.dissolve: [blue]` in the stack file",

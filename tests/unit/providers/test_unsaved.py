@@ -115,7 +115,7 @@ def test_a_host_that_joined_in_a_killed_run_leaves_when_the_settings_have_it_in_
 ) -> None:
     fleet = update(joined(pooled=False))
     assert warnings(fleet) == [
-        "the last run was killed while it changed n4; `pulumi up` brings it to the present settings"
+        "the last run was killed while it changed n4; `pulumi up` brings it to the present configuration"
     ]
     assert settings(fleet)
     assert "n4: what a killed run has created there is removed" in process.preview.report().lines
@@ -203,7 +203,7 @@ def test_a_destroy_passes_over_a_failing_hook_that_was_removed_from_the_settings
     begin()
     HookProvider().delete("id", props)
     assert command.call_count == 1
-    assert told.warnings == ["n1: hook agent is no longer in the settings, so its last command does not run"]
+    assert told.warnings == ["n1: hook agent is no longer in the configuration, so its last command does not run"]
 
 
 @pytest.mark.parametrize(
@@ -237,7 +237,7 @@ def test_a_file_in_place_of_the_folder_of_the_journal_is_named_with_its_cure(beg
     fleet, file = begin(), tmp_path / ".metalswarm"
     file.write_text("")
     assert read_unsaved(fleet.data(tmp_path)) == {}, "`status` gets as far as its own check of the folder"
-    with pytest.raises(SettingsError, match="is not a folder") as raised:
+    with pytest.raises(SettingsError, match="is not a directory") as raised:
         warnings(fleet)
     assert raised.value.next_step == f"`mv {file} {file}.old`"
 

@@ -27,7 +27,7 @@ def lines(folder: Path, powers: dict[str, str] = POWERS, hold: str | None = None
 def test_a_destroy_names_what_is_lost_before_what_stays(tmp_path) -> None:
     assert lines(tmp_path) == [
         "blue: WILL BE DELETED with its services, secrets and configs; n1, n2, n3, n4 leave",
-        "blue had 1 service (web) on 2026-12-23 21:04 UTC; the settings deploy the Docker stack shop",
+        "blue had 1 service (web) on 2026-12-23 21:04 UTC; the configuration deploys the Docker stack shop",
         "n4, n5 leave this stack and keep running",
         "n1, n2, n3 leave this stack and are switched off",
         "n1, n2, n3, n4: Docker Engine is stopped, its data stays",

@@ -17,7 +17,7 @@ SILENT = Check("unreachable", False, "no route to host", "check the network")
 NO_BMC = Check("no answer", False, "time-out", "check the BMC")
 IMAGE = ServiceStatus("shop_web", 0, 1, "0 of 1 tasks run: No such image: shop:2", "push the image")
 DRIFT = ServiceStatus("wiki_web", 1, 1, by_hand="changed")
-STRANGER = Problem("swarm blue: n9 (node x, down) is not in the settings", "remove node x")
+STRANGER = Problem("swarm blue: n9 (node x, down) is not in the configuration", "remove node x")
 
 
 def host(name: str, **layers: Check) -> HostStatus:
@@ -78,8 +78,8 @@ DARK = host("n3", power=NO_BMC, ready=SILENT)
         (fleet(host("n3", consul=Check("absent", False, "", "start Consul"))), "start Consul"),
         (
             fleet(OFF, killed=("n2", "n6"), strangers=(STRANGER,)),
-            "run `pulumi up`, which brings n2, n6 to the present settings: the last update was killed while it changed "
-            "these hosts",
+            "run `pulumi up`, which brings n2, n6 to the present configuration: the last update was killed while "
+            "it changed these hosts",
         ),
         (fleet(killed=("n2",)), ""),
         (

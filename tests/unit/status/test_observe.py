@@ -158,12 +158,12 @@ def test_who_is_not_in_the_settings_is_named_in_order(tmp_path) -> None:
         Answer({"n7": RingNode("n7", "10.0.0.7", admin=False, active=True, registered_with="n1")}),
     )
     assert [one.what for one in _strangers(fleet, "blue", answers)] == [
-        "swarm blue: n9 (node d, ready) is not in the settings",
-        "swarm blue: a node without a name (e, unknown) is not in the settings",
+        "swarm blue: n9 (node d, ready) is not in the configuration",
+        "swarm blue: a node without a name (e, unknown) is not in the configuration",
         "swarm blue: n2 also has an old node entry (c, down)",
         "Consul blue: n5 is in the inventory, but in no pool",
-        "Consul blue: n9 is not in the settings",
-        "controller blue: n7 is not in the settings",
+        "Consul blue: n9 is not in the configuration",
+        "controller blue: n7 is not in the configuration",
     ]
 
 
@@ -223,10 +223,10 @@ def test_who_is_in_another_pool_of_the_settings_is_named_with_it(tmp_path) -> No
         Answer({"n3": RingNode("n3", "10.0.0.3", admin=False, active=True, registered_with="n1")}),
     )
     assert [one.what for one in _strangers(fleet, "blue", answers)] == [
-        "swarm blue: n4 (node c, down) belongs to pool spare in the settings (free)",
-        "swarm blue: left-over.example.net (node d, ready) belongs to pool engines in the settings (swarm green)",
-        "Consul blue: n4 belongs to pool spare in the settings (free)",
-        "controller blue: n3 belongs to pool engines in the settings (swarm green)",
+        "swarm blue: n4 (node c, down) belongs to pool spare in the configuration (free)",
+        "swarm blue: left-over.example.net (node d, ready) belongs to pool engines in the configuration (swarm green)",
+        "Consul blue: n4 belongs to pool spare in the configuration (free)",
+        "controller blue: n3 belongs to pool engines in the configuration (swarm green)",
     ]
 
 

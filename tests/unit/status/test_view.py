@@ -12,7 +12,7 @@ HOST = HostStatus("n1", "10.0.0.1", "swarm", "blue", Check("on", True), GOOD, GO
 def test_a_fleet_is_good_when_no_layer_says_otherwise_and_nobody_is_strange() -> None:
     assert FleetStatus({"n1": HOST}).good
     assert not FleetStatus({"n1": replace(HOST, swarm=Check("absent", False))}).good
-    assert not FleetStatus({"n1": HOST}, (Problem("swarm blue: n9 is not in the settings", "remove it"),)).good
+    assert not FleetStatus({"n1": HOST}, (Problem("swarm blue: n9 is not in the configuration", "remove it"),)).good
 
 
 def test_each_fault_is_named_and_its_consequences_on_the_same_host_are_not() -> None:
