@@ -14,7 +14,7 @@ from rich.table import Table
 from rich.text import Text
 
 from metalswarm.cli.interrupt import begin_run
-from metalswarm.local_files import is_locked
+from metalswarm.local_files import is_locked, is_running
 from metalswarm.project.stack import open_stack, project_folder
 from metalswarm.settings.spec import Fleet
 from metalswarm.status.timeline import HostProgress, Phase, follow_hosts, usual_seconds
@@ -49,6 +49,11 @@ def watch_update(stack: str | None) -> bool:
     )
     if not begins:
         return False
+    # The lock ends with the program. Pulumi then still deletes resources and saves the state.
+    try:
+        engine = data.lock.read_text(encoding="utf-8")
+    except FileNotFoundError:
+        engine = ""
     usual = usual_seconds(read_logs(data.updates))
 
     def look() -> list[HostProgress]:
@@ -60,7 +65,7 @@ def watch_update(stack: str | None) -> bool:
     with Live(auto_refresh=False) if sys.stdout.isatty() else nullcontext() as live:
         runs = True
         while runs:
-            runs = is_locked(data.lock)
+            runs = is_locked(data.lock) or is_running(engine)
             if live:
                 live.update(_table(fleet, look()), refresh=True)
             else:

@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import IO
 
 from metalswarm.local_files import is_locked
+from metalswarm.runtime.command.cli_process import find_cli
 from metalswarm.runtime.provider.session import Session
 
 __all__ = ["Presence", "follow_program", "has_died", "holding"]
@@ -61,9 +62,11 @@ def follow_program(session: Session, path: Path) -> None:
     threading.Thread(target=watch, name="program-watch", daemon=True).start()
 
 
-def _create_locked(path: Path) -> IO[bytes]:
+def _create_locked(path: Path, content: str = "") -> IO[bytes]:
     fresh = path.with_suffix(f".{os.getpid()}")
     held = fresh.open("wb")
+    held.write(content.encode())
+    held.flush()
     fcntl.flock(held, fcntl.LOCK_EX | fcntl.LOCK_NB)
     fresh.replace(path)  # the file is locked before it is visible
     return held
@@ -83,6 +86,7 @@ class Presence:
             if self._held is not None:
                 return
             path.parent.mkdir(parents=True, exist_ok=True)
-            self._held = _create_locked(path)
+            cli = find_cli()  # for `status --watch`
+            self._held = _create_locked(path, cli.identity if cli else "")
             session = self._session
             session.at_exit(lambda: path.unlink(missing_ok=True) if session.is_stopped() else None, first=True)
