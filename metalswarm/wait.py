@@ -133,10 +133,12 @@ class Pending:
 
     :ivar seen: the observation, which is part of the error at the deadline.
     :ivar last: if given, the wait returns it at the deadline in place of the error.
+    :ivar advanced: the probe has made a step itself, so the pauses start over with the shortest.
     """
 
     seen: str
     last: Any = ...
+    advanced: bool = False
 
 
 def _length(seconds: float) -> str:
@@ -231,5 +233,6 @@ def wait_until(
             if fault is not None:
                 raise HostError(late, fault=fault, host=host, tried=tried, seen=last, next_step=next_step)
             raise ClusterError(late, host=host, tried=tried, seen=last, next_step=next_step)
+        pause = interval / _SOONER if answer.advanced else pause
         deadline.run.pause(pause, host=host)
         pause = min(interval, pause * 2)

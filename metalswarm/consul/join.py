@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from typing import TypeVar
 
 from metalswarm.actions import Action, Verb
@@ -189,6 +189,8 @@ class _Ensuring:
             await_servers(self.ctx, self.spec)
         with self._restarting() if replaced else nullcontext():
             self._start(restarted=restarted, deadline=self._deadline())
+        if not files.config:
+            self._publish()  # after a reload, the agent takes its service for published
         self._reload(self._deadline())
 
     def server(self) -> None:
@@ -206,6 +208,7 @@ class _Ensuring:
             write_config(self.ssh, self.installed, birth=True)
             self._start(restarted=files.active, deadline=self._deadline())
             self._settle()
+            self._publish()
         elif isinstance(decision, JoinServers):
             self._join()
         elif files.active:
@@ -253,18 +256,26 @@ class _Ensuring:
                 if seen.serf == "passing" and not seen.registered:
                     # An interrupted run may have written the service without a reload.
                     api.put("agent/reload")
+                elif seen.serf == "passing" and not listed:
+                    # Start the unit now instead of waiting for its timer.
+                    self.ssh.run(["systemctl", "start", "--", paths.ENTRY_UNIT], check=False)
+                    listed = replace_old_entry(api, self.spec)
             if seen.serf != "passing":
                 return Pending(f"its node is {seen.serf or 'missing'} in the catalogue")
             if not seen.registered:
                 return Pending("its node is alive, but its service is not in the catalogue")
-            if listed:
-                return seen
-            # Start the unit now instead of waiting for its timer.
-            self.ssh.run(["systemctl", "start", "--", paths.ENTRY_UNIT], check=False)
-            return Pending("its service is registered, but its entry in the node list is missing")
+            return seen if listed else Pending("its service is registered, but its entry in the node list is missing")
 
         deadline = self._deadline()
         return self._wait(f"{self.spec.host} is registered in Consul", probe, deadline)
+
+    def _publish(self) -> None:
+        """Let a new agent write its service to the catalogue now, and not after a random time.
+
+        Every change of a service ends with that, also one without effect. Source: Consul, agent/agent_endpoint.go.
+        """
+        with suppress(ConsulSilent, ConsulRefused), self._own_api(self._deadline()) as api:  # `registered` checks it
+            api.put(f"agent/service/maintenance/{paths.SWARM_SERVICE}", enable="false")
 
     def _is_in_swarm(self) -> bool:
         """Return True if the host's port for the swarm's gossip is open."""

@@ -48,7 +48,13 @@ def drain(node: RolledNode, why: str) -> None:
     node.ask_manager("is drained", lambda manager, view: _drain_by(node, manager, view))
     if health.is_manager and node.layer in (Layer.ENGINE, Layer.SYSTEM):
         node.ask_manager("can be unlocked", lambda manager, view: remember_key(ctx, manager, view))
-        node.ask_manager("does not lead the swarm", lambda _, view: hand_over(ctx, health, view))
+        node.ask_manager("does not lead the swarm", lambda _, view: _step_down(node, view))
+
+
+def _step_down(node: RolledNode, view: View) -> None:
+    node.start_engine = hand_over(node.ctx, node.health, view)
+    if node.layer is not Layer.ENGINE:  # a change of the engine starts it, with its new files
+        node.resume_engine()
 
 
 def undrain(node: RolledNode) -> None:

@@ -7,6 +7,9 @@ without its volume. Seen with Docker 26.1. Source: swarmkit, ca/forward.go (With
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from functools import partial
+
 from metalswarm.cluster.quorum import may_restart
 from metalswarm.context import Context
 from metalswarm.docker.api import EngineSilent, EngineUnready
@@ -22,18 +25,20 @@ __all__ = ["hand_over"]
 _TIMER = "metalswarm-engine-start"
 # The host starts its engine by itself after this time, in case that the update is killed.
 _STOPPED_SECONDS = 90
+_START = ("systemctl", "start", SOCKET, UNIT)
 
 
-def hand_over(ctx: Context, health: NodeHealth, view: View) -> None:
+def hand_over(ctx: Context, health: NodeHealth, view: View) -> Callable[[], None] | None:
     """If the drained host leads its swarm and others can, stop its engine until one of them does.
 
+    :returns: a function that starts the engine again, unless it runs by then. None if it was not stopped.
     :raises ClusterError: no other manager was elected in time.
     """
     own = view.node(health.node)
     if not (own and own.leader and len(view.managers) > 2 and may_restart(view.managers, view.reachable, own.id)):
-        return
+        return None
     ssh, limits = health.ssh(), ctx.fleet.deadlines
-    host, start = ssh.access.host, ["systemctl", "start", SOCKET, UNIT]
+    host = ssh.access.host
 
     def elected() -> bool | Pending:
         with health.manager() as found:
@@ -43,7 +48,7 @@ def hand_over(ctx: Context, health: NodeHealth, view: View) -> None:
     ctx.run.progress(f"{host}: stopping its engine until another manager leads the swarm")
     ssh.run(["systemctl", "stop", f"{_TIMER}.timer"], check=False)
     dependents = _dependents(ssh)
-    ssh.run(["systemd-run", "--collect", f"--unit={_TIMER}", f"--on-active={_STOPPED_SECONDS}", *start, *dependents])
+    ssh.run(["systemd-run", "--collect", f"--unit={_TIMER}", f"--on-active={_STOPPED_SECONDS}", *_START, *dependents])
     for unit in (SOCKET, UNIT):
         stop(ssh, unit, deadline=ctx.run.deadline(limits.engine), disable=False)
     wait_until(
@@ -54,12 +59,16 @@ def hand_over(ctx: Context, health: NodeHealth, view: View) -> None:
         host=host,
         passing=(EngineSilent, EngineUnready),
     )
-    ssh.run(["systemctl", "stop", f"{_TIMER}.timer"], check=False)
+    return partial(_start, ssh, dependents, limits.engine)
+
+
+def _start(ssh: Ssh, dependents: list[str], timeout: float) -> None:
     # The change may be the repair of a configuration with which the engine does not start. Its health check follows.
-    if ssh.run(start, check=False, timeout=limits.engine).rc:
+    if ssh.run(_START, check=False, timeout=timeout).rc:
         forget_failure(ssh, UNIT, SOCKET)
     elif dependents:
         ssh.run(["systemctl", "start", "--no-block", "--", *dependents], check=False)
+    ssh.run(["systemctl", "stop", f"{_TIMER}.timer"], check=False)
 
 
 def _dependents(ssh: Ssh) -> list[str]:

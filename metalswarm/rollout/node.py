@@ -30,6 +30,7 @@ class RolledNode:
     :ivar whole: services that had all their replicas before the drain.
     :ivar drained_here: this operation has taken it out of service.
     :ivar checked: this operation has run its health check.
+    :ivar start_engine: set while its engine is stopped for an election.
     """
 
     def __init__(self, ctx: Context, host: str, access: Access, layer: Layer) -> None:
@@ -38,6 +39,12 @@ class RolledNode:
         self.was_unchecked = any(ctx.slots.trials.is_unchecked(host, one) for one in _IN_PLACE)
         self.whole: tuple[str, ...] = ()
         self.drained_here = self.checked = False
+        self.start_engine: Callable[[], None] | None = None
+
+    def resume_engine(self) -> None:
+        start, self.start_engine = self.start_engine, None
+        if start:
+            start()
 
     def learn(self) -> bool:
         """Read the host's membership, and return whether its engine answers.

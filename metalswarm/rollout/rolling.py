@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
 
@@ -64,7 +64,8 @@ def roll(node: RolledNode, why: str, steps: Sequence[Step] = (), edits: Sequence
 
         # 4. Apply.
         with _returning_if_untouched(node, untried):
-            yield
+            with _resuming_engine(node):
+                yield
             reboots = [step.apply() for step in steps[:1]]
         reboots += [step.apply() for step in steps[1:]]
 
@@ -119,6 +120,17 @@ def _returning_on_failure(node: RolledNode, untried: Sequence[Layer]) -> Iterato
         if isinstance(error, MetalError) and not isinstance(error, Cancelled):
             undrain(node)
         raise
+
+
+@contextmanager
+def _resuming_engine(node: RolledNode) -> Iterator[None]:
+    try:
+        yield
+    except MetalError:
+        with suppress(MetalError):  # then the host's timer starts the engine
+            node.resume_engine()
+        raise
+    node.resume_engine()
 
 
 @contextmanager

@@ -405,6 +405,8 @@ class Connection:
                     client_factory=lambda: check,
                     known_hosts=_NO_KNOWN_HOSTS,
                     server_host_key_algs=algorithms_for(self.host_key),
+                    # First choice only. asyncssh's default, ChaCha20, takes three ciphers for each packet.
+                    encryption_algs="^aes256-gcm@openssh.com",
                     tunnel=tunnel or (),
                     sock=sock,
                     config=None,

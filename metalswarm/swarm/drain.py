@@ -131,6 +131,7 @@ def await_empty(
             next_step=f"{_release(manager, stuck, host)}; or set `hosts.{host}.on_stuck: force` in the stack file, "
             f"which ends what runs there{keep}",
         ),
+        interval=0.5,
         host=host,
     )
 

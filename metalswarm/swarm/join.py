@@ -310,7 +310,7 @@ class _Member:
         born = await_local(self.ssh, self.api, what, lambda local: local.swarm, deadline=deadline)
         if not self.record.complete(self.host, born, replacing=claimed):
             return Pending("another host took over the initialization")
-        return Pending(f"initialized the swarm {born}")
+        return Pending(f"initialized the swarm {born}", advanced=True)
 
     def _join(self, manager: DockerApi, view: View, deadline: Deadline) -> Pending:
         cluster = self.ctx.fleet.clusters.get(self.spec.cluster)
@@ -329,7 +329,7 @@ class _Member:
             managers=join_addresses(view, lasting),
         )
         self._await_healthy(manager, node, deadline)
-        return Pending("joined")
+        return Pending("joined", advanced=True)
 
     def _settle(self, local: Local, found: _Manager, deadline: Deadline) -> NodeResult | Pending:
         """Apply labels, availability and the client port to a joined node, and remove its old entries."""

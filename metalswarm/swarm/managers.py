@@ -49,6 +49,7 @@ class ReachableManagers:
         spec = ctx.fleet.clusters.get(cluster)
         names = dict.fromkeys((*(spec.hosts if spec else ()), *peers))
         self._names = [name for name in names if name != host]
+        self._wanted = {*(spec.managers if spec else ())} - {host}
         self._silent: dict[str, float] = {}
         self._failures: dict[str, str] = {}
         self.seen = "no host was asked yet"
@@ -144,6 +145,9 @@ class ReachableManagers:
             left = [name for name in (*self._names, self._host) if name and name not in asked]
             if not left:
                 return
+            if self._ctx.slots.holds(left[0]):
+                # An engine that restarts accepts a request, and answers it only when it is back.
+                left.sort(key=lambda name: name not in self._wanted or self._ctx.slots.holds(name))
             asked.add(left[0])
             facts = self._ctx.fleet.facts(left[0])
             gone = self._ctx.fencing.known(left[0]) is not None

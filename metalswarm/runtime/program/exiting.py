@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import asyncio
 import atexit
+import gc
 import os
 import signal
 import sys
@@ -20,7 +21,7 @@ from typing import Any, NoReturn
 
 import pulumi
 
-__all__ = ["exit_cleanly", "refuse_early_exit"]
+__all__ = ["exit_cleanly", "owns_process", "refuse_early_exit"]
 
 _SCRIPT = "pulumi-language-python-exec"
 # Tells the language host that the user has seen the reason.
@@ -32,8 +33,10 @@ def exit_cleanly() -> None:
 
     Do nothing in a process that the program does not own, as with the Automation API or in a unit test.
     """
-    if not _owns_process():
+    if not owns_process():
         return
+    # Python would search all objects for garbage several times at its exit, while the engine waits.
+    atexit.register(gc.freeze)
     if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
         signal.signal(signal.SIGINT, lambda *_: _exit())
     if program := asyncio.current_task():
@@ -46,11 +49,11 @@ def refuse_early_exit() -> None:
 
     Hosts are registered after its last line. Pulumi would take the exit for a success, and delete what is missing.
     """
-    if _owns_process() and (program := asyncio.current_task()):
+    if owns_process() and (program := asyncio.current_task()):
         atexit.register(_fail_if_exited, program)
 
 
-def _owns_process() -> bool:
+def owns_process() -> bool:
     return any(Path(word).name == _SCRIPT for word in sys.orig_argv)
 
 

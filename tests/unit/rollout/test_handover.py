@@ -27,7 +27,10 @@ def test_units_that_stop_with_the_engine_start_with_it(monkeypatch) -> None:
         monkeypatch.setattr(handover, name, MagicMock())
     health = MagicMock()
     health.ssh().run = run
-    handover.hand_over(MagicMock(), health, MagicMock(managers=("a", "b", "c")))
+    start = handover.hand_over(MagicMock(), health, MagicMock(managers=("a", "b", "c")))
     (timer,) = (command for command in commands if command[0] == "systemd-run")
     assert timer[-3:] == ["docker.service", "app.service", "log.service"]
-    assert commands[-1] == ["systemctl", "start", "--no-block", "--", "app.service", "log.service"]
+    assert commands[-1] == timer
+    start()
+    assert commands[-2] == ["systemctl", "start", "--no-block", "--", "app.service", "log.service"]
+    assert commands[-1] == ["systemctl", "stop", "metalswarm-engine-start.timer"]
