@@ -21,15 +21,16 @@ from lab.network import set_cable
 from lab.spec import HostSpec, LabError, LabSpec
 from metalswarm.wait import Pending, Run, wait_until
 
-__all__ = ["HostStatus", "LabHost", "run_script"]
+__all__ = ["SSH_OPTIONS", "HostStatus", "LabHost", "run_script"]
 
 # Faults change host keys, so the lab does not check them.
-_SSH_OPTIONS = (
+SSH_OPTIONS = (
     "StrictHostKeyChecking=no",
     "UserKnownHostsFile=/dev/null",
     "BatchMode=yes",
     "LogLevel=ERROR",
     "ConnectTimeout=5",
+    "KexAlgorithms=curve25519-sha256",  # OpenSSH's default doubles the time of a login
 )
 _SCRIPT_SECONDS = 60
 _CONNECT_SECONDS = 20.0
@@ -278,7 +279,7 @@ def run_script(lab: LabSpec, host: HostSpec, script: str) -> str:
 
 
 def _ssh(lab: LabSpec, host: HostSpec, script: str) -> subprocess.CompletedProcess[str]:
-    options = [f"-o{option}" for option in _SSH_OPTIONS]
+    options = [f"-o{option}" for option in SSH_OPTIONS]
     try:
         return subprocess.run(
             ["ssh", "-F", "none", "-i", str(lab.key), *options, f"root@{host.address}", "sh", "-s"],

@@ -15,12 +15,23 @@ __all__ = ["Clock", "gone", "hurried", "wait_for"]
 
 
 def wait_for(what: str, holds: Callable[[], bool], *, seconds: float = 60, interval: float = 0.05) -> None:
-    """Wait until `holds()`, asked each `interval`; fails the test after `seconds`."""
+    """Wait until `holds()`, asked each `interval`; fails the test after `seconds`.
+
+    A slow question, such as a login, is asked less often. It would otherwise take a core from what it waits for.
+    """
+    run = Run()
+
+    def probe() -> bool | Pending:
+        began = run.clock()
+        if holds():
+            return True
+        run.pause(min(1.0, 3 * (run.clock() - began)) - interval)
+        return Pending("no")
 
     def fail(late: str, seen: str) -> MetalError:
         return MetalError(late, seen=seen)
 
-    wait_until(what, lambda: holds() or Pending("no"), deadline=Run().deadline(seconds), fail=fail, interval=interval)
+    wait_until(what, probe, deadline=run.deadline(seconds), fail=fail, interval=interval)
 
 
 @dataclass(frozen=True)

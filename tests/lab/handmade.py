@@ -14,6 +14,7 @@ from typing import Any
 import yaml
 
 from lab.api import Lab
+from lab.host import SSH_OPTIONS
 from tests.engine.project import CHECKOUT, Outcome, Project
 from tests.lab.fleets import reinstall_all
 from tests.lab.stack import IMAGE
@@ -38,7 +39,7 @@ class HandMade:
         return str(self.lab.spec.machine(host).address)
 
     def ssh(self, host: str, command: str, *, stdin: bytes | str = "", check: bool = True) -> str:
-        options = ("StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "BatchMode=yes", "LogLevel=ERROR")
+        options = ("ConnectTimeout=30", *SSH_OPTIONS)
         flags = [flag for option in options for flag in ("-o", option)]
         done = subprocess.run(
             ["ssh", "-i", str(self.lab.ssh_key), *flags, f"root@{self.address(host)}", command],

@@ -16,6 +16,7 @@ from pathlib import Path
 import pytest
 
 from lab.api import Lab
+from lab.host import SSH_OPTIONS
 from lab.install import missing
 from lab.spec import LabSpec, System, read_lab
 from tests.engine.project import CHECKOUT
@@ -207,7 +208,7 @@ def traces(mark: str) -> dict[str, set[str]]:
 
 def ssh(lab: Lab, name: str, command: str) -> str:
     """Run a command on a host as root and return its output."""
-    options = ["StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "BatchMode=yes", "LogLevel=ERROR"]
+    options = ["ConnectTimeout=30", *SSH_OPTIONS]
     address = str(lab.spec.machine(name).address)
     return subprocess.run(
         ["ssh", "-i", str(lab.ssh_key), *(f"-o{option}" for option in options), f"root@{address}", command],

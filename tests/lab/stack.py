@@ -21,6 +21,7 @@ import httpx
 import yaml
 
 from lab.api import Lab
+from lab.host import SSH_OPTIONS
 from metalswarm.pki.authority import Authority
 from metalswarm.pki.certificates import client_certificate
 from metalswarm.pki.secrets import ClusterSecrets
@@ -359,8 +360,7 @@ class LabStack:
 
     def _ssh_command(self, host: str) -> list[str]:
         connect = f"ConnectTimeout={5 * self._slowness(host)}"
-        options = ("StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "BatchMode=yes", connect)
-        flags = [flag for option in (*options, "LogLevel=ERROR") for flag in ("-o", option)]
+        flags = [flag for option in (connect, *SSH_OPTIONS) for flag in ("-o", option)]  # the first value counts
         return ["ssh", "-i", str(self.lab.ssh_key), *flags, f"root@{self.address(host)}"]
 
     def links(self, outcome: Outcome, kind: str = "resourcePreEvent") -> list[tuple[str, str, str]]:
