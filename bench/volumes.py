@@ -4,17 +4,14 @@ from __future__ import annotations
 
 import os
 import sys
-import tempfile
 from ipaddress import IPv4Address, IPv4Network
 from itertools import pairwise
-from pathlib import Path
 
 from bench.figures import Figure, markdown, memory_gib, put_section, say
 from lab.api import Lab
 from lab.spec import LabSpec
 from tests.engine.project import CHECKOUT
-from tests.lab.database import DATA, Database, database_stack, placed
-from tools.pulumi import pulumi
+from tests.lab.database import DATA, THREE_HOSTS, Database, placed
 
 COMMAND = "make bench-volumes"
 TURNS = 3
@@ -41,12 +38,11 @@ Downtime is the gap between the old container's last row and the new one's first
 def main() -> int:
     lab = Lab.from_spec(SPEC)
     lab.down()
-    with tempfile.TemporaryDirectory(prefix="metalswarm-bench-") as folder:
-        try:
-            lab.up()
-            figure = _measure(database_stack(lab, pulumi(), Path(folder)))
-        finally:
-            lab.down()
+    try:
+        lab.up()
+        figure = _measure(Database(THREE_HOSTS.build(lab)))
+    finally:
+        lab.down()
     table = markdown([figure], goals=False)
     text = TEXT.format(command=COMMAND, cores=os.cpu_count(), memory=memory_gib(), turns=TURNS, table=table)
     put_section(CHECKOUT / "docs" / "benchmarks.md", COMMAND, text)

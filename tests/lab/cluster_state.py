@@ -145,12 +145,13 @@ def wanted_clusters(document: Mapping[str, Any]) -> dict[str, Wanted]:
     for name, cluster in document["clusters"].items():
         pools = [pool for pool in document["pools"].values() if pool.get("cluster") == name]
         managers = tuple(cluster["managers"])
+        controller = cluster.get("manager", {})
         found[name] = Wanted(
             name,
             frozenset(host for pool in pools for host in pool["hosts"]),
             managers,
             tuple(cluster.get("consul", {}).get("servers", managers)),
-            tuple(cluster.get("manager", {}).get("nodes", managers)),
+            () if controller.get("driver") == "none" else tuple(controller.get("nodes", managers)),
         )
     return found
 
@@ -187,7 +188,7 @@ def _swarm(stack: LabStack, wanted: Wanted) -> Iterator[str]:
 
 def _consul(stack: LabStack, wanted: Wanted) -> Iterator[str]:
     secrets = ClusterSecrets.derive(base64.b64decode(SEED), wanted.name, Identity())
-    catalogue, gossip, health, raft, service, lines, ring, tokens, policies = stack.consul_all(
+    catalogue, gossip, health, raft, service, lines, tokens, policies, *ring = stack.consul_all(
         [
             "/v1/catalog/nodes",
             "/v1/agent/members",
@@ -195,9 +196,9 @@ def _consul(stack: LabStack, wanted: Wanted) -> Iterator[str]:
             "/v1/operator/raft/configuration",
             "/v1/health/service/docker-swarm?passing",
             "/v1/kv/docker-swarm/docker/swarm/nodes/?keys",
-            f"/v1/kv/metalswarm/{wanted.name}/ring/?keys",
             "/v1/acl/tokens",
             "/v1/acl/policies",
+            *([f"/v1/kv/metalswarm/{wanted.name}/ring/?keys"] if wanted.admins else []),
         ],
         host=wanted.servers[0],
         token=secrets.management_token,
@@ -213,7 +214,7 @@ def _consul(stack: LabStack, wanted: Wanted) -> Iterator[str]:
     yield from _compare("passing in Consul", [entry["Node"]["Node"] for entry in service], wanted.members)
     addresses = [stack.address(host) for host in wanted.members]
     yield from _compare("lines of the node list", [key.rsplit("/", 1)[-1] for key in lines], addresses)
-    yield from _compare("the recorded ring", [key.rsplit("/", 1)[-1] for key in ring], wanted.admins)
+    yield from _compare("the recorded ring", [key.rsplit("/", 1)[-1] for keys in ring for key in keys], wanted.admins)
     told = [token["Description"] for token in tokens]
     for kind in ("Consul agent on ", "registration of the swarm node "):
         holders = [text.removeprefix(kind) for text in told if text.startswith(kind)]

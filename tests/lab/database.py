@@ -6,16 +6,15 @@ import json
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
-from pathlib import Path
 from typing import Any
 
 import yaml
 
-from lab.api import Lab
+from tests.lab.snapshot import Shape, running
 from tests.lab.stack import IMAGE, LabStack, busybox_image
 from tests.waiting import wait_for
 
-__all__ = ["DATA", "DB", "IDLE", "VOLUME", "Database", "database_stack", "placed"]
+__all__ = ["DATA", "DB", "IDLE", "THREE_HOSTS", "VOLUME", "Database", "database_stack", "placed"]
 
 VOLUME = "shop_data"
 DATA = f"/var/lib/docker/volumes/{VOLUME}/_data"
@@ -40,21 +39,32 @@ def placed(constraint: str, **deploy: Any) -> dict[str, Any]:
     return {"db": {**DB, "deploy": {"placement": {"constraints": [constraint]}, **deploy}}}
 
 
-def database_stack(lab: Lab, pulumi: Path, folder: Path) -> Database:
-    """Bring up the manager n1 and the workers n2 and n3, in the pools a and b, with the image."""
-    stack = LabStack(lab.spec.directory / "stack", pulumi, lab)
+def _describe(stack: LabStack) -> None:
     cluster = stack.fleet["clusters"]["blue"]
     cluster |= {"managers": ["n1"], "manager": {"driver": "none"}, "backup": {"automatic": False}, "stacks": {}}
     pool = {"cluster": "blue", "generation": 1, "on_destroy": "off"}
     stack.fleet["pools"] = {name: {**pool, "hosts": [f"n{at}"]} for at, name in enumerate(("core", "a", "b"), 1)}
     stack.fleet["pools"]["spare"] = {"purpose": "docker", "generation": 1, "hosts": []}
     stack.project.environment |= {"PULUMI_RUN_PROGRAM": "true"}
-    stack.up().expect()
+
+
+def _push_image(stack: LabStack) -> None:
+    folder = stack.lab.spec.directory / "probe"
+    folder.mkdir(exist_ok=True)
     stack.load_image("n1", busybox_image(folder))
     with (folder / "image.tar").open("wb") as out:
         subprocess.run([*stack._ssh_command("n1"), f"docker save {IMAGE}"], stdout=out, check=True)
     assert stack.metalswarm("image", "push", str(folder / "image.tar"), "--stack", "dev").returncode == 0
-    return Database(stack)
+
+
+THREE_HOSTS = Shape("database", 3, _describe, _push_image)
+"""The manager n1 and the workers n2 and n3, in the pools a and b, with the image."""
+
+
+@contextmanager
+def database_stack() -> Iterator[Database]:
+    with running(THREE_HOSTS) as stack:
+        yield Database(stack)
 
 
 class Database:

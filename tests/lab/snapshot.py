@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import fcntl
 import hashlib
+import inspect
 import os
 import shutil
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
@@ -23,27 +25,70 @@ from lab.spec import LabSpec
 from metalswarm.wait import Run
 from tests.engine.project import CHECKOUT
 from tests.lab.cluster_state import differences, wanted_clusters
+from tests.lab.labs import STANDING, keep_logs, small_lab
 from tests.lab.stack import LabStack
 from tests.waiting import wait_for
 from tools.pulumi import pulumi
 
-__all__ = ["engine_hosts", "stack"]
+__all__ = ["Shape", "engine_hosts", "running", "stack"]
 
-_MEMBERS = ("n1", "n2", "n3", "n4", "n5")
-_SLOTS = 2
+_SLOTS = 3
 _FILES = ("__main__.py", "Pulumi.dev.yaml", "requirements.lock", "tests/lab/stack.py", "tests/lab/snapshot.py")
 _FOLDERS = ("components", "lab", "metalswarm", "providers")
 
 
+@dataclass(frozen=True)
+class Shape:
+    """A cluster that several jobs begin with. A snapshot pays from the third job on.
+
+    :ivar hosts: size of the lab.
+    :ivar describe: edits the settings of the dev stack.
+    :ivar fill: runs after the first update, and is part of the snapshot.
+    """
+
+    name: str
+    hosts: int
+    describe: Callable[[LabStack], None]
+    fill: Callable[[LabStack], None] = lambda stack: None
+
+    def open(self, lab: Lab) -> LabStack:
+        stack = LabStack(lab.spec.directory / "stack", pulumi(), lab)
+        self.describe(stack)
+        return stack
+
+    def build(self, lab: Lab) -> LabStack:
+        stack = self.open(lab)
+        stack.up().expect()
+        self.fill(stack)
+        return stack
+
+
+def _describe_dev(stack: LabStack) -> None:
+    stack.fleet["deadlines"] |= {"ssh": 25}
+    stack.fleet["hosts"] = {}
+
+
+_DEV = Shape("dev", 6, _describe_dev)
+
+
 @pytest.fixture(scope="module")
-def stack(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabStack]:
+def stack() -> Iterator[LabStack]:
     """Run the dev stack for one module: n1 to n3 managing, n4 and n5 working, n6 spare and off."""
-    folder = tmp_path_factory.mktemp("stack") / "project"
-    with _lab() as (lab, project):
-        output(["cp", "--archive", str(project), str(folder)])
-        stack = _stack(folder, lab)
-        _switch_on(lab, _MEMBERS)
+    with running(_DEV) as stack:
+        yield stack
+
+
+@contextmanager
+def running(shape: Shape) -> Iterator[LabStack]:
+    """Run a cluster from its snapshot. A lab that is to be kept is built without one."""
+    if os.environ.get("METALSWARM_TEST_LAB") == "keep":
+        with small_lab(hosts=shape.hosts) as lab:
+            yield shape.build(lab)
+        return
+    with _lab(shape) as lab:
+        stack = shape.open(lab)
         blue = wanted_clusters(stack.fleet)["blue"]
+        _switch_on(lab, sorted(blue.members))
         wait_for("the cluster is whole", lambda: not differences(stack, blue), seconds=120)
         yield stack
 
@@ -51,7 +96,7 @@ def stack(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabStack]:
 @contextmanager
 def engine_hosts(*names: str) -> Iterator[Lab]:
     """Run the hosts `names` of a lab, each with an engine that is in no swarm; the others are off."""
-    with _lab() as (lab, _):
+    with _lab(_DEV) as lab:
         for name in names:
             shutil.rmtree(lab.spec.machine(name).machine_directory / "disk" / "docker" / "swarm")
         _switch_on(lab, names)
@@ -59,39 +104,44 @@ def engine_hosts(*names: str) -> Iterator[Lab]:
 
 
 @contextmanager
-def _lab() -> Iterator[tuple[Lab, Path]]:
-    """Make a lab from the snapshot, its hosts off; yield it and the folder of the snapshot's project."""
+def _lab(shape: Shape) -> Iterator[Lab]:
+    """Make a lab from the snapshot, its hosts off."""
     if os.geteuid() != 0:
         pytest.skip("a lab needs root")
     if lacking := missing():
         pytest.skip(f"a lab needs the Debian packages {' '.join(lacking)}: metalswarm lab install")
-    with _free_slot() as spec:
+    with _free_slot(shape) as spec:
         lab = Lab.from_spec(spec)
         lab.down()
+        STANDING.append(spec)
         try:
-            snapshot = _snapshot(lab)
-            output(["cp", "--archive", str(snapshot / "lab"), str(spec.directory)])
+            output(["cp", "--archive", str(_snapshot(lab, shape) / "lab"), str(spec.directory)])
             lab.up()
-            yield lab, snapshot / "project"
+            yield lab
+        except BaseException:
+            keep_logs()
+            raise
         finally:
+            STANDING.remove(spec)
             lab.down()
 
 
 @contextmanager
-def _free_slot() -> Iterator[LabSpec]:
+def _free_slot(shape: Shape) -> Iterator[LabSpec]:
     """Describe a lab that no other process uses.
 
     Certificates hold the hosts' addresses, so each of the labs has a snapshot of its own.
     """
     for slot in range(_SLOTS):
         # Other checkouts on this machine need other addresses.
-        number = int(hashlib.sha256(str(CHECKOUT).encode()).hexdigest(), 16) % 4096 * _SLOTS + slot
+        number = int(hashlib.sha256(f"{CHECKOUT} {shape.name} {slot}".encode()).hexdigest(), 16) % 8192
         high, low = divmod(number, 256)
         spec = LabSpec(
             name=f"born{number}",
+            hosts=shape.hosts,
             subnet=IPv4Network(f"10.{224 + high}.{low}.0/24"),
-            bmc_base=IPv4Address(f"127.{224 + high}.{low}.0"),
-            directory=CHECKOUT / ".metalswarm" / f"standing-{slot}",
+            bmc_base=IPv4Address(f"127.{224 + high}.{low}.10"),
+            directory=CHECKOUT / ".metalswarm" / f"born{number}",
         )
         with Path("/run/lock", f"metalswarm-{spec.name}.slot").open("w") as lock:
             try:
@@ -102,20 +152,20 @@ def _free_slot() -> Iterator[LabSpec]:
             return
 
 
-def _snapshot(lab: Lab) -> Path:
-    """Return the snapshot: the lab's folder, the project, and the upper layer of each host's disk."""
-    home = lab.spec.cache / lab.spec.name
-    snapshot = home / _key(lab.spec)
+def _snapshot(lab: Lab, shape: Shape) -> Path:
+    """Return the snapshot: the lab's folder with the project, and the upper layer of each host's disk."""
+    home = CHECKOUT / ".metalswarm" / "snapshots" / lab.spec.name
+    snapshot = home / _key(lab.spec, shape)
 
     def make(partial: Path) -> None:
         lab.up()
-        _stack(partial / "project", lab).up().expect()
-        for host in map(lab.host, _MEMBERS):
+        members = sorted(wanted_clusters(shape.build(lab).fleet)["blue"].members)
+        for host in map(lab.host, members):
             host.power(PowerAct.SOFT)
-        for host in map(lab.host, _MEMBERS):
+        for host in map(lab.host, members):
             wait_for(f"{host.name} is off", lambda host=host: not host.power_is_on())
         lab.down(keep=True)
-        for name in _MEMBERS:
+        for name in members:
             disk = lab.spec.machine(name).machine_directory / "disk"
             (disk / "upper").rename(partial / name)
             (disk / "upper").mkdir()
@@ -127,23 +177,16 @@ def _snapshot(lab: Lab) -> Path:
     return made_once(snapshot, make)
 
 
-def _key(spec: LabSpec) -> str:
+def _key(spec: LabSpec, shape: Shape) -> str:
     """Digest all that a snapshot is made from."""
     image = ensure_image(spec.cache, spec.system, Run())
     # Certificates of swarm nodes end after three months. An image that is made again has other files.
     digest = hashlib.sha256(f"{spec} {image.stat().st_mtime_ns} {datetime.now(UTC):%Y-%m}".encode())
     sources = [path for folder in _FOLDERS for path in (CHECKOUT / folder).rglob("*") if path.suffix != ".pyc"]
-    for path in sorted([*sources, *(CHECKOUT / file for file in _FILES)]):
+    for path in sorted([*sources, *(CHECKOUT / file for file in (*_FILES, inspect.getfile(shape.describe)))]):
         if path.is_file():
             digest.update(f"{path}\0".encode() + path.read_bytes())
     return digest.hexdigest()[:12]
-
-
-def _stack(folder: Path, lab: Lab) -> LabStack:
-    stack = LabStack(folder, pulumi(), lab)
-    stack.fleet["deadlines"] |= {"ssh": 25}
-    stack.fleet["hosts"] = {}
-    return stack
 
 
 def _switch_on(lab: Lab, names: Sequence[str]) -> None:

@@ -12,6 +12,7 @@ from lab.bmc.client import PowerAct
 from lab.faults.kinds import KINDS, Player
 from lab.host import LabHost
 from tests.lab.advice import Person
+from tests.lab.snapshot import Shape, running
 from tests.lab.stack import LabStack, marker
 from tests.lab.test_hardware import FAULTS
 from tests.waiting import wait_for
@@ -22,13 +23,18 @@ COVERS = ("metalswarm/bmc", "metalswarm/machine/power.py", "lab/faults", "lab/bm
 HOSTS = ("n1", "n2", "n3")
 
 
-@pytest.fixture(scope="module")
-def stack(small_stack: LabStack) -> LabStack:
-    """Give a cluster with the manager n1 and the workers n2 and n3."""
+def describe(stack: LabStack) -> None:
+    cluster = stack.fleet["clusters"]["blue"]
+    cluster["managers"] = cluster["manager"]["nodes"] = ["n1"]
     pool = {"cluster": "blue", "generation": 1, "on_destroy": "off"}
-    small_stack.fleet["pools"] = {"core": {**pool, "hosts": ["n1"]}, "web": {**pool, "hosts": ["n2", "n3"]}}
-    small_stack.up().expect()
-    return small_stack
+    stack.fleet["pools"] = {"core": {**pool, "hosts": ["n1"]}, "web": {**pool, "hosts": ["n2", "n3"]}}
+
+
+@pytest.fixture(scope="module")
+def stack() -> Iterator[LabStack]:
+    """Give a cluster with the manager n1 and the workers n2 and n3."""
+    with running(Shape("two workers", 3, describe)) as stack:
+        yield stack
 
 
 @pytest.fixture

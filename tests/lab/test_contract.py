@@ -6,7 +6,6 @@ import json
 import secrets
 from collections.abc import Iterator
 from contextlib import contextmanager
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -17,7 +16,6 @@ from metalswarm.settings.load import load_fleet
 from metalswarm.volumes.copies import connect
 from metalswarm.wait import Run
 from tests.lab.database import database_stack
-from tests.lab.labs import small_lab
 
 pytest.register_assert_rewrite("tests.simulator.contract")
 from tests.simulator.contract import CHECKS, Cluster  # noqa: E402
@@ -54,9 +52,9 @@ class LabCluster(Cluster):
 
 
 @pytest.fixture(scope="module")
-def ctx(pulumi_bin: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Context]:
-    with small_lab() as lab:
-        stack = database_stack(lab, pulumi_bin, tmp_path_factory.mktemp("image")).stack
+def ctx() -> Iterator[Context]:
+    with database_stack() as db:
+        stack = db.stack
         folder = stack.project.folder
         fleet = load_fleet(stack.fleet, root=folder, owner="metalswarm/dev")
         with Context.open(fleet, Credentials.from_config({}, stack.project.environment), Run(), folder=folder) as ctx:

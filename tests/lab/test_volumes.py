@@ -7,13 +7,11 @@ import re
 import subprocess
 import sys
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
 from tests.engine.project import CHECKOUT
 from tests.lab.database import DB, IDLE, VOLUME, Database, database_stack
-from tests.lab.labs import small_lab
 from tests.lab.stack import warnings
 from tests.waiting import wait_for
 
@@ -22,9 +20,9 @@ COVERS = ("metalswarm/volumes", "metalswarm/compose/volumes.py", "metalswarm/dep
 
 
 @pytest.fixture(scope="module")
-def db(pulumi_bin: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Database]:
-    with small_lab() as lab:
-        yield database_stack(lab, pulumi_bin, tmp_path_factory.mktemp("image"))
+def db() -> Iterator[Database]:
+    with database_stack() as db:
+        yield db
 
 
 def test_services_that_share_a_volume_are_bound_and_other_data_gets_a_warning(db: Database) -> None:

@@ -7,13 +7,11 @@ import json
 import re
 import shutil
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 import yaml
 
 from tests.lab.database import DATA, DB, IDLE, VOLUME, Database, database_stack, placed
-from tests.lab.labs import small_lab
 from tests.lab.stack import warnings
 from tests.waiting import wait_for
 
@@ -24,9 +22,8 @@ COPY = r"{}: [\d.]+ \w+, last write \d{{4}}-\d\d-\d\d [\d:]+ UTC"
 
 
 @pytest.fixture(scope="module")
-def db(pulumi_bin: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Database]:
-    with small_lab() as lab:
-        db = database_stack(lab, pulumi_bin, tmp_path_factory.mktemp("image"))
+def db() -> Iterator[Database]:
+    with database_stack() as db:
         db.write({"db": DB})
         db.stack.up().expect()
         yield db

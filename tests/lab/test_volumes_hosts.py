@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
 from tests.lab.database import DATA, DB, IDLE, VOLUME, Database, database_stack, placed
-from tests.lab.labs import small_lab
 from tests.lab.stack import warnings
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
@@ -16,9 +14,8 @@ COVERS = ("metalswarm/volumes",)
 
 
 @pytest.fixture(scope="module")
-def db(pulumi_bin: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Database]:
-    with small_lab() as lab:
-        db = database_stack(lab, pulumi_bin, tmp_path_factory.mktemp("image"))
+def db() -> Iterator[Database]:
+    with database_stack() as db:
         db.write({"db": DB})
         db.stack.up().expect()
         yield db

@@ -5,12 +5,10 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager
-from pathlib import Path
 
 import pytest
 
 from tests.lab.database import DATA, DB, VOLUME, Database, database_stack, placed
-from tests.lab.labs import small_lab
 from tests.lab.running_up import RunningUp, unlock
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
@@ -23,9 +21,8 @@ echo 'admin ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/admin
 
 
 @pytest.fixture(scope="module")
-def db(pulumi_bin: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Database]:
-    with small_lab() as lab:
-        db = database_stack(lab, pulumi_bin, tmp_path_factory.mktemp("image"))
+def db() -> Iterator[Database]:
+    with database_stack() as db:
         # Moves go both ways, so each end is tested with root and with sudo.
         db.stack.ssh("n3", SUDO_USER)
         entry = db.stack.inventory["hosts"]["n3"]

@@ -2,20 +2,16 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 
 from tests.lab.database import DATA, DB, VOLUME, database_stack
-from tests.lab.labs import small_lab
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
 COVERS = ("metalswarm/volumes", "metalswarm/swarm/leave.py")
 
 
-def test_data_that_the_swarm_cannot_show_is_neither_ignored_nor_erased(pulumi_bin: Path, tmp_path: Path) -> None:
-    with small_lab() as lab:
-        db = database_stack(lab, pulumi_bin, tmp_path)
+def test_data_that_the_swarm_cannot_show_is_neither_ignored_nor_erased() -> None:
+    with database_stack() as db:
         stack = db.stack
         stack.ssh("n3", f"docker volume create {VOLUME} && echo old 0 closed >{DATA}/rows && docker swarm leave")
         stack.ssh("n1", "docker node rm --force n3")
