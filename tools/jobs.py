@@ -152,6 +152,7 @@ def run_jobs(
     logs: Path,
     *,
     lanes: int = 8,
+    has_room: Callable[[], bool] = lambda: False,
     until: float | None = None,
     ended: Callable[[Job], None] = lambda _: None,
 ) -> int:
@@ -159,6 +160,7 @@ def run_jobs(
 
     :param logs: folder for the output of each job; the output of a failed one is also shown.
     :param lanes: number of jobs that run at the same time.
+    :param has_room: True lets one more job start.
     :param until: monotonic seconds; a job that usually takes longer than that is not started, and one that still
         runs then is stopped.
     :param ended: called for each job that has ended, unless the run is being interrupted.
@@ -177,9 +179,10 @@ def run_jobs(
     screen = _Screen()
     try:
         while True:
+            most = lanes + has_room()
             for job in jobs:
                 fits = until is None or time.monotonic() + job.seconds < until
-                free = len(running) < lanes and not orders
+                free = len(running) < most and not orders
                 if free and fits and not job.started and all(needed.code == 0 for needed in job.after):
                     if running and (job.alone or running[0].alone):
                         break

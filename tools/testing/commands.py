@@ -151,6 +151,8 @@ def _long(run: Run, folder: str | None, minutes: float | None, since: float | No
     if _prepared(run, jobs):
         checks = [_of_group(group) for group in groups]
         until = (since or time.monotonic()) + minutes * 60 if minutes else None
+        if not until:
+            run.check([_of_group(group) for group in groups if not group.is_emulated], lanes=2, fills=True)
         run.check(checks, lanes=2, until=until)
         run.retry(checks, until=until and until + _RETRY)
 

@@ -14,6 +14,7 @@ _LONGEST = 600
 """Seconds that a job should take at most, because an interrupted job starts over."""
 PRODUCTION = "lab/production (long)"
 """Job whose two emulated servers fill both processors, and need longer than that for their installation alone."""
+_EMULATED = ("bios_boot", "boot_host", "boot_parts", "console", "first_rack", "netboot", "production")
 
 
 def is_too_long(job: str, seconds: float) -> bool:
@@ -38,6 +39,11 @@ class Group:
     def name(self) -> str:
         # A module can have tests in several suites.
         return f"{self.job} (long)" if self.suite == "long" else self.job
+
+    @property
+    def is_emulated(self) -> bool:
+        """It boots emulated servers, which miss their deadlines beside two other jobs."""
+        return self.path in (f"tests/lab/test_{name}.py" for name in _EMULATED)
 
     def is_about(self, changed: Iterable[str]) -> bool:
         """Check for one of the changed files, or directories, among those that the module tests."""

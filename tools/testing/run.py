@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
+from tools.idle import Idle
 from tools.jobs import Job, run_jobs
 from tools.testing.results import Result
 
@@ -65,21 +66,24 @@ class Run:
         self.results[name] = replace(result, failed=[*result.failed, *changed])
         self._save()
 
-    def check(self, checks: Sequence[Check], *, lanes: int, until: float | None = None) -> None:
+    def check(self, checks: Sequence[Check], *, lanes: int, until: float | None = None, fills: bool = False) -> None:
         """Run the checks that have no result yet.
 
         :param until: monotonic seconds; tests that have not ended by then are left out.
+        :param fills: start one more check while the processors are partly idle.
         """
         pending = [check for check in checks if check.name not in self.results]
         self.results |= {check.name: Result(failed=[f"{check.name} did not finish"]) for check in pending}
         self._save()
-        self._run(pending, lanes, until, again=False)
+        self._run(pending, lanes, until, again=False, fills=fills)
 
     def retry(self, checks: Sequence[Check], *, until: float | None = None) -> None:
         """Run each failed check again, alone, to tell flaky tests from broken ones."""
         self._run([check for check in checks if self.results[check.name].failed], 1, until, again=True)
 
-    def _run(self, checks: Sequence[Check], lanes: int, until: float | None, *, again: bool) -> None:
+    def _run(
+        self, checks: Sequence[Check], lanes: int, until: float | None, *, again: bool, fills: bool = False
+    ) -> None:
         jobs: dict[Job, Check] = {}
         for check in checks:
             name = f"{check.name} again" if again else check.name
@@ -108,7 +112,10 @@ class Run:
                 result = replace(result, failed=[f"{check.name} ended before its last test"])
             self.record(check.name, self.results[check.name].retried(result) if again else result)
 
-        run_jobs(list(jobs), self._logs, lanes=lanes, until=until, ended=ended)
+        idle = Idle()
+        run_jobs(
+            list(jobs), self._logs, lanes=lanes, has_room=lambda: fills and idle.has_room(), until=until, ended=ended
+        )
         for never_started in list(jobs):
             ended(never_started)
 

@@ -7,10 +7,12 @@ import signal
 import threading
 import time
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from tests.waiting import wait_for
+from tools.idle import Idle
 from tools.jobs import Job, run_jobs, seconds_left
 
 
@@ -29,6 +31,28 @@ def test_jobs_that_need_nothing_run_side_by_side(tmp_path: Path) -> None:
     meet = "touch {0}/{1}; timeout 20 sh -c 'until test -e {0}/{2}; do :; done'"
     jobs = [shell("a", meet.format(tmp_path, 1, 2)), shell("b", meet.format(tmp_path, 2, 1))]
     assert run_jobs(jobs, tmp_path) == 0
+
+
+@pytest.mark.parametrize("room", [False, True])
+def test_one_more_job_starts_if_there_is_room(tmp_path: Path, room: bool) -> None:
+    jobs, started = [shell(name, "exit 0") for name in "abc"], []
+
+    def ended(_: Job) -> None:
+        started.append(sum(bool(job.started) for job in jobs))
+
+    run_jobs(jobs, tmp_path, lanes=1, has_room=lambda: room, ended=ended)
+    assert started[0] == 1 + room
+
+
+def test_only_recent_idle_time_is_room(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    idle = Idle(tmp_path / "stat")
+
+    def at(second: int, busy: int, free: int) -> bool:
+        monkeypatch.setattr("tools.idle.time", SimpleNamespace(monotonic=lambda: second))
+        (tmp_path / "stat").write_text(f"cpu {busy} 0 0 {free} 0 0 0 0 0 0")
+        return idle.has_room()
+
+    assert [at(0, 0, 0), at(10, 0, 20), at(20, 0, 40), at(40, 36, 44)] == [False, False, True, False]
 
 
 def test_a_failed_job_is_shown_whole_and_what_needs_it_does_not_run(
