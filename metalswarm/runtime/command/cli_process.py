@@ -11,8 +11,6 @@ from dataclasses import dataclass, field
 from functools import cache
 from itertools import dropwhile, pairwise
 
-from metalswarm.local_files import identity_of
-
 __all__ = ["CliProcess", "find_cli"]
 
 # The engine passes its address to each plugin as the last argument, and launchers pass it on.
@@ -38,13 +36,12 @@ class CliProcess:
     :ivar program: path of its executable.
     :ivar arguments: those after the program's name.
     :ivar path: PATH as the shell has it. The CLI changes it for its child processes.
-    :ivar identity: see :func:`identity_of`.
     """
 
     program: str
     arguments: Sequence[str]
     path: str | None = None
-    identity: str = field(default="", compare=False)
+    pid: int = field(default=0, compare=False)
 
     @property
     def command(self) -> str:
@@ -88,6 +85,6 @@ def find_cli() -> CliProcess | None:
         own = psutil.Process()
         from_plugin = dropwhile(lambda process: not is_plugin(process), (own, *own.parents()))
         cli = next(dropwhile(is_plugin, from_plugin), None)
-        return cli and CliProcess(cli.exe(), tuple(cli.cmdline()[1:]), cli.environ().get("PATH"), identity_of(cli.pid))
+        return cli and CliProcess(cli.exe(), tuple(cli.cmdline()[1:]), cli.environ().get("PATH"), cli.pid)
     except (psutil.Error, OSError):
         return None

@@ -18,7 +18,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import IO
 
-from metalswarm.local_files import is_locked
+from metalswarm.local_files import identity_of, is_locked
 from metalswarm.runtime.command.cli_process import find_cli
 from metalswarm.runtime.provider.session import Session
 
@@ -87,6 +87,6 @@ class Presence:
                 return
             path.parent.mkdir(parents=True, exist_ok=True)
             cli = find_cli()  # for `status --watch`
-            self._held = _create_locked(path, cli.identity if cli else "")
+            self._held = _create_locked(path, identity_of(cli.pid) if cli else "")
             session = self._session
             session.at_exit(lambda: path.unlink(missing_ok=True) if session.is_stopped() else None, first=True)

@@ -16,7 +16,7 @@ def test_the_watch_outlasts_the_program_and_ends_with_pulumi(tmp_path, monkeypat
     monkeypatch.setattr(watch, "project_folder", lambda: tmp_path)
     monkeypatch.setattr(watch, "begin_run", Run)
     with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as pulumi:
-        cli = CliProcess("pulumi", ["up"], identity=identity_of(pulumi.pid))
+        cli, identity = CliProcess("pulumi", ["up"], pid=pulumi.pid), identity_of(pulumi.pid)
         assert not is_running(f"{pulumi.pid} 1.0"), "another process with the same ID"
         monkeypatch.setattr(presence, "find_cli", lambda: cli)
         provider = presence.Presence(SimpleNamespace(at_exit=lambda *_, **__: None))
@@ -24,7 +24,7 @@ def test_the_watch_outlasts_the_program_and_ends_with_pulumi(tmp_path, monkeypat
 
         def end_pulumi():
             pulumi.stdin.close()
-            wait_for("it has ended", lambda: not is_running(cli.identity))
+            wait_for("it has ended", lambda: not is_running(identity))
 
         events = [data.lock.unlink, provider._held.close, end_pulumi]
         monkeypatch.setattr(Run, "pause", lambda _, seconds, **__: seconds == watch._SECONDS and events.pop(0)())
