@@ -165,6 +165,8 @@ def every(rack: Rack, ask: Callable[[str], str]) -> dict[str, str]:
 def test_engines_restart_drained_one_manager_and_one_worker_at_a_time(rack: Rack) -> None:
     pid = "systemctl show --value --property=MainPID docker.service"
     before = every(rack, lambda name: rack.ssh(name).script(pid).stdout)
+    count = "journalctl --quiet --unit docker.service | grep -c 'Daemon has completed initialization'"
+    starts = every(rack, lambda name: rack.ssh(name).script(count).stdout)
     with run_of(rack) as ctx, sampled(rack) as samples:
         assert set(roll(ctx, rack, "5m").values()) == {None}
     assert samples.most(MANAGERS) == 1, samples.away
@@ -174,6 +176,7 @@ def test_engines_restart_drained_one_manager_and_one_worker_at_a_time(rack: Rack
     assert replicas(rack) == "3/3"
     after = every(rack, lambda name: rack.ssh(name).script(pid).stdout)
     assert all(before[name] != after[name] for name in HOSTS)
+    assert {int(rack.ssh(name).script(count).stdout) - int(starts[name]) for name in HOSTS} == {1}, "the leader too"
     assert all(rack.ssh(name).read(DRAINED_NOTE) is None for name in HOSTS)
     # A worker does this when it is taken for a manager, whose tasks it then gets too.
     mistaken = "journalctl --quiet --unit docker.service | grep 'forced certificate renewal' || true"

@@ -7,7 +7,8 @@ from contextlib import ExitStack
 
 import pytest
 
-from metalswarm.errors import PlanRefused
+from metalswarm.docker import engine
+from metalswarm.errors import HostError, HostFault, PlanRefused
 from tests.simulator import docker
 from tests.simulator.engine import Outcome
 from tests.simulator.hosts import DATA, Container, Host
@@ -217,3 +218,26 @@ def test_a_service_without_replicas_does_not_start_when_its_data_is_given_up(sta
     user.succeeds(f"{loss}; abandon n2 a; replicas a 0; up")
     assert any("starts empty (limits.abandon)" in line for line in user.world.trace)
     assert not any(line.endswith(": shop_db starts") for line in user.world.trace)
+
+
+def test_the_engine_of_the_former_leader_starts_again_if_its_change_fails(start: Start, monkeypatch) -> None:
+    user = start("large")
+    swarm = user.world.hosts["n1"].swarm
+    leader = user.world.hosts[swarm.nodes[swarm.leader].host]
+    ensure, stopped = engine.ensure_engine, []
+    error = HostError("a file system is full", fault=HostFault.NOT_READY, host=leader.name, next_step="free it")
+    error.untouched = True
+
+    def change(ctx, spec, *, disrupt):
+        if spec.host == leader.name:
+            with disrupt("engine restart"):
+                stopped.append(not leader.running)
+                raise error
+        return ensure(ctx, spec, disrupt=disrupt)
+
+    monkeypatch.setattr(engine, "ensure_engine", change)
+    user.simulation.fleet.setdefault("docker", {})["daemon"] = {"debug": True}
+    outcome = user.simulation.up()
+    monkeypatch.undo()
+    assert "a file system is full" in str(outcome.errors)
+    assert (stopped, leader.running, leader.engine_at) == ([True], True, None)

@@ -123,3 +123,11 @@ def test_a_limit_is_a_number_like_any_other() -> None:
     again = pickle.loads(pickle.dumps(LIMITS))
     assert (again, again.ready.setting) == (LIMITS, "deadlines.ready")
     assert (LIMITS.ready, LIMITS.ready / 2, json.dumps(LIMITS.ready)) == (20, 10, "20.0")
+
+
+def test_the_pauses_start_over_after_a_probe_has_made_a_step(monkeypatch) -> None:
+    pauses = []
+    monkeypatch.setattr(Run, "pause", lambda _, seconds, host: pauses.append(seconds))
+    answers = iter([*[Pending("waits")] * 4, Pending("joined", advanced=True), Pending("waits"), True])
+    wait_until("it has joined", answers.__next__, deadline=Run().deadline(60), interval=8)
+    assert pauses == [1, 2, 4, 8, 1, 2]

@@ -80,3 +80,11 @@ def test_a_change_of_a_node_waits_for_an_election_but_not_for_a_demoted_manager(
     with nullcontext() if waits else pytest.raises(EngineUnready):
         set_availability(api, "id1", "active", deadline=Run().deadline(60), host="n1")
     assert api.node_update.called == waits
+
+
+@pytest.mark.parametrize(("managers", "order"), [("n1 n2 n3", "n2 n3 n1 n4"), ("n1", "n1 n2 n3 n4")])
+def test_a_manager_that_is_being_changed_is_asked_after_the_others_and_before_workers(managers, order):
+    cluster = SimpleNamespace(name="blue", managers=managers.split(), hosts=["n1", "n2", "n3", "n4"])
+    ctx = Mock(run=Run(), fleet=Mock(clusters={"blue": cluster}, facts=lambda _: None))
+    ctx.slots.holds, ctx.fencing.known = "n1".__eq__, lambda _: None
+    assert [*ReachableManagers(ctx, "blue")._order()] == order.split()
