@@ -26,7 +26,8 @@ SUITES = ("quick", "integration", "long")
 _RESULTS = ROOT / ".metalswarm" / "results"
 _DURATIONS = ROOT / "tests" / "durations.json"
 _PYTEST = (PYTHON, "-m", "pytest", "-q")
-_UNIT = ("tests/unit", "tests/bmc", "tests/simulator")
+_UNIT = ("tests/unit", "tests/simulator")
+_BMC = "tests/bmc"
 _UNKNOWN = 240.0
 _RETRY = 360
 """Seconds after the time budget in which failed long tests may run again."""
@@ -123,7 +124,9 @@ def _quick(run: Run) -> None:
     if _prepared(run, preparation(lab=False)):
         lint = _check("lint", ["make", "--no-print-directory", "lint"])
         engine = _check("main engine tests", [*_PYTEST, "--suite=quick", "tests/engine"])
-        run.check([_unit("unit tests", "quick"), lint, engine], lanes=2)
+        # The BMC tests mostly wait, so they run beside the others from the start.
+        bmc, unit = _unit("BMC tests", "quick", 3, _BMC), _unit("unit tests", "quick", 2, *_UNIT)
+        run.check([unit, engine, bmc, lint], lanes=3)
 
 
 def _integration(run: Run) -> None:
@@ -132,7 +135,7 @@ def _integration(run: Run) -> None:
         # The flags of other builds, so that the standard library is compiled once.
         flags = {"CGO_ENABLED": "0", "GOFLAGS": f"-trimpath '{COMPILER_FLAGS}'"}
         go = Check("Go tests", ["go", "-C", "lab/stackengine", "test", "./..."], 20, environment=flags)
-        run.check([_unit("tests with other programs", "integration"), go], lanes=2)
+        run.check([_unit("tests with other programs", "integration", 4, *_UNIT, _BMC), go], lanes=2)
         checks = [_of_group(group) for group in _groups(run, "integration", "tests/engine", "tests/lab")]
         run.check(sorted(checks, key=lambda check: -check.seconds), lanes=2)
 
@@ -173,9 +176,9 @@ def _about(folder: str, groups: Sequence[Group]) -> list[Group]:
     return found
 
 
-def _unit(name: str, suite: str) -> Check:
+def _unit(name: str, suite: str, workers: int, *paths: str) -> Check:
     # More workers than CPUs, because many of these tests wait for timeouts.
-    return _check(name, [*_PYTEST, f"--suite={suite}", "--dist=worksteal", "-n4", *_UNIT])
+    return _check(name, [*_PYTEST, f"--suite={suite}", "--dist=worksteal", f"-n{workers}", *paths])
 
 
 def _of_group(group: Group) -> Check:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from typing import Any
 from unittest import mock
@@ -13,9 +13,9 @@ from unittest import mock
 import pulumi
 from pulumi.runtime import resource, rpc
 from pulumi.runtime.mocks import MockMonitor, MockResourceArgs, Mocks, set_mocks
-from pulumi.runtime.proto import source_pb2
 
 from metalswarm.components.fleet import build_fleet
+from metalswarm.runtime.program import sdk
 from metalswarm.settings.spec import Fleet
 
 __all__ = ["Echo", "Registered", "event_loop", "register"]
@@ -82,8 +82,7 @@ class Echo(Mocks):
 def register(fleet: Fleet) -> dict[str, Registered]:
     """Register every component of `fleet`; what the engine was told, by `Type name`."""
     monitor = _Monitor()
-    # The engine's log gets the source lines of each resource, which are a third of the time of a registration.
-    with event_loop() as loop, mock.patch.object(resource, "_get_stack_trace", source_pb2.StackTrace):
+    with event_loop() as loop, _trimmed():
         set_mocks(monitor.mocks, project="shop", stack="prod", preview=False, monitor=monitor)
 
         async def program() -> None:
@@ -92,6 +91,16 @@ def register(fleet: Fleet) -> dict[str, Registered]:
         loop.run_until_complete(program())
     monitor.seen.pop("Stack shop-prod", None)
     return dict(sorted(monitor.seen.items()))
+
+
+@contextmanager
+def _trimmed() -> Iterator[None]:
+    """Switch off the same work of the SDK as the program does, until the block ends."""
+    with ExitStack() as undo, mock.patch.object(sdk, "gc"):
+        for module in (pulumi.log, pulumi._types, resource, sdk.rpc, sdk.dynamic):
+            undo.callback(vars(module).update, vars(module).copy())
+        sdk.trim({})
+        yield
 
 
 @contextmanager
