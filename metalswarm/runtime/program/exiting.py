@@ -16,12 +16,13 @@ import gc
 import os
 import signal
 import sys
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, NoReturn
 
 import pulumi
 
-__all__ = ["exit_cleanly", "owns_process", "refuse_early_exit"]
+__all__ = ["exit_cleanly", "exit_quickly", "owns_process", "refuse_early_exit"]
 
 _SCRIPT = "pulumi-language-python-exec"
 # Tells the language host that the user has seen the reason.
@@ -35,13 +36,25 @@ def exit_cleanly() -> None:
     """
     if not owns_process():
         return
-    # Python would search all objects for garbage several times at its exit, while the engine waits.
-    atexit.register(gc.freeze)
     if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
         signal.signal(signal.SIGINT, lambda *_: _exit())
     if program := asyncio.current_task():
         program.remove_done_callback(_exit_if_refused)
         program.add_done_callback(_exit_if_refused)
+
+
+def exit_quickly(program: Mapping[str, object]) -> None:
+    """Skip the garbage collections at the exit of the default program. The engine would wait for them.
+
+    :param program: its global names. A program with more code may have objects that clean up when they are collected.
+    """
+
+    def freeze() -> None:
+        if {name for name in program if not name.startswith("__")} == {"metalswarm"}:
+            gc.freeze()
+
+    if owns_process() and program.get("__name__") == "__main__":
+        atexit.register(freeze)
 
 
 def refuse_early_exit() -> None:
