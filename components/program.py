@@ -21,7 +21,7 @@ from metalswarm.providers.applied_settings import AppliedSettings
 from metalswarm.runtime.command.selected import for_stack
 from metalswarm.runtime.program.contents import update_contents
 from metalswarm.runtime.program.destroying import describe_destroy
-from metalswarm.runtime.program.exiting import exit_cleanly, refuse_early_exit
+from metalswarm.runtime.program.exiting import exit_cleanly, exit_quickly, refuse_early_exit
 from metalswarm.runtime.program.internals import parallel_operations
 from metalswarm.runtime.program.sdk import trim
 from metalswarm.runtime.program.settle import settle
@@ -42,6 +42,7 @@ def run(more: Callable[[BuiltFleet], None] | None = None) -> None:
     :raises pulumi.RunError: the settings are invalid.
     """
     exit_cleanly()
+    exit_quickly(sys._getframe(1).f_globals)
     refuse_early_exit()
     trim(os.environ)
     secrecy = stack_file_secrecy()

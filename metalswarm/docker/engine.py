@@ -48,7 +48,7 @@ from metalswarm.host.service import (
 from metalswarm.machine.observe import is_off
 from metalswarm.pki.authority import BOTH, Authority, trusted, trusted_for_users
 from metalswarm.pki.certificates import CertificateResult, ensure_host_certificate, remove_host_certificate
-from metalswarm.rollout.state.disrupt import Disrupt, Repair, at_once
+from metalswarm.rollout.state.disrupt import Disrupt, Repair, Restart, at_once
 from metalswarm.settings.access import with_port
 from metalswarm.ssh.session import File, Ssh
 from metalswarm.wait import Deadline, Pending, wait_until
@@ -238,7 +238,7 @@ def _configured(
     if reasons:
         # Before the files are written: a restart during this wait must still use the old ones.
         why = f"engine restart: {', '.join(reasons)}"
-        working.begin(Repair(why) if repairs else why)
+        working.begin(Repair(why) if repairs else Restart(why))
     ssh.write_all(tls_files)
     if drifted and before is not None:
         ssh.remove(paths.STARTED)

@@ -12,7 +12,7 @@ from metalswarm.rollout.check import await_container
 from metalswarm.rollout.handover import hand_over
 from metalswarm.rollout.node import RolledNode
 from metalswarm.rollout.note import DrainNote, read_drain, write_drain
-from metalswarm.rollout.state.disrupt import DRAINED_NOTE
+from metalswarm.rollout.state.disrupt import DRAINED_NOTE, Restart
 from metalswarm.rollout.state.trials import Layer
 from metalswarm.swarm.autolock import remember_key
 from metalswarm.swarm.drain import (
@@ -48,13 +48,11 @@ def drain(node: RolledNode, why: str) -> None:
     node.ask_manager("is drained", lambda manager, view: _drain_by(node, manager, view))
     if health.is_manager and node.layer in (Layer.ENGINE, Layer.SYSTEM):
         node.ask_manager("can be unlocked", lambda manager, view: remember_key(ctx, manager, view))
-        node.ask_manager("does not lead the swarm", lambda _, view: _step_down(node, view))
+        node.ask_manager("does not lead the swarm", lambda _, view: _step_down(node, view, why))
 
 
-def _step_down(node: RolledNode, view: View) -> None:
-    node.start_engine = hand_over(node.ctx, node.health, view)
-    if node.layer is not Layer.ENGINE:  # a change of the engine starts it, with its new files
-        node.resume_engine()
+def _step_down(node: RolledNode, view: View, why: str) -> None:
+    node.start_engine = hand_over(node.ctx, node.health, view, leave_stopped=isinstance(why, Restart))
 
 
 def undrain(node: RolledNode) -> None:

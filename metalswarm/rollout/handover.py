@@ -28,10 +28,12 @@ _STOPPED_SECONDS = 90
 _START = ("systemctl", "start", SOCKET, UNIT)
 
 
-def hand_over(ctx: Context, health: NodeHealth, view: View) -> Callable[[], None] | None:
+def hand_over(
+    ctx: Context, health: NodeHealth, view: View, *, leave_stopped: bool = False
+) -> Callable[[], None] | None:
     """If the drained host leads its swarm and others can, stop its engine until one of them does.
 
-    :returns: a function that starts the engine again, unless it runs by then. None if it was not stopped.
+    :param leave_stopped: the change starts the engine within seconds. Call the result after it, also if it fails.
     :raises ClusterError: no other manager was elected in time.
     """
     own = view.node(health.node)
@@ -59,15 +61,20 @@ def hand_over(ctx: Context, health: NodeHealth, view: View) -> Callable[[], None
         host=host,
         passing=(EngineSilent, EngineUnready),
     )
-    return partial(_start, ssh, dependents, limits.engine)
-
-
-def _start(ssh: Ssh, dependents: list[str], timeout: float) -> None:
+    if leave_stopped:
+        return partial(_resume, ssh, dependents)
+    ssh.run(["systemctl", "stop", f"{_TIMER}.timer"], check=False)
     # The change may be the repair of a configuration with which the engine does not start. Its health check follows.
-    if ssh.run(_START, check=False, timeout=timeout).rc:
+    if ssh.run(_START, check=False, timeout=limits.engine).rc:
         forget_failure(ssh, UNIT, SOCKET)
     elif dependents:
         ssh.run(["systemctl", "start", "--no-block", "--", *dependents], check=False)
+    return None
+
+
+def _resume(ssh: Ssh, dependents: list[str]) -> None:
+    """Do now what the timer would do later. After a failed change, the start may hang."""
+    ssh.run(["systemctl", "start", "--no-block", "--", SOCKET, UNIT, *dependents], check=False)
     ssh.run(["systemctl", "stop", f"{_TIMER}.timer"], check=False)
 
 

@@ -9,6 +9,7 @@ import pytest
 
 from metalswarm.docker import engine
 from metalswarm.errors import HostError, HostFault, PlanRefused
+from metalswarm.rollout.state.disrupt import Restart
 from tests.simulator import docker
 from tests.simulator.engine import Outcome
 from tests.simulator.hosts import DATA, Container, Host
@@ -230,7 +231,7 @@ def test_the_engine_of_the_former_leader_starts_again_if_its_change_fails(start:
 
     def change(ctx, spec, *, disrupt):
         if spec.host == leader.name:
-            with disrupt("engine restart"):
+            with disrupt(Restart("engine restart")):
                 stopped.append(not leader.running)
                 raise error
         return ensure(ctx, spec, disrupt=disrupt)

@@ -18,5 +18,9 @@ def at_once(why: str) -> Iterator[None]:
     yield
 
 
+class Restart(str):
+    """Reason for a disruption that only writes files, and then starts the engine whether or not it runs."""
+
+
 class Repair(str):
     """A reason for a disruption that repairs the host. A manager gets it even if its swarm has no leader."""

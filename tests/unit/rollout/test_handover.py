@@ -3,6 +3,8 @@
 from types import SimpleNamespace
 from unittest.mock import MagicMock
 
+import pytest
+
 from metalswarm.rollout import handover
 
 NEEDED_BY = {
@@ -12,7 +14,8 @@ NEEDED_BY = {
 }
 
 
-def test_units_that_stop_with_the_engine_start_with_it(monkeypatch) -> None:
+@pytest.mark.parametrize("later", [False, True])
+def test_units_that_stop_with_the_engine_start_with_it(monkeypatch, later) -> None:
     commands: list[list[str]] = []
 
     def run(command, **_):
@@ -27,10 +30,12 @@ def test_units_that_stop_with_the_engine_start_with_it(monkeypatch) -> None:
         monkeypatch.setattr(handover, name, MagicMock())
     health = MagicMock()
     health.ssh().run = run
-    start = handover.hand_over(MagicMock(), health, MagicMock(managers=("a", "b", "c")))
+    start = handover.hand_over(MagicMock(), health, MagicMock(managers=("a", "b", "c")), leave_stopped=later)
     (timer,) = (command for command in commands if command[0] == "systemd-run")
     assert timer[-3:] == ["docker.service", "app.service", "log.service"]
-    assert commands[-1] == timer
-    start()
-    assert commands[-2] == ["systemctl", "start", "--no-block", "--", "app.service", "log.service"]
-    assert commands[-1] == ["systemctl", "stop", "metalswarm-engine-start.timer"]
+    if later:
+        assert commands[-1] == timer
+        start()
+        assert commands.pop() == ["systemctl", "stop", "metalswarm-engine-start.timer"]
+    engine = ["docker.socket", "docker.service"] if later else []
+    assert commands[-1] == ["systemctl", "start", "--no-block", "--", *engine, "app.service", "log.service"]
