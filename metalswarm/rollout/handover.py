@@ -48,7 +48,7 @@ def hand_over(
         return any(node.id != own.id for node in leaders) or Pending("the election is under way")
 
     ctx.run.progress(f"{host}: stopping its engine until another manager leads the swarm")
-    ssh.run(["systemctl", "stop", f"{_TIMER}.timer"], check=False)
+    _cancel_timer(ssh)
     dependents = _dependents(ssh)
     ssh.run(["systemd-run", "--collect", f"--unit={_TIMER}", f"--on-active={_STOPPED_SECONDS}", *_START, *dependents])
     for unit in (SOCKET, UNIT):
@@ -63,7 +63,7 @@ def hand_over(
     )
     if leave_stopped:
         return partial(_resume, ssh, dependents)
-    ssh.run(["systemctl", "stop", f"{_TIMER}.timer"], check=False)
+    _cancel_timer(ssh)
     # The change may be the repair of a configuration with which the engine does not start. Its health check follows.
     if ssh.run(_START, check=False, timeout=limits.engine).rc:
         forget_failure(ssh, UNIT, SOCKET)
@@ -75,6 +75,10 @@ def hand_over(
 def _resume(ssh: Ssh, dependents: list[str]) -> None:
     """Do now what the timer would do later. After a failed change, the start may hang."""
     ssh.run(["systemctl", "start", "--no-block", "--", SOCKET, UNIT, *dependents], check=False)
+    _cancel_timer(ssh)
+
+
+def _cancel_timer(ssh: Ssh) -> None:
     ssh.run(["systemctl", "stop", f"{_TIMER}.timer"], check=False)
 
 

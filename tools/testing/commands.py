@@ -135,6 +135,7 @@ def _integration(run: Run) -> None:
         # The flags of other builds, so that the standard library is compiled once.
         flags = {"CGO_ENABLED": "0", "GOFLAGS": f"-trimpath '{COMPILER_FLAGS}'"}
         go = Check("Go tests", ["go", "-C", "lab/stackengine", "test", "./..."], 20, environment=flags)
+        # More workers than CPUs, because many of these tests wait for timeouts.
         run.check([_unit("tests with other programs", "integration", 4, *_UNIT, _BMC), go], lanes=2)
         checks = [_of_group(group) for group in _groups(run, "integration", "tests/engine", "tests/lab")]
         run.check(sorted(checks, key=lambda check: -check.seconds), lanes=2)
@@ -177,7 +178,6 @@ def _about(folder: str, groups: Sequence[Group]) -> list[Group]:
 
 
 def _unit(name: str, suite: str, workers: int, *paths: str) -> Check:
-    # More workers than CPUs, because many of these tests wait for timeouts.
     return _check(name, [*_PYTEST, f"--suite={suite}", "--dist=worksteal", f"-n{workers}", *paths])
 
 

@@ -42,7 +42,7 @@ class Group:
 
     @property
     def is_emulated(self) -> bool:
-        """It boots emulated servers, which miss their deadlines beside two other jobs."""
+        """It boots emulated servers, which leave no processor time for a third job."""
         return self.path in (f"tests/lab/test_{name}.py" for name in _EMULATED)
 
     def is_about(self, changed: Iterable[str]) -> bool:
