@@ -39,7 +39,7 @@ _FOLDERS = ("components", "lab", "metalswarm", "providers")
 
 @dataclass(frozen=True)
 class Shape:
-    """A cluster that several jobs begin with. A snapshot pays from the third job on.
+    """A cluster that several jobs begin with.
 
     :ivar hosts: size of the lab.
     :ivar describe: edits the settings of the dev stack.
@@ -54,6 +54,7 @@ class Shape:
     def open(self, lab: Lab) -> LabStack:
         stack = LabStack(lab.spec.directory / "stack", pulumi(), lab)
         self.describe(stack)
+        stack._write()  # a new LabStack has written the settings of the dev stack
         return stack
 
     def build(self, lab: Lab) -> LabStack:
