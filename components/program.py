@@ -42,7 +42,7 @@ def run(more: Callable[[BuiltFleet], None] | None = None) -> None:
     :raises pulumi.RunError: the settings are invalid.
     """
     exit_cleanly()
-    exit_quickly(sys._getframe(1).f_globals)
+    exit_quickly()
     refuse_early_exit()
     trim(os.environ)
     secrecy = stack_file_secrecy()

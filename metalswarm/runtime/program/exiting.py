@@ -16,7 +16,6 @@ import gc
 import os
 import signal
 import sys
-from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, NoReturn
 
@@ -43,17 +42,18 @@ def exit_cleanly() -> None:
         program.add_done_callback(_exit_if_refused)
 
 
-def exit_quickly(program: Mapping[str, object]) -> None:
+def exit_quickly() -> None:
     """Skip the garbage collections at the exit of the default program. The engine would wait for them.
 
-    :param program: its global names. A program with more code may have objects that clean up when they are collected.
+    A program with more code may have objects that clean up when they are collected.
     """
+    program = vars(sys.modules["__main__"])
 
     def freeze() -> None:
         if {name for name in program if not name.startswith("__")} == {"metalswarm"}:
             gc.freeze()
 
-    if owns_process() and program.get("__name__") == "__main__":
+    if owns_process():
         atexit.register(freeze)
 
 
