@@ -11,7 +11,8 @@ from typing import Any
 import yaml
 
 from lab.spec import LabSpec
-from tests.engine.project import CHECKOUT, Outcome
+from tests.demo import demo_fleet
+from tests.engine.project import Outcome
 
 __all__ = [
     "SCENARIOS",
@@ -87,7 +88,7 @@ def scenarios() -> list[Scenario]:
 
 def base() -> dict[str, Any]:
     """Read the dev stack's document, with the inventory of :func:`write_inventory`."""
-    document = yaml.safe_load((CHECKOUT / "Pulumi.dev.yaml").read_text())["config"]["metalswarm:fleet"]
+    document = demo_fleet()
     document["clusters"]["blue"].pop("stacks", None)  # its files are not in the project's folder
     document["clusters"]["blue"].pop("floating", None)
     return {**document, "inventory": ["inventory.yaml"]}

@@ -23,6 +23,7 @@ from lab.install import missing
 from lab.process import made_once, output
 from lab.spec import LabSpec
 from metalswarm.wait import Run
+from tests.demo import demo_fleet
 from tests.engine.project import CHECKOUT
 from tests.lab.cluster_state import differences, wanted_clusters
 from tests.lab.labs import STANDING, keep_logs, small_lab
@@ -33,7 +34,7 @@ from tools.pulumi import pulumi
 __all__ = ["Shape", "engine_hosts", "running", "stack"]
 
 _SLOTS = 3
-_FILES = ("__main__.py", "Pulumi.dev.yaml", "requirements.lock", "tests/lab/stack.py", "tests/lab/snapshot.py")
+_FILES = ("__main__.py", "requirements.lock", "tests/lab/stack.py", "tests/lab/snapshot.py")
 _FOLDERS = ("components", "lab", "metalswarm", "providers")
 
 
@@ -182,7 +183,7 @@ def _key(spec: LabSpec, shape: Shape) -> str:
     """Digest all that a snapshot is made from."""
     image = ensure_image(spec.cache, spec.system, Run())
     # Certificates of swarm nodes end after three months. An image that is made again has other files.
-    digest = hashlib.sha256(f"{spec} {image.stat().st_mtime_ns} {datetime.now(UTC):%Y-%m}".encode())
+    digest = hashlib.sha256(f"{spec} {demo_fleet()} {image.stat().st_mtime_ns} {datetime.now(UTC):%Y-%m}".encode())
     sources = [path for folder in _FOLDERS for path in (CHECKOUT / folder).rglob("*") if path.suffix != ".pyc"]
     for path in sorted([*sources, *(CHECKOUT / file for file in (*_FILES, inspect.getfile(shape.describe)))]):
         if path.is_file():

@@ -26,6 +26,7 @@ from metalswarm.pki.authority import Authority
 from metalswarm.pki.certificates import client_certificate
 from metalswarm.pki.secrets import ClusterSecrets
 from metalswarm.settings.spec import Identity
+from tests.demo import demo_fleet
 from tests.engine.project import CHECKOUT, Outcome, Project
 from tests.lab.actions import check_actions, recorded
 from tests.waiting import wait_for
@@ -104,7 +105,7 @@ MANAGER_KEY = "tests-only-stackengine-key-4711"
 
 def fleet_document(lab: Lab, **changes: Any) -> dict[str, Any]:
     """Return the dev stack's document for this lab: n1 to n3 managers, n4 and n5 workers, n6 spare and off."""
-    document = yaml.safe_load((CHECKOUT / "Pulumi.dev.yaml").read_text())["config"]["metalswarm:fleet"]
+    document = demo_fleet()
     text = json.dumps(document).replace("10.77.0.", str(lab.spec.subnet.network_address).rsplit(".", 1)[0] + ".")
     document = {**json.loads(text), "inventory": ["inventory.yaml"], **changes}
     # Most tests need no services.
@@ -192,7 +193,7 @@ class LabStack:
     def add_demo_services(self) -> None:
         """Add the demo's Docker stacks, which :func:`fleet_document` leaves out."""
         shutil.copytree(CHECKOUT / "stacks", self.project.folder / "stacks", dirs_exist_ok=True)
-        document = yaml.safe_load((CHECKOUT / "Pulumi.dev.yaml").read_text())["config"]["metalswarm:fleet"]
+        document = demo_fleet()
         self.fleet["clusters"]["blue"]["stacks"] = document["clusters"]["blue"]["stacks"]
 
     def move(self, host: str, pool: str) -> None:

@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from metalswarm.settings.load import load_stack_file
+from metalswarm.settings.load import load_fleet
+from tests.demo import demo_fleet
 from tests.unit.components.registration import Registered, register
 from tests.unit.small_fleet import document, small_fleet
 
@@ -41,7 +42,7 @@ def wiring(told: dict[str, Registered]) -> str:
 def test_the_wiring_of_the_dev_stack(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("METALSWARM_SEED", base64.b64encode(bytes(32)).decode())
     monkeypatch.chdir(CHECKOUT)
-    fleet = load_stack_file(CHECKOUT / "Pulumi.dev.yaml", root=CHECKOUT, owner="metalswarm/dev")
+    fleet = load_fleet(demo_fleet(), root=CHECKOUT, owner="metalswarm/dev")
     assert wiring(register(fleet)) == WIRING.read_text(encoding="utf-8")
 
 

@@ -16,6 +16,7 @@ from metalswarm.settings.load import load_fleet, load_stack_file
 from metalswarm.settings.spec import Fleet, PowerState, Purpose, ReadyFloors
 from metalswarm.settings.stack_model import ReadyModel, resolve_ready
 from metalswarm.settings.validate import KINDS, json_schema, schema_text
+from tests.demo import demo_fleet
 
 ROOT = Path(__file__).parents[3]
 EXAMPLES = ROOT / "examples"
@@ -23,7 +24,7 @@ EXAMPLES = ROOT / "examples"
 
 @pytest.fixture(scope="module")
 def lab() -> Fleet:
-    return load_stack_file(ROOT / "Pulumi.dev.yaml", root=ROOT, owner="metalswarm/dev")
+    return load_fleet(demo_fleet(), root=ROOT, owner="metalswarm/dev")
 
 
 def test_the_dev_stack_is_the_lab(lab: Fleet) -> None:
