@@ -49,7 +49,7 @@ def watch_update(stack: str | None) -> bool:
     )
     if not begins:
         return False
-    # The lock ends with the program. Pulumi then still deletes resources and saves the state.
+    # The lock ends with the provider process. Pulumi may still save the state then.
     try:
         engine = data.lock.read_text(encoding="utf-8")
     except FileNotFoundError:

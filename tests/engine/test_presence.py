@@ -108,6 +108,20 @@ def test_a_killed_program_ends_operations_that_wait(chain, tmp_path, verb) -> No
     assert not list(temporary.glob("metalswarm-*"))
 
 
+def test_the_update_keeps_its_lock_while_pulumi_deletes_resources(chain) -> None:
+    """`volume prune` and `volume restore` must refuse while a host leaves with its volumes."""
+    imports = "from pathlib import Path\nfrom metalswarm.local_files import is_locked\n\n\nclass BaseLink("
+    locked = '        note(locked=any(map(is_locked, Path(".metalswarm/run").glob("*.lock"))), undo='
+    parts = PARTS.replace("class BaseLink(", imports).replace("        note(undo=", locked)
+    chain.write(SETTLING, modules={"parts.py": parts})
+    chain.up_with({"n1": HOST})[0].expect()
+
+    outcome, done = chain.up_with({"n2": HOST})
+    outcome.expect()
+    assert [entry["locked"] for entry in done if "undo" in entry] == [True] * 3
+    assert not list((chain.folder / ".metalswarm" / "run").glob("*"))
+
+
 def killed(chain, verb: str, with_signal: signal.Signals) -> str:
     """Run an update, end its provider server in the middle of `verb`, and return what was said."""
     pid = chain.log.with_name("pid")

@@ -67,7 +67,7 @@ async def settle(owner: str) -> None:
     stopped = dict(map(_host_and_link, failed))
     stopped.update(stalled or {})
     died = died or provider.has_died()  # the engine may have reported all failures before the first look
-    provider.clear()
+    provider.clear(lock=died)  # Pulumi deletes resources after this, so a living provider keeps its lock
     if died:
         drop_pending()
         # The errors of the engine name each operation that the process has not answered, and no cause.
@@ -127,7 +127,7 @@ class _Provider:
         self._note = note_path(owner)
         self._presence = DataFolder.of_config(Path.cwd(), owner, pulumi.Config("metalswarm").get("fleet")).lock
         self._quiet = 0
-        self.clear()
+        self.clear(lock=True)
 
     def stalled(self) -> dict[str, str] | None:
         """Return the resource at which each host is stuck, once no other operation runs."""
@@ -148,11 +148,12 @@ class _Provider:
         """Return True if the process has ended, and neither the engine nor a user has stopped it."""
         return self._acts and has_died(self._presence)
 
-    def clear(self) -> None:
+    def clear(self, *, lock: bool) -> None:
         """Delete the files, so that the next run does not read them."""
         if self._acts:
             self._note.unlink(missing_ok=True)
-            self._presence.unlink(missing_ok=True)
+            if lock:
+                self._presence.unlink(missing_ok=True)
 
 
 def drop_pending() -> None:
