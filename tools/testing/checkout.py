@@ -28,6 +28,7 @@ def fingerprint(root: Path) -> str:
     if not (head := _git(root, "rev-parse", "--verify", "--quiet", "HEAD")):
         return ""
     digest = hashlib.sha256(_git(root, "diff", "--binary", "HEAD", "--", ":!tests/durations.json").encode())
+    digest.update(_git(root, "ls-files", "--stage", "Pulumi.dev.yaml").encode())  # tests read it from the index
     for name in _git(root, "ls-files", "-z", "--others", "--exclude-standard").split("\0"):
         if (root / name).is_file():
             digest.update(name.encode() + (root / name).read_bytes())

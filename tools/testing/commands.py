@@ -165,7 +165,8 @@ def _groups(run: Run, suite: str, *paths: str) -> list[Group]:
     listing = _RESULTS / f"listing-{suite}.json"
     collect = [*_PYTEST, "-q", "--collect-only", f"--suite={suite}", f"--listing={listing}", *paths]
     # With CI, a module that skips itself on import is an error. It would otherwise be missing from the list.
-    found = _prepared(run, [Job(f"list of {suite} tests", collect, seconds=15, environment={"CI": "true"})])
+    environment = {"CI": "true", "PYTEST_ADDOPTS": ""}
+    found = _prepared(run, [Job(f"list of {suite} tests", collect, seconds=15, environment=environment)])
     return groups_of(json.loads(listing.read_text(encoding="utf-8"))) if found else []
 
 

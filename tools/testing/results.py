@@ -45,6 +45,11 @@ class Result:
     def complete(self) -> bool:
         return not (self.failed or self.skipped or self.left_out)
 
+    @property
+    def failed_tests(self) -> list[str]:
+        """Tests that have failed at least once, without failures of the job as a whole."""
+        return [name for name in (*self.failed, *self.flaky) if "::" in name]
+
     def retried(self, second: Result) -> Result:
         """Return the result of a failed job after its second run."""
         return replace(second, flaky=self.failed) if second.complete else self

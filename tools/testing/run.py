@@ -57,13 +57,16 @@ class Run:
         locks: Sequence[int] = (),
     ) -> None:
         self._is_same_code = is_same_code
-        self.results = {name: one for name, one in read_results(file).items() if one.complete} if resume else {}
+        saved = read_results(file) if resume else {}
+        self.results = {name: one for name, one in saved.items() if one.complete}
+        self._failed_before = {name: one.failed_tests for name, one in saved.items() if not one.complete}
         self._file, self._logs, self._locks = file, logs, locks
         self._save()
 
     def record(self, name: str, result: Result) -> None:
         changed = [] if self._is_same_code() else [f"{name} has run on changed code"]
-        self.results[name] = replace(result, failed=[*result.failed, *changed])
+        flaky = sorted({*result.flaky, *self._failed_before.get(name, ())} - {*result.failed})
+        self.results[name] = replace(result, failed=[*result.failed, *changed], flaky=flaky)
         self._save()
 
     def check(self, checks: Sequence[Check], *, lanes: int, until: float | None = None, fills: bool = False) -> None:
@@ -73,7 +76,8 @@ class Run:
         :param fills: start one more check while the processors are partly idle.
         """
         pending = [check for check in checks if check.name not in self.results]
-        self.results |= {check.name: Result(failed=[f"{check.name} did not finish"]) for check in pending}
+        for name in (check.name for check in pending):
+            self.results[name] = Result(failed=[f"{name} did not finish"], flaky=self._failed_before.get(name, []))
         self._save()
         self._run(pending, lanes, until, again=False, fills=fills)
 

@@ -169,6 +169,32 @@ def test_a_run_is_not_resumed_on_other_code(tmp_path):
     assert (seen[0], len(set(seen)), seen[-1]) == ("", 6, fingerprint(tmp_path))
 
 
+def test_a_run_is_not_resumed_after_the_demo_s_stack_file_was_staged(tmp_path):
+    commit = "git add .; git -c user.name=a -c user.email=a@example.net commit -m 1"
+    edit = "echo a >>Pulumi.dev.yaml"
+    subprocess.run(f"git init; {edit}; {commit}; {edit}", shell=True, cwd=tmp_path, check=True)
+    before = fingerprint(tmp_path)
+    subprocess.run(["git", "add", "."], cwd=tmp_path, check=True)
+    assert fingerprint(tmp_path) != before
+
+
+def test_a_test_that_passes_only_after_a_resume_is_flaky(run, tmp_path):
+    checks = [module("def test_a(): assert os.path.exists('second')")]
+    run.check(checks, lanes=1)
+    Path("second").touch()
+    resumed = Run(tmp_path / "results.json", tmp_path, resume=True)
+    resumed.check(checks, lanes=1)
+    assert summary(resumed.results)[::2] == ["flaky: test_a.py::test_a", "1 passed, 0 failed, 0 skipped"]
+
+
+def test_options_of_the_shell_remove_no_job(run, tmp_path, monkeypatch):
+    for name, value in {"_RESULTS": tmp_path, "LOGS": tmp_path, "_PYTEST": PYTEST}.items():
+        monkeypatch.setattr(commands, name, value)
+    monkeypatch.setenv("PYTEST_ADDOPTS", "-k one")
+    module("def test_one(): ...\ndef test_two(): ...")
+    assert [group.size for group in commands._groups(run, "quick", "test_a.py")] == [2]
+
+
 def test_each_test_has_one_suite_and_one_job(run):
     def marked(*marks):
         return "".join(f"@pytest.mark.{mark}\ndef test_{at}(): ...\n" for at, mark in enumerate(marks))
