@@ -8,7 +8,7 @@ import inspect
 import os
 import shutil
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from ipaddress import IPv4Address, IPv4Network
@@ -21,7 +21,7 @@ from lab.bmc.client import PowerAct
 from lab.image import ensure_image
 from lab.install import missing
 from lab.process import made_once, output
-from lab.spec import LabSpec
+from lab.spec import LabSpec, read_lab
 from metalswarm.wait import Run
 from tests.demo import demo_fleet
 from tests.engine.project import CHECKOUT
@@ -112,6 +112,7 @@ def _lab(shape: Shape) -> Iterator[Lab]:
         pytest.skip("a lab needs root")
     if lacking := missing():
         pytest.skip(f"a lab needs the Debian packages {' '.join(lacking)}: metalswarm lab install")
+    _remove_abandoned()
     with _free_slot(shape) as spec:
         lab = Lab.from_spec(spec)
         lab.down()
@@ -126,6 +127,19 @@ def _lab(shape: Shape) -> Iterator[Lab]:
         finally:
             STANDING.remove(spec)
             lab.down()
+
+
+def _remove_abandoned() -> None:
+    """Remove the labs of killed jobs, whose hosts would go on using the processors."""
+    for folder in (CHECKOUT / ".metalswarm").glob("born*/"):
+        with _slot_file(folder.name).open("w") as lock, suppress(BlockingIOError):
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            if spec := read_lab(folder):
+                Lab.from_spec(spec).down()
+
+
+def _slot_file(name: str) -> Path:
+    return Path("/run/lock", f"metalswarm-{name}.slot")
 
 
 @contextmanager
@@ -145,7 +159,7 @@ def _free_slot(shape: Shape) -> Iterator[LabSpec]:
             bmc_base=IPv4Address(f"127.{224 + high}.{low}.10"),
             directory=CHECKOUT / ".metalswarm" / f"born{number}",
         )
-        with Path("/run/lock", f"metalswarm-{spec.name}.slot").open("w") as lock:
+        with _slot_file(spec.name).open("w") as lock:
             try:
                 fcntl.flock(lock, fcntl.LOCK_EX | (fcntl.LOCK_NB if slot < _SLOTS - 1 else 0))
             except BlockingIOError:
