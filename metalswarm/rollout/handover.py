@@ -7,7 +7,9 @@ without its volume. Seen with Docker 26.1. Source: swarmkit, ca/forward.go (With
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Callable
+from dataclasses import replace
 from functools import partial
 
 from metalswarm.cluster.quorum import may_restart
@@ -25,6 +27,7 @@ __all__ = ["hand_over"]
 _TIMER = "metalswarm-engine-start"
 # The host starts its engine by itself after this time, in case that the update is killed.
 _STOPPED_SECONDS = 90
+_RESUME_SECONDS = 20
 _START = ("systemctl", "start", SOCKET, UNIT)
 
 
@@ -50,7 +53,8 @@ def hand_over(
     ctx.run.progress(f"{host}: stopping its engine until another manager leads the swarm")
     _cancel_timer(ssh)
     dependents = _dependents(ssh)
-    ssh.run(["systemd-run", "--collect", f"--unit={_TIMER}", f"--on-active={_STOPPED_SECONDS}", *_START, *dependents])
+    when = (f"--on-active={_STOPPED_SECONDS}", "--timer-property=AccuracySec=1s")
+    ssh.run(["systemd-run", "--collect", f"--unit={_TIMER}", *when, *_START, *dependents])
     for unit in (SOCKET, UNIT):
         stop(ssh, unit, deadline=ctx.run.deadline(limits.engine), disable=False)
     wait_until(
@@ -62,7 +66,7 @@ def hand_over(
         passing=(EngineSilent, EngineUnready),
     )
     if leave_stopped:
-        return partial(_resume, ssh, dependents)
+        return partial(_resume, ctx, ssh, dependents)
     _cancel_timer(ssh)
     # The change may be the repair of a configuration with which the engine does not start. Its health check follows.
     if ssh.run(_START, check=False, timeout=limits.engine).rc:
@@ -72,10 +76,14 @@ def hand_over(
     return None
 
 
-def _resume(ssh: Ssh, dependents: list[str]) -> None:
-    """Do now what the timer would do later. After a failed change, the start may hang."""
-    ssh.run(["systemctl", "start", "--no-block", "--", SOCKET, UNIT, *dependents], check=False)
-    _cancel_timer(ssh)
+def _resume(ctx: Context, ssh: Ssh, dependents: list[str]) -> None:
+    """Do now what the timer would do later, also after Ctrl-C. After a failed change, the start may hang."""
+    if ctx.run.cancel.is_set():
+        calm = replace(ctx.run, cancel=threading.Event())
+        ssh = ctx.ssh.connect(ssh.access, deadline=calm.deadline(_RESUME_SECONDS))
+    start = ["systemctl", "start", "--no-block", "--", SOCKET, UNIT, *dependents]
+    if not ssh.run(start, check=False, timeout=_RESUME_SECONDS).rc:
+        _cancel_timer(ssh)
 
 
 def _cancel_timer(ssh: Ssh) -> None:

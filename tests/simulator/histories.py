@@ -61,6 +61,7 @@ _MOVES = (
     (1, "fail upgrade H, patch web, up"),
     (1, "fail logins H, avoid S, up"),
     (1, "patch web, reboot web, up"),
+    (1, "daemon, up!"),
     (3, "workstation"),
     (3, "up"),
     (8, "follow C"),

@@ -90,6 +90,7 @@ class Host:
     engine: bool = False
     running: bool = False
     engine_at: float | None = None
+    daemon: dict[str, object] = field(default_factory=dict)
     consul: bool = False
     swarm: Swarm | None = None
     node: str = ""

@@ -207,7 +207,10 @@ class Ledger:
         nodes = self._world.swarm.nodes.values()
         others = {one.id for one in nodes if (one.state, one.spec["Availability"]) == ("ready", "active")} - {node.id}
         for container in host.containers.values():
-            moves = any(f"{VOLUME_LABEL}{volume}" in lost for volume in container.mounts)
+            # The task of a service that no longer asks for the label stays.
+            entry = self._world.swarm.service(container.service)
+            asked = " ".join(entry["Spec"]["TaskTemplate"]["Placement"].get("Constraints") or ()) if entry else ""
+            moves = any(f"{label} " in asked for label in lost & {VOLUME_LABEL + one for one in container.mounts})
             if moves or (drains and host.name not in command.forced):
                 command.evicted[container.service] = Eviction(container, others)
 

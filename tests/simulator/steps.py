@@ -224,6 +224,11 @@ class Operator:
         found = self.simulation.fleet["pools"][pool]
         found["reboot"] = f"r{int(found.get('reboot', 'r0')[1:]) + 1}"
 
+    def daemon(self) -> None:
+        """Change daemon.json, so that all engines restart."""
+        found = self.simulation.fleet.setdefault("docker", {}).setdefault("daemon", {})
+        found["mtu"] = found.get("mtu", 1400) + 1
+
     def stateless(self, host: str) -> None:
         """Deploy the stack `front`, whose one task runs on this host and may run on any."""
         placement = {"constraints": [f"node.hostname == {self._host(host).name}"]}

@@ -219,3 +219,8 @@ def test_an_image_is_not_copied_to_another_cpu_architecture(registry: str, monke
     assert ":1 from n2" not in trace
     assert ("that host has another CPU architecture" in trace, "error:" in trace) == (bool(registry),) * 2
     assert ("n2: draining" in trace) is not bool(registry)
+
+
+def test_the_first_replica_stays_if_a_second_one_lacks_the_image() -> None:
+    trace = last_update("registry-fails; replicas a 2; up")
+    assert "error: blue: service shop_db: 1 of 2 tasks run: No such image" in trace

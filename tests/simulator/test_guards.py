@@ -242,3 +242,21 @@ def test_the_engine_of_the_former_leader_starts_again_if_its_change_fails(start:
     monkeypatch.undo()
     assert "a file system is full" in str(outcome.errors)
     assert (stopped, leader.running, leader.engine_at) == ([True], True, None)
+
+
+def test_the_engine_of_the_former_leader_starts_again_after_ctrl_c(start: Start) -> None:
+    user = start("large")
+    swarm = user.world.hosts["n1"].swarm
+    leader, stopped = user.world.hosts[swarm.nodes[swarm.leader].host], []
+
+    def interrupt(what: str) -> None:
+        if what == f"{leader.name}: write daemon.json":
+            stopped.append(not leader.running)
+            user.simulation.interrupt()
+
+    user.do("daemon")
+    user.world.on_change = interrupt
+    assert not user.simulation.up().ok
+    assert (stopped, leader.running, leader.engine_at) == ([True], True, None)
+    user.world.on_change = None
+    user.succeeds("up")

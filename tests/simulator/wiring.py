@@ -26,7 +26,7 @@ from metalswarm.host.marker import Marker, MarkerState, read_marker, write_marke
 from metalswarm.host.spec import ReadyResult, ReadyStatus
 from metalswarm.machine.fencing import reach_leaver
 from metalswarm.pki.authority import Authority
-from metalswarm.rollout.state.disrupt import DRAINED_NOTE
+from metalswarm.rollout.state.disrupt import DRAINED_NOTE, Restart
 from metalswarm.settings.credentials import Credentials
 from metalswarm.swarm.task_errors import TaskErrors
 from metalswarm.volumes.transfer import Transfer
@@ -225,9 +225,17 @@ def _stop(ssh: Ssh, unit: str, **_: Any) -> None:
 @_replaces("docker.engine.ensure_engine")
 def _ensure_engine(ctx: Context, spec: Any, *, disrupt: Any) -> SimpleNamespace:
     ssh = _connect(ctx, spec.access)
-    if not ssh.host.running:
-        with disrupt("its engine starts") if ssh.host.engine else nullcontext(), ssh.change("start Docker Engine"):
-            ssh.host.engine = ssh.host.running = True
+    host = ssh.host
+    if not host.running:
+        with disrupt("its engine starts") if host.engine else nullcontext(), ssh.change("start Docker Engine"):
+            host.engine, host.running, host.daemon = True, True, dict(spec.daemon)
+    elif host.daemon != spec.daemon:
+        with disrupt(Restart("engine restart")):
+            with ssh.change("write daemon.json"):
+                pass
+            with ssh.change("restart Docker Engine"):
+                host.stop_engine()
+                host.running, host.daemon = True, dict(spec.daemon)
     endpoint = f"tcp://{spec.host}:2376"
     return SimpleNamespace(version=VERSION, endpoint=endpoint, certificate="c", not_after=_LATER, accepts_hosts=False)
 
