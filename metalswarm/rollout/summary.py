@@ -8,7 +8,7 @@ from typing import Any
 
 from metalswarm.actions import Action, Line, Verb, on_hosts
 from metalswarm.cluster.diff import BEGUN
-from metalswarm.cluster.fleet_plan import FleetPlan, dissolved, last_resource
+from metalswarm.cluster.fleet_plan import FleetPlan, dissolved, is_dropped, last_resource
 from metalswarm.cluster.hooks import describe_end
 from metalswarm.cluster.preview import leaving, names_in_short, sentence, summarise
 from metalswarm.cluster.quorum import Member
@@ -364,6 +364,9 @@ class _Summary:
     def _settings(self) -> Iterator[Line]:
         found: dict[Line, list[str]] = {}
         for change in self._changes:
+            # When a host's chain is replaced, the engine also asks about the resources that it will only delete.
+            if (host := self._new.hosts.get(change.host)) and is_dropped(self._new, host, change.resource):
+                continue
             for setting in change.settings:
                 found.setdefault(setting, []).append(change.host)
         for setting, hosts in sorted(found.items()):

@@ -4,6 +4,7 @@ from collections import defaultdict
 from types import SimpleNamespace
 
 import pytest
+from pulumi.output import Unknown
 
 from metalswarm.compose.changes import StacksUpdate
 from metalswarm.docker.spec import EngineSpec
@@ -18,7 +19,8 @@ from metalswarm.runtime.provider.process import process
 from metalswarm.status.floating import count_holders
 from tests.lab.scenario import patched
 from tests.unit.features.conftest import _BASE, _FACTS
-from tests.unit.previewing import preview_of
+from tests.unit.previewing import PROVIDERS, preview_of, registered
+from tests.unit.providers.wire import arriving
 from tests.unit.small_fleet import OWNER, document, small_fleet
 
 ADDRESS, MAC = "10.0.0.100", "52:54:00:00:00:99"
@@ -64,6 +66,18 @@ def test_only_managers_serve_the_api_and_restart_for_it(tmp_path):
     (line,) = [line for line in preview_of(before, managers).lines if "Docker Engine restarts" in line]
     assert ("n1" in line, "n2" in line, "floating address" in line) == (True, False, True)
     assert "restarts" not in "".join(preview_of(before, pool).lines)
+
+
+def test_nothing_is_installed_on_a_host_that_is_switched_off(tmp_path):
+    before = fleet(tmp_path, pools=["core"], ports=[443])
+    spare = {"pools": {"core": {"hosts": ["n1"]}, "spare": {"hosts": ["n2", "n4"]}}}
+    preview_of(before, fleet(tmp_path, spare, pools=["core"], ports=[443]))
+    # Pulumi asks this about each resource that depends on a replaced one.
+    olds = arriving(registered(before)["HostReady n2"].inputs)
+    assert PROVIDERS["HostReady"].diff("n2", olds, {**olds, "parent_id": Unknown()}).replaces
+    lines = process.preview.report().lines
+    assert "n2 is switched off" in lines
+    assert [line for line in lines if "keepalived" in line] == []
 
 
 def test_only_a_cluster_with_an_address_admits_vrrp(tmp_path):
