@@ -36,7 +36,7 @@ test-long:  ## the long tests (as root); MINUTES=15 sets a time budget
 test-full:  ## every test (as root); resumes after an interruption
 	@$(TOOLS) test --full
 
-test-lab:  ## tests on virtual servers of one folder: make test-lab FOLDER=metalswarm/swarm
+test-lab:  ## tests on virtual servers of one directory: make test-lab FOLDER=metalswarm/swarm
 	$(if $(FOLDER),,$(error name a folder of the source: make test-lab FOLDER=metalswarm/swarm))
 	@$(TOOLS) test --folder $(FOLDER)
 

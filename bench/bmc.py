@@ -203,7 +203,7 @@ def _sweeps(rack: Rack, bmcs: Sequence[Target], rounds: int, *, with_sequence: b
         inside.append(answer["seconds"])
 
     clients: dict[str, tuple[int, Callable[[], None]]] = {
-        "ours, whole process": (at_once, ours),
+        "Metalswarm with start": (at_once, ours),
         "ipmitool in parallel": (at_once, lambda: _ipmitool(bmcs, rack.password, at_once)),
         "ipmitool in sequence": (1, lambda: _ipmitool(bmcs, rack.password, 1)),
     }
@@ -219,7 +219,7 @@ def _sweeps(rack: Rack, bmcs: Sequence[Target], rounds: int, *, with_sequence: b
         Sweep(name, len(bmcs), clients[name][0], [wall for wall, _ in each], [cpu for _, cpu in each])
         for name, each in times.items()
     ]
-    return [Sweep("ours", len(bmcs), at_once, inside, found[0].cpu), *found]
+    return [Sweep("Metalswarm", len(bmcs), at_once, inside, found[0].cpu), *found]
 
 
 def _measured(act: Callable[[], object]) -> tuple[float, float]:
@@ -309,7 +309,7 @@ def _ansible(rack: Rack, bmcs: Sequence[Target]) -> AnsibleFigures:
     return AnsibleFigures(
         title,
         (
-            Sweep("ours, in the same run as Ansible", len(asked), at_once, *mine),
+            Sweep("Metalswarm, in the same run as Ansible", len(asked), at_once, *mine),
             Sweep(f"Ansible ({title})", len(asked), at_once, *others),
         ),
     )
@@ -366,7 +366,7 @@ def compare_redfish_clients() -> None:
     """Print how long each client takes for one status, and for giving up on a BMC that does not answer."""
     from tests.bmc.redfish.emulator import SYSTEMS, Emulator
 
-    clients = {"ours": _ours, "pyghmi": _pyghmi, "sushy": _sushy}
+    clients = {"Metalswarm": _ours, "pyghmi": _pyghmi, "sushy": _sushy}
     times: dict[str, list[float]] = {name: [] for name in clients}
     password, system = secrets.token_hex(8), SYSTEMS[SYSTEM]
     with tempfile.TemporaryDirectory() as folder:
@@ -381,13 +381,13 @@ def compare_redfish_clients() -> None:
         finally:
             emulator.stop()
     sys.stdout.write(
-        "| client | one status, ms | against ours | closed port, s | silent BMC, s |\n|---|---|---|---|---|\n"
+        "| client | one status, ms | against Metalswarm | closed port, s | silent BMC, s |\n|---|---|---|---|---|\n"
     )
     with socket.socket() as unused, socket.create_server(("127.0.0.1", 0)) as hole:
         unused.bind(("127.0.0.1", 0))
         for name, status in clients.items():
             # The first status of each client warms its caches.
-            median, own = statistics.median(times[name][1:]), statistics.median(times["ours"][1:])
+            median, own = statistics.median(times[name][1:]), statistics.median(times["Metalswarm"][1:])
             refused, quiet = (
                 _give_up(status, port.getsockname()[1], password, NO_PIN, system) for port in (unused, hole)
             )

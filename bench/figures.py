@@ -249,13 +249,13 @@ def _faster(ours: Sweep, other: Sweep, factor: int) -> Rule:
 _TEXT = """## {bmcs} BMCs
 
 Measured with `make bench-bmc`, on {cores} cores with {memory} GiB of memory and a load of {load:.1f}. `ipmi_sim`
-simulates {bmcs} BMCs in {subnets} subnets on the same machine. *Ours* is Metalswarm with its default limits.
+simulates {bmcs} BMCs in {subnets} subnets on the same machine. Metalswarm has its default limits.
 
 ![status sweeps and power-on]({plot})
 
 **Reading the power state of all BMCs**
 
-| client | BMCs | in parallel | rounds | median | range | relative to ours | CPU time |
+| client | BMCs | in parallel | rounds | median | range | relative to Metalswarm | CPU time |
 |---|---|---|---|---|---|---|---|
 {sweeps}
 

@@ -117,7 +117,7 @@ def growing(lab: Lab, engine: Path, folder: Path, turns: int = TURNS) -> list[Fi
                 say(f"turn {turn + 1} of {turns}: {'bare' if bare else 'spare'} into {cluster.name}: {took:.1f} s")
     return [
         Figure(
-            f"a {word} worker joins {LARGE} nodes, against joining {SMALL}",
+            f"adding a {word} worker to {LARGE} nodes, against adding one to {SMALL}",
             seconds["large", bare],
             seconds["small", bare],
             1.2,

@@ -69,7 +69,7 @@ def watch_update(stack: str | None) -> bool:
             if live:
                 live.update(_table(fleet, look()), refresh=True)
             else:
-                for line in _news(look(), said):
+                for line in _news(_shown(fleet, look()), said):
                     console.print(line, soft_wrap=True)
             run.pause(_SECONDS if runs else 0)
     return True
@@ -94,16 +94,21 @@ def _table(fleet: Fleet, hosts: Sequence[HostProgress]) -> Table:
     done = sum(host.phase is Phase.DONE for host in of_hosts)
     # Only in an expanded table does the long column give way to the others.
     table = Table(box=None, expand=True, pad_edge=False, header_style="bold", title_justify="left", title_style="")
-    table.title = f"{done} of {len(of_hosts)} hosts are done"
+    table.title = f"{done} of {len(of_hosts)} hosts are done" if of_hosts else "no host has begun yet"
     table.add_column("host", no_wrap=True)
     table.add_column("step", ratio=1, no_wrap=True, overflow="ellipsis")
     if estimates := any(map(_left, hosts)):
         table.add_column("done in", justify="right", no_wrap=True, min_width=10)
-    for host in sorted(hosts, key=lambda host: _ORDER.index(host.phase)):
-        if host.subject in fleet.hosts or host.phase is not Phase.DONE:
-            step = Text(_does(host), style=_STYLES[host.phase])
-            table.add_row(host.subject, step, *([_left(host)] if estimates else []))
+    for host in sorted(_shown(fleet, hosts), key=lambda host: _ORDER.index(host.phase)):
+        step = Text(_does(host), style=_STYLES[host.phase])
+        table.add_row(host.subject, step, *([_left(host)] if estimates else []))
     return table
+
+
+def _shown(fleet: Fleet, hosts: Sequence[HostProgress]) -> list[HostProgress]:
+    """Leave out finished steps of the stack and its clusters, which would read like the end of the update."""
+    others = {fleet.owner.rpartition("/")[2], *fleet.clusters} - {*fleet.hosts}
+    return [host for host in hosts if host.subject not in others or host.phase is not Phase.DONE]
 
 
 def _does(host: HostProgress) -> str:
@@ -113,6 +118,6 @@ def _does(host: HostProgress) -> str:
 
 
 def _left(host: HostProgress) -> str:
-    if host.left is None:
+    if host.left is None or host.left < 1:
         return ""
-    return f"about {host.left / 60:.0f} min" if host.left >= 100 else f"about {max(host.left, 1):.0f} s"
+    return f"about {host.left / 60:.0f} min" if host.left >= 100 else f"about {host.left:.0f} s"

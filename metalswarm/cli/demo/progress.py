@@ -13,7 +13,7 @@ _STAGES = {
     "ConsulMember": "registered in Consul",
     "SwarmNode": "joined the swarm",
     "ManagerNode": "StackEngine running",
-    "DockerStacks": "services running",
+    "DockerStacks": "Docker stacks deployed",
 }
 _DONE = re.compile(r"/metalswarm:(\w+) (\S+) (created|updated|deleted)\b")
 _SHOWN_SECTIONS = ("Resources:", "Duration:")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from rich.console import Console
 
-from metalswarm.cli.watch import _news, _table
+from metalswarm.cli.watch import _news, _shown, _table
 from metalswarm.status.timeline import HostProgress, Phase
 from tests.unit.small_fleet import small_fleet
 
@@ -29,6 +29,13 @@ def test_a_line_is_written_when_a_host_does_something_else() -> None:
 def test_a_wait_that_has_ended_does_not_look_like_the_current_step() -> None:
     host = HostProgress("n4", Phase.RUNS, "HostReady: pool web can spare this host, after 47 s", 50)
     assert list(_news([host], {})) == ["n4: HostReady: continuing now that pool web can spare this host"]
+
+
+def test_nothing_claims_too_early_that_the_update_is_done(tmp_path) -> None:
+    fleet = small_fleet(tmp_path)
+    plan, late = HostProgress("prod", Phase.DONE, "", 3), HostProgress("n1", Phase.RUNS, "Power", 90, 0)
+    assert list(_news(_shown(fleet, [plan, late]), {})) == ["n1: Power"]
+    assert _table(fleet, [plan]).title == "no host has begun yet"
 
 
 def test_a_long_message_leaves_room_for_the_host_and_the_time(tmp_path) -> None:

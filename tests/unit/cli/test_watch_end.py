@@ -12,7 +12,8 @@ from tests.waiting import wait_for
 
 def test_the_watch_outlasts_the_program_and_ends_with_pulumi(tmp_path, monkeypatch):
     data = DataFolder.of(tmp_path, "shop/dev")
-    monkeypatch.setattr(watch, "open_stack", lambda _: (SimpleNamespace(data=lambda _: data), None))
+    fleet = SimpleNamespace(data=lambda _: data, owner="shop/dev", clusters={}, hosts={})
+    monkeypatch.setattr(watch, "open_stack", lambda _: (fleet, None))
     monkeypatch.setattr(watch, "project_folder", lambda: tmp_path)
     monkeypatch.setattr(watch, "begin_run", Run)
     with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as pulumi:
