@@ -17,6 +17,7 @@ from metalswarm.swarm.advice import advise, read_swarm
 from metalswarm.swarm.listing import read_candidates, read_services, service_of, task_of
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.placement import MONITOR_SECONDS, NodeCandidate, Task, fits, has_exited, update_seconds
+from metalswarm.swarm.returning import is_global
 from metalswarm.swarm.service_state import (
     ATTEMPTS,
     Phase,
@@ -104,6 +105,7 @@ class _Watch:
     :ivar phase_since: when the phase began, in seconds of this run.
     :ivar excused: tasks that ended while other services were still starting.
     :ivar busy_at: when a job last had an unfinished task, in seconds of this run; None for other services.
+    :ivar awaits_node: it is global and fits no node yet, so no task has shown that it works.
     """
 
     name: str
@@ -115,6 +117,7 @@ class _Watch:
     phase_since: float = -1.0
     excused: frozenset[Task] | None = None
     busy_at: float | None = None
+    awaits_node: bool = False
     is_placed_again: bool = False
     is_done: bool = False
     tasks: Sequence[Task] = field(default=(), repr=False)
@@ -162,6 +165,9 @@ class _Watches:
             watch.tasks, watch.since = tasks.get(id_, []), changed_at(entries[id_])
             state = examine_service(entries[id_], watch.tasks, nodes)
             self._note(watch, _unless_idle(watch, entries[id_], state, now) if is_job(entries[id_]) else state, now)
+            watch.awaits_node = joining and is_global(entries[id_]) and not state.wanted
+            if watch.awaits_node:
+                watch.phase_since, watch.is_done = now, False
             if watch.state.phase is Phase.WAITS:
                 if joining or is_stopping:
                     watch.phase_since = now
@@ -297,7 +303,7 @@ class _Late(ClusterError):
 
 
 def _counted(left: Sequence[_Watch]) -> str:
-    starting = sorted(watch.name for watch in left if watch.state.phase is not Phase.RUNS)
+    starting = sorted(watch.name for watch in left if watch.state.phase is not Phase.RUNS or watch.awaits_node)
     return f"not yet: {', '.join(starting)}" if starting else "all tasks run; monitoring them"
 
 

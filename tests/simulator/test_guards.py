@@ -260,3 +260,15 @@ def test_the_engine_of_the_former_leader_starts_again_after_ctrl_c(start: Start)
     assert (stopped, leader.running, leader.engine_at) == ([True], True, None)
     user.world.on_change = None
     user.succeeds("up")
+
+
+@pytest.mark.parametrize("works", [True, False])
+def test_a_global_service_is_judged_only_when_its_first_host_has_joined(start: Start, works: bool) -> None:
+    user = start("small")
+    deploy = {"mode": "global", "placement": {"constraints": ["node.hostname == n5"]}}
+    user.simulation.stacks["logs"] = {"services": {"agent": {"image": "agent:1", "deploy": deploy}}}
+    if works:
+        user.succeeds("add; up")
+        assert user.db("logs_agent")[0].name == "n5"
+    else:
+        assert "service logs_agent: 0 of 1 tasks run: No such image" in user.fails("registry-fails; add; up")
