@@ -224,3 +224,8 @@ def test_an_image_is_not_copied_to_another_cpu_architecture(registry: str, monke
 def test_the_first_replica_stays_if_a_second_one_lacks_the_image() -> None:
     trace = last_update("registry-fails; replicas a 2; up")
     assert "error: blue: service shop_db: 1 of 2 tasks run: No such image" in trace
+
+
+def test_an_engine_restarts_in_the_drain_for_an_upgrade() -> None:
+    trace = last_update("daemon; patch web; up")
+    assert (trace.count("n2: draining"), trace.count("n2: restart Docker Engine")) == (1, 1)

@@ -20,7 +20,7 @@ from metalswarm.consul.state import CatalogMember, MemberStatus
 from metalswarm.context import Context
 from metalswarm.deployment.command import Answer
 from metalswarm.docker.api import DockerApi, EngineRefused
-from metalswarm.docker.spec import EngineStatus
+from metalswarm.docker.spec import DAEMON_JSON, WRITTEN, EngineStatus
 from metalswarm.errors import SILENT, Cancelled, HostError, HostFault
 from metalswarm.host.marker import Marker, MarkerState, read_marker, write_marker
 from metalswarm.host.spec import ReadyResult, ReadyStatus
@@ -225,14 +225,16 @@ def _stop(ssh: Ssh, unit: str, **_: Any) -> None:
 @_replaces("docker.engine.ensure_engine")
 def _ensure_engine(ctx: Context, spec: Any, *, disrupt: Any) -> SimpleNamespace:
     ssh = _connect(ctx, spec.access)
-    host = ssh.host
+    host, files = ssh.host, dict.fromkeys((DAEMON_JSON, WRITTEN), json.dumps(dict(spec.daemon)).encode())
     if not host.running:
         with disrupt("its engine starts") if host.engine else nullcontext(), ssh.change("start Docker Engine"):
             host.engine, host.running, host.daemon = True, True, dict(spec.daemon)
+            host.files |= files
     elif host.daemon != spec.daemon:
         with disrupt(Restart("engine restart")):
             with ssh.change("write daemon.json"):
-                pass
+                host.files |= files
+                ssh.world.ledger.note_change(host)
             with ssh.change("restart Docker Engine"):
                 host.stop_engine()
                 host.running, host.daemon = True, dict(spec.daemon)
