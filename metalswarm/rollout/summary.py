@@ -38,6 +38,7 @@ _EFFECTS = {
     "labels": "labels; services may move",
     "servers": "list of Consul servers",
     "identity": "keys and certificates",
+    "not_after": "new certificate",
     "cpus": "required CPUs",
     "no_forwarding": "IP forwarding is switched on again",
     "runtime_exposed": "containerd and runc are excluded from unattended-upgrades",
@@ -272,8 +273,9 @@ class _Summary:
             line for one in self._changes if one.resource != "HostReady" and one.host in apart for line in one.disrupts
         }
         sharing: set[str] = set()
-        # Hooks run before the reboot.
-        for reason, drained in sorted(reasons, key=lambda key: Action(Verb.REBOOT) in key[0].will):
+        # Hooks run before the reboot. A later drain must not stand between the lines that share one.
+        later = {line for one in self._changes if not one.hook for line in one.disrupts} - features
+        for reason, drained in sorted(reasons, key=lambda key: (key[0] in later, Action(Verb.REBOOT) in key[0].will)):
             hosts = reasons[reason, drained]
             self._name(hosts)
             waves = plan_waves(slot for host in {*hosts} if (slot := slot_of(self._new, host)))

@@ -21,6 +21,7 @@ from lab.api import Lab
 from lab.mirror import CONSUL_VERSION, index_repository
 from lab.process import output, put_link
 from metalswarm.pki.authority import BOTH, Authority
+from tests.lab.actions import report_of
 from tests.lab.labs import small_lab
 from tests.lab.stack import IMAGE, PORT, SEED, LabStack, busybox_image, replicated_service
 from tests.waiting import wait_for
@@ -150,12 +151,12 @@ def test_engine_consul_certificate_and_reboot_in_one_edit(stack: LabStack, tmp_p
     stack.fleet["consul"]["version"] = f"{CONSUL_VERSION}+1"
     stack.fleet["pools"]["web"]["reboot"] = "6.1.0-30"
     preview = stack.preview().expect()
-    for line in (
+    assert tuple(report_of(preview).lines) == (
         "Docker Engine restarts (daemon.json: log-opts); drained in turn: n1, then n2, then n3",
+        "the host reboots (6.1.0-30), in the same drain: n2, n3",
         f"the Consul agent restarts ({CONSUL_VERSION} to {CONSUL_VERSION}+1); drained in turn: n1, then n2, then n3",
-        "the host reboots (6.1.0-30); drained in turn: n2, then n3",
-    ):
-        assert line in preview.output, preview.output
+        "n3 is updated in place (new certificate)",
+    )
     assert "replace" not in preview.changes, preview.output
 
     boots, starts = seen(stack, BOOT), seen(stack, STARTS)
