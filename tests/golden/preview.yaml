@@ -180,8 +180,8 @@ a reboot and other labels:
 a reboot and another Consul:
   edit: {consul: {version: 1.16.0}, pools: {web: {reboot: k2}}}
   lines:
-  - "the Consul agent restarts (1.15.4 to 1.16.0); drained in turn: n1, then n2 + n4, then n3"
   - "the host reboots (k2); drained first: n4"
+  - "the Consul agent restarts (1.15.4 to 1.16.0); drained in turn: n1, then n2 + n4, then n3"
   - "1 other host is not touched"
 
 a worker becomes a spare:
@@ -329,8 +329,8 @@ a worker has a new address:
   moved: [n4]
   edit: {}
   lines:
-  - "the Consul agent restarts (new address); drained first: n4"
   - "Docker Engine restarts (certificate for its new address); drained first: n4"
+  - "the Consul agent restarts (new address); drained first: n4"
   - "the worker leaves its swarm and joins again (address: 10.0.0.4 to 10.0.1.4); drained first: n4"
   - "4 other hosts are not touched"
 
@@ -338,8 +338,8 @@ a worker has a new address, maybe on the interface that it advertises:
   moved: [n4]
   edit: {}
   lines:
-  - "the Consul agent restarts (new address); drained first: n4"
   - "Docker Engine restarts (certificate for its new address); drained first: n4"
+  - "the Consul agent restarts (new address); drained first: n4"
   - "the worker leaves its swarm and joins again (address: 10.0.0.4 to 10.0.1.4, unless eth0 keeps its own); drained first: n4"
   - "4 other hosts are not touched"
 
