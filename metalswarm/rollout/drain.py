@@ -57,14 +57,16 @@ def _step_down(node: RolledNode, view: View, why: str) -> None:
 
 def undrain(node: RolledNode) -> None:
     """Return a host to service that has not got its change. It stays out if another change needs that."""
-    if node.was_unchecked or not node.health.in_swarm or not (node.drained_here or node.ctx.slots.acts(node.host) == 1):
+    may_serve = node.health.in_swarm and (node.was_active or not node.was_unchecked)
+    if not may_serve or not (node.drained_here or node.ctx.slots.acts(node.host) == 1):
         return
     try:
         if note := read_drain(node.health.ssh()):
             if not node.drained_here:  # an update from another workstation may have broken it
                 await_container(node.ctx, node.health.ssh())
             node.ask_manager("is active again", lambda manager, _: node.set_availability(manager, note.availability))
-            node.health.ssh().remove(DRAINED_NOTE)
+            if node.drained_here or not node.was_unchecked:  # an earlier note still asks for a health check
+                node.health.ssh().remove(DRAINED_NOTE)
             enter_service(node.ctx, node.access, node.health.cluster)
             node.ctx.run.progress(f"{node.host}: not changed, and in service again")
     except MetalError as error:  # the caller raises the error that has caused all this
@@ -82,6 +84,7 @@ def _drain_by(node: RolledNode, manager: DockerApi, view: View) -> None:
     if earlier is None:
         write_drain(ssh, note)
         node.drained_here = True
+    node.was_active |= own.availability == "active"
     node.whole = whole or node.whole
     leave_service(node.ctx, node.access, node.health.cluster)  # after the note, by which the next run finds the host
     try:

@@ -29,6 +29,7 @@ class RolledNode:
     :ivar was_unchecked: it had an unproven change before this operation, which may be the repair.
     :ivar whole: services that had all their replicas before the drain.
     :ivar drained_here: this operation has taken it out of service.
+    :ivar was_active: its node took tasks until this operation, even if a killed run had begun to drain it.
     :ivar checked: this operation has run its health check.
     :ivar start_engine: set while its engine is stopped for an election.
     """
@@ -38,7 +39,7 @@ class RolledNode:
         self.health = NodeHealth(ctx, host, access)
         self.was_unchecked = any(ctx.slots.trials.is_unchecked(host, one) for one in _IN_PLACE)
         self.whole: tuple[str, ...] = ()
-        self.drained_here = self.checked = False
+        self.drained_here = self.was_active = self.checked = False
         self.start_engine: Callable[[], None] | None = None
 
     def resume_engine(self) -> None:

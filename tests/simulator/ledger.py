@@ -245,11 +245,13 @@ class Ledger:
         for name in sorted(command.drained - command.changed) if not command.disturbed else ():
             host = world.hosts[name]
             node = world.swarm.nodes.get(host.node)
-            if node and (node.spec["Availability"] != "active" or DRAINED_NOTE in host.files):
+            has_new_note = DRAINED_NOTE in host.files and name not in self._noted
+            if node and (node.spec["Availability"] != "active" or has_new_note):
                 self.report("an unchanged host stays out of service", name)
 
     def begin(self, command: Command) -> None:
         self.command = command
+        self._noted = {name for name, host in self._world.hosts.items() if DRAINED_NOTE in host.files}
         self.watch()
         specs = [entry["Spec"] for entry in self._world.swarm.services.values()] if self._world.swarms else []
         command.idle = {one["Name"]: copy.deepcopy(one) for one in specs if one["Name"] not in command.serving}

@@ -73,6 +73,7 @@ class Operator:
         self._backup = self.world.swarm.back_up()
         self._advice = ""
         self._rewound, self._forgotten = set[str](), set[str]()
+        self._visible, self._restored_over = invariants.copies(simulation), set[tuple[str, str]]()
 
     def do(self, step: str) -> None:
         """Take a step, and let the world come to rest."""
@@ -357,6 +358,7 @@ class Operator:
         before = wanted()
         self.world.swarm.restore(self._backup)
         self._rewound |= wanted() - before
+        self._restored_over = invariants.copies(self.simulation)
         self._disturb()
 
     def lose_state(self) -> None:
@@ -386,14 +388,17 @@ class Operator:
         self.world.ledger.unknown = self._rewound | (
             self._forgotten - {*invariants.services_of(self.simulation.stacks)}
         )
+        answering = {name for name, host in self.world.hosts.items() if host.reachable}
         outcome = self.outcome = self.simulation.up(refresh=refresh, faults=faults)
+        if refresh or outcome.operations:  # otherwise no host was asked
+            self._visible |= {one for one in invariants.copies(self.simulation) if one[0] in answering}
         self._advice = advice_of(str(outcome.errors[0])) if outcome.errors else ""
         invariants.check_errors(self.simulation, outcome)
         if outcome.errors and not (outcome.stopped or self.drifted):
             invariants.check_remains(self.simulation, incoming)
         if "update DockerStacks blue" in outcome.operations or outcome.ok or outcome.stopped:
             self._tried = {} if outcome.stopped else copy.deepcopy(self.simulation.stacks)
-        invariants.check_departed(self.simulation, outcome)
+        invariants.check_departed(self.simulation, outcome, self._restored_over - self._visible)
         if outcome.ok:
             self._note_good()
             if not self.drifted and (refresh or not drifted):

@@ -148,6 +148,14 @@ def test_no_invariant_breaks(steps, words):
     assert words in trace, trace
 
 
+def test_a_host_that_served_after_a_kill_serves_again_if_its_upgrade_cannot_begin():
+    result = play(["start small 606", "fail upgrade @a", "patch web", "up", "up kill=6", "up"])
+    last = "\n".join(result.trace).rpartition("the update is killed")[2]
+    assert result.violation is None, last
+    assert "n2: not changed, and in service again" in last
+    assert "n2: remove /var/lib/metalswarm/drained.json" not in last
+
+
 def test_a_move_is_finished_after_a_kill_at_any_boundary():
     at, trace = 0, ["the update is killed"]
     while any("the update is killed" in line for line in trace):
