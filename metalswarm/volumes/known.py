@@ -31,6 +31,7 @@ class Known:
     :ivar devices: path of each remote volume whose data is on its host after all.
     :ivar warned: those of `unbound` that have had their warning.
     :ivar homes: by volume, the hosts to which it was bound, until they answer that they have no usable copy.
+    :ivar rivals: by volume, the hosts with different copies, until an update has found the current one.
     """
 
     members: str = ""
@@ -43,6 +44,7 @@ class Known:
     warned: tuple[str, ...] = ()
     devices: Mapping[str, str] = field(default_factory=dict)
     homes: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    rivals: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
 
 
 def digest_members(fleet: Fleet, cluster: str) -> str:
@@ -78,7 +80,7 @@ def count_data(fleet: Fleet, root: Path) -> Counter[str]:
 def forget_homes(fleet: Fleet, cluster: str, root: Path) -> None:
     """Note that a cluster is deleted on purpose, so that its volumes do not hold up a new one."""
     if (known := read_known(fleet, cluster, root)).homes:
-        write_known(fleet, cluster, root, replace(known, homes={}))
+        write_known(fleet, cluster, root, replace(known, homes={}, rivals={}))
 
 
 def write_known(fleet: Fleet, cluster: str, root: Path, known: Known) -> None:

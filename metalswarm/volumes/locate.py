@@ -25,6 +25,7 @@ class Evidence:
     :ivar rejoined: the host of its binding has another node now, so it may have been reinstalled.
     :ivar free: a service that mounts it has no constraint for it.
     :ivar homes: hosts to which it was bound when this workstation looked. A swarm from a backup may not know them.
+    :ivar rivals: hosts on which this workstation has seen different copies.
     """
 
     volume: str
@@ -37,6 +38,7 @@ class Evidence:
     rejoined: bool = False
     free: bool = False
     homes: Collection[str] = ()
+    rivals: Collection[str] = ()
 
 
 @dataclass(frozen=True)
@@ -74,6 +76,7 @@ def locate(known: Evidence, census: Census, limits: Limits) -> Found | Doubt | N
     """Return the host with the current copy; None if the volume has never had data, or has no binding to keep."""
     name, binding = known.volume, known.binding
     claims = {one.host for one in census.copies(name, DATA) if one.filled} | {*known.running}
+    claims |= census.silent.keys() & {*known.rivals} & {*known.nodes}
     if binding is None:
         claims |= {host for host in known.history if host not in census.stocks}
         claims |= census.silent.keys() & {*known.homes}

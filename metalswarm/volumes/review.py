@@ -13,7 +13,7 @@ from metalswarm.volumes.census_spec import DATA, Census
 from metalswarm.volumes.copies import off_limits
 from metalswarm.volumes.doubts import Doubt, refusal
 from metalswarm.volumes.hosts import RunNotes, list_hosts
-from metalswarm.volumes.known import read_known
+from metalswarm.volumes.known import Known, read_known
 from metalswarm.volumes.locate import Evidence, Found, locate
 from metalswarm.volumes.observe import Seen
 from metalswarm.volumes.plan import find_groups
@@ -93,11 +93,12 @@ def review(ctx: Context, cluster: str, seen: Seen, consumers: Collection[Consume
             ctx.shared(RunNotes).remote.setdefault(cluster, set()).add(name)
     groups, found, doubts = groups_of(ctx, cluster, seen, consumers), {}, {}
     unbound = [one for one in (*consumers, *seen.foreign(beside=consumers)) if one.obstacle]
-    homes = read_known(ctx.fleet, cluster, ctx.folder).homes if census.silent else {}
+    known = read_known(ctx.fleet, cluster, ctx.folder) if census.silent else Known()
     forgotten = {*ctx.shared(RunNotes).deployed.get(cluster, ())} - {*seen.entries}
     for group in groups:
         for name in group.volumes:
-            evidence = replace(_evidence(ctx, seen, hosts, unbound, group, name), homes=homes.get(name, ()))
+            evidence = _evidence(ctx, seen, hosts, unbound, group, name)
+            evidence = replace(evidence, homes=known.homes.get(name, ()), rivals=known.rivals.get(name, ()))
             if any(one.name in forgotten for one in group.consumers):  # it may have run on a host that is off limits
                 evidence = replace(evidence, possible={*evidence.possible, *evidence.nodes})
             answer = locate(evidence, census, ctx.fleet.limits)

@@ -54,6 +54,7 @@ def survey(ctx: Context, cluster: str, seen: Seen, last: Known, *, ask_hosts: bo
         unbound=unbound,
         anonymous=anonymous,
         warned=last.warned,
+        rivals=last.rivals,
         devices=devices,
         homes=_homes(ctx, cluster, seen, last, ask_hosts=ask_hosts),
     )

@@ -248,12 +248,24 @@ class ClusterVolumes:
     def _bind(self, wanted: Collection[Consumer] | None = None, *, hosts: Collection[str] = ()) -> Review:
         """Call :func:`bind`, and forget the volumes that the user has deleted and that no service needs."""
         now = bind(self._record, wanted, hosts=hosts)
+        self._note_rivals(now)
         gone = {name for name in now.seen.bindings if now.is_deleted(name)}
         if gone and (gone := gone - {name for one in self._wanted() for name in one.volumes}):
             self._record.write(dict.fromkeys(gone))
             self._record.label()
             return bind(self._record, wanted, hosts=hosts)
         return now
+
+    def _note_rivals(self, now: Review) -> None:
+        """Remember different copies, so that the death of one host does not decide between them."""
+        place = self._ctx.fleet, self._cluster, self._root
+        known = read_known(*place)
+        rivals = {name: hosts for name, hosts in known.rivals.items() if name not in now.found}
+        for name, doubt in now.doubts.items():
+            if len(hosts := {one.host for one in doubt.copies if one.kind is DATA}) > 1:
+                rivals[name] = tuple(sorted(hosts))
+        if rivals != known.rivals:
+            write_known(*place, replace(known, rivals=rivals))
 
     def _refuse_redefined(self, now: Review) -> None:
         if custom := self._notes.custom.get(self._cluster):

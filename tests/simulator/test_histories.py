@@ -156,6 +156,15 @@ def test_a_host_that_served_after_a_kill_serves_again_if_its_upgrade_cannot_begi
     assert "n2: remove /var/lib/metalswarm/drained.json" not in last
 
 
+def test_the_death_of_a_host_does_not_decide_between_different_copies():
+    steps = "start small 702; by-hand a; off @a; repair; avoid a; up; restore; lose n3; up; follow 1; forget; up"
+    result = play([*steps.split("; "), "status"])
+    last = "\n".join(result.trace).rpartition("lose n3")[2]
+    assert result.violation is None, last
+    assert "error: volume shop_data of service shop_db has different copies on n2, n3" in last
+    assert last.endswith("status: good"), last
+
+
 def test_a_move_is_finished_after_a_kill_at_any_boundary():
     at, trace = 0, ["the update is killed"]
     while any("the update is killed" in line for line in trace):
