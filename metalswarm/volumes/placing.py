@@ -130,10 +130,7 @@ def place_group(record: Record, now: Review, group: Group, *, leaving: str = "")
             obstacles.append(obstacle)
             continue
         assert target.node is not None
-        for host, volumes in sources.items():
-            if host != target.name and census.is_running(host) and (node := seen.node_of(host)):
-                running = [seen.entries[name] for name in seen.bound_to(volumes) if host in seen.running_on(name)]
-                images_before_move(ctx, running, node, target.node)
+        _supply_images(ctx, seen, census, group, target)
         for volumes in moves.values():
             move(record, census, group, volumes, target.node)
         if times:
@@ -147,8 +144,18 @@ def place_group(record: Record, now: Review, group: Group, *, leaving: str = "")
         raise PlanRefused(f"{group.describe(waiting)} cannot be restored: {reason[0]}", next_step=reason[1])
     # Without a target, the bindings stay. So the data is found again if the host keeps it after all.
     if targets:
+        if census.is_running(targets[0].name):
+            _supply_images(ctx, seen, census, group, targets[0])
         _give_up_rest(record, census, group, targets[0])
     return None
+
+
+def _supply_images(ctx: Context, seen: Seen, census: Census, group: Group, target: Host) -> None:
+    assert target.node is not None
+    for host, volumes in _by_host(seen, group).items():
+        if host != target.name and census.is_running(host) and (node := seen.node_of(host)):
+            running = [seen.entries[name] for name in seen.bound_to(volumes) if host in seen.running_on(name)]
+            images_before_move(ctx, running, node, target.node)
 
 
 def _restore_obstacle(ctx: Context, census: Census, volumes: Sequence[str], target: str) -> str:

@@ -229,3 +229,9 @@ def test_the_first_replica_stays_if_a_second_one_lacks_the_image() -> None:
 def test_an_engine_restarts_in_the_drain_for_an_upgrade() -> None:
     trace = last_update("daemon; patch web; up")
     assert (trace.count("n2: draining"), trace.count("n2: restart Docker Engine")) == (1, 1)
+
+
+def test_a_service_that_gives_up_its_data_finds_its_image() -> None:
+    trace = last_update("fill others; registry-fails; avoid a; up; follow 2")
+    assert "starts empty (limits.abandon)" in trace
+    assert "shop_db starts\n" in trace
