@@ -46,6 +46,8 @@ def restore_lost(record: Record, group: Group, times: Mapping[str, str], target:
     for name, time in times.items():
         ctx.run.record(Action(Verb.RESTORE_VOLUME, record.cluster, name))
         ctx.shared(RunNotes).warn(f"{target.host}: volume {name} is restored to {time}; later writes are lost")
+    # First, or the dead host could return after a kill and take writes that the restored copy lacks.
+    record.label(without=times)
     record.write(after)
     for consumer in group.consumers:  # the old placement may name the dead host
         if consumer.name in seen.bound_to(times):

@@ -110,7 +110,9 @@ class Operator:
         return next((pool for pool in self.simulation.fleet["pools"].values() if host.name in pool["hosts"]), None)
 
     def _is_worker(self, host: Host) -> bool:
-        return self._pool_of(host) not in (None, self.simulation.fleet["pools"]["core"])
+        fleet = self.simulation.fleet
+        is_promoted = host.name in fleet["clusters"]["blue"]["managers"]  # by `heal`
+        return not is_promoted and self._pool_of(host) not in (None, fleet["pools"]["core"])
 
     # Edits of Compose files
 

@@ -165,6 +165,13 @@ def test_the_death_of_a_host_does_not_decide_between_different_copies():
     assert last.endswith("status: good"), last
 
 
+@pytest.mark.parametrize("at", range(9, 19, 2))
+def test_a_dead_host_that_returns_during_a_restore_takes_no_writes_that_get_lost(at):
+    steps = f"start small 2178; backups n1 n3; up; timers; die @a; heal @a; up kill={at}; repair; up"
+    result = play(steps.split("; "))
+    assert result.violation is None, "\n".join(result.trace)
+
+
 def test_a_move_is_finished_after_a_kill_at_any_boundary():
     at, trace = 0, ["the update is killed"]
     while any("the update is killed" in line for line in trace):
