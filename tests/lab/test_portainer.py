@@ -110,7 +110,10 @@ def test_a_server_that_lost_its_data_manages_the_swarm_again(stack: LabStack) ->
     wait_for("the server has gone", lambda: not stack.ssh("n2", find), seconds=60)
     stack.ssh("n2", f"docker volume rm {VOLUME}")
     stack.refresh().expect()
+    assert f"To give up the data on n2, set `limits.abandon: [n2/{VOLUME}]`" in stack.up().expect(ok=False).output
+    stack.fleet["limits"]["abandon"] = [f"n2/{VOLUME}"]
     stack.up().expect()
+    del stack.fleet["limits"]["abandon"]
     assert [one["Name"] for one in ask(stack, "/endpoints", "n2", NEXT_PASSWORD)] == ["blue"]
 
 
