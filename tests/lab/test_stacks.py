@@ -255,7 +255,8 @@ def test_a_stack_of_somebody_else_is_taken_over_only_with_all_of_its_services(
     stacks = stack.fleet["clusters"]["blue"]["stacks"]
     stacks["monitoring"] = "stacks/monitoring.yml"
     write(stack, "monitoring.yml", {"services": {"agent": sleeper}})
-    assert "stack monitoring has the service monitoring_db, which these" in stack.up().expect(ok=False).output
+    said = stack.up().expect(ok=False).output
+    assert "stack monitoring has the service monitoring_db, which this configuration has not created" in said
     assert {"monitoring_db", "monitoring_agent"} <= services(stack).keys()
 
     (subnet,) = networks(stack)["monitoring_default"]["IPAM"]["Config"]
