@@ -23,6 +23,14 @@ pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
 COVERS = ("metalswarm/features/floating", "metalswarm/features/service.py", "metalswarm/status/floating.py")
 
 HOSTS, API = ("n1", "n2", "n3"), 2475
+# The request arrives when dockerd accepts no more, like that of a check that has just seen it active.
+STOP_DURING_A_CHECK = """
+mkdir -p /run/systemd/system/docker.service.d
+printf '[Service]\\nExecStopPost=-curl -sm 1 --unix-socket /run/docker.sock http://localhost/_ping\\n' \\
+    >/run/systemd/system/docker.service.d/late.conf
+systemctl daemon-reload; systemctl stop docker.service
+rm /run/systemd/system/docker.service.d/late.conf; systemctl daemon-reload
+"""
 
 
 @pytest.fixture(scope="module")
@@ -118,7 +126,7 @@ def test_no_holder_is_a_fault_that_a_refresh_repairs(stack, address):
 @pytest.mark.job("faults")
 def test_the_address_leaves_a_stopped_engine_and_does_not_start_it(stack):
     (holder,) = holders(stack, *HOSTS)
-    stack.ssh(holder, "systemctl stop docker.service")
+    stack.ssh(holder, STOP_DURING_A_CHECK)
     await_holders(stack, 1, {*HOSTS} - {holder})
     assert stack.ssh(holder, "systemctl is-active docker; systemctl start docker") == "inactive"
     wait_for("the manager is back", lambda: not stack.metalswarm("status", "--stack", "dev").returncode, seconds=120)

@@ -37,6 +37,11 @@ RestartSec=2
 [Install]
 WantedBy=multi-user.target
 """
+UNITS = {
+    UNIT: SERVICE,
+    # A check that connects while the engine stops would otherwise start it again. Restarts keep their connections.
+    "docker.socket.d/metalswarm-floating.conf": "[Socket]\nFlushPending=yes\n",
+}
 
 
 def render_settings(spec: FloatingSpec) -> str:
@@ -45,4 +50,4 @@ def render_settings(spec: FloatingSpec) -> str:
 
 
 def digest(spec: FloatingSpec) -> str:
-    return hashlib.sha256((render_settings(spec) + SCRIPT + SERVICE).encode()).hexdigest()
+    return hashlib.sha256((render_settings(spec) + SCRIPT + "".join(UNITS.values())).encode()).hexdigest()

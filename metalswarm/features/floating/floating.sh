@@ -2,6 +2,7 @@
 # Metalswarm's floating address. The file `settings` has address, ports, api and peers.
 set -eu
 home=/etc/metalswarm-floating run=/run/metalswarm-floating unit=metalswarm-floating.service
+drop_in=/etc/systemd/system/docker.socket.d/metalswarm-floating.conf
 
 # Sets network, link and own: the host's network with the address, its interface, and its own address there.
 locate() {
@@ -70,7 +71,7 @@ observe) # with an argument, it also asks the network
     locate
     echo "address $address"
     echo "own $own"
-    echo "files $(cat "$home/settings" "$home/floating.sh" "/etc/systemd/system/$unit" | sha256sum | cut -d ' ' -f 1)"
+    echo "files $(cat $home/settings $home/floating.sh /etc/systemd/system/$unit $drop_in | sha256sum | cut -d ' ' -f 1)"
     if holds; then echo 'holds yes'; fi
     systemctl -q is-enabled $unit || echo 'fault it does not start at boot'
     if [ -e "$home/away" ]; then
@@ -202,6 +203,8 @@ release) # a killed keepalived leaves the address behind
 remove)
     drop_table metalswarm_handover
     drop_table metalswarm_floating
+    rm -f $drop_in
+    systemctl daemon-reload
     rm -rf "$home"
     ;;
 esac

@@ -6,7 +6,7 @@ from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault
 from metalswarm.features.contract import OnHost
 from metalswarm.features.floating.control import ask_hosts, control
-from metalswarm.features.floating.files import HOME, SCRIPT, SERVICE, UNIT, render_settings
+from metalswarm.features.floating.files import HOME, SCRIPT, UNIT, UNITS, render_settings
 from metalswarm.features.floating.handover import hand_over, resume
 from metalswarm.features.floating.plan import Seen, objection
 from metalswarm.features.floating.spec import FloatingSpec, candidates
@@ -55,7 +55,7 @@ class Host(OnHost[FloatingSpec, Seen]):
         if spec:
             # The check reads the settings each time, so keepalived keeps running.
             files = [File(f"{HOME}/floating.sh", SCRIPT, 0o700), File(f"{HOME}/settings", render_settings(spec), 0o600)]
-            ensure_units(ssh, {UNIT: SERVICE}, files, enabled=[UNIT])
+            ensure_units(ssh, UNITS, files, enabled=[UNIT])
             resume(ctx, ssh)
             control(ssh, "translate")
         return ""

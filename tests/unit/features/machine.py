@@ -20,7 +20,7 @@ from metalswarm.actions import Action, Verb
 from metalswarm.context import Context
 from metalswarm.docker.spec import EngineStatus
 from metalswarm.errors import HostError, HostFault
-from metalswarm.features.floating.files import HOME, UNIT
+from metalswarm.features.floating.files import HOME, UNITS
 from metalswarm.features.network.plan import FILE
 from metalswarm.host.spec import ReadyResult, ReadyStatus
 from metalswarm.rollout.state.slots import Neighbours
@@ -31,7 +31,7 @@ SWAPPINESS, ZONE, TIMER = "/proc/sys/vm/swappiness", "/etc/timezone", "/etc/time
 KEYS = "/etc/ssh/keys"
 LOGIN = asyncssh.generate_private_key("ssh-ed25519").export_public_key().decode().strip()
 RULES, MEMBERS = "/etc/firewall-rules", "/etc/firewall-members"
-FLOATING = (f"{HOME}/settings", f"{HOME}/floating.sh", f"/etc/systemd/system/{UNIT}")
+FLOATING = (f"{HOME}/settings", f"{HOME}/floating.sh", *(f"/etc/systemd/system/{name}" for name in UNITS))
 _BOOT = "/proc/sys/kernel/random/boot_id"
 _PROGRAMS = f"""
 timedatectl() {{ if [ "$1" = show ]; then cat {ZONE}; else echo "$2" >{ZONE}; fi; }}
