@@ -155,7 +155,9 @@ def change_network(ctx: Context, access: Access, change: NetworkChange) -> None:
         silent = (why for target in tested if (why := _ping(fresh, target)))
         if lost := next(down, "") or next(silent, "") or lost_uplink(fresh, uplink, change.new):
             return Pending(lost)
-        return fresh.run(["sh", _TRIAL, "keep"], check=False).rc == 0
+        if fresh.run(["sh", _TRIAL, "keep"], check=False).rc:
+            lost = f"it passed the checks, but was not confirmed within `deadlines.network` ({limits.network:.0f} s)"
+        return not lost
 
     def refusal(_: str, seen: str) -> HostError:
         return HostError(

@@ -108,7 +108,9 @@ def _answering(ssh: Ssh, uplink: Uplink) -> Uplink:
 
 def _is_neighbour(ssh: Ssh, gateway: str) -> bool:
     """Return True if a gateway answers a ping, or the ARP request before it. Some routers ignore pings."""
-    # The kernel waits 5 s before it verifies a neighbour that it knows from earlier.
-    if not ssh.run(["ping", "-c", "1", "-w", "7", gateway], check=False).rc:
-        return True
-    return bool(ssh.run(["ip", "neighbour", "show", "to", gateway, "nud", "reachable"], check=False).stdout.strip())
+    # A neighbour stops being reachable at a random time. The kernel then waits 5 s before it verifies it again.
+    return any(
+        not ssh.run(["ping", "-c", "1", "-w", "2", gateway], check=False).rc
+        or ssh.run(["ip", "neighbour", "show", "to", gateway, "nud", "reachable"], check=False).stdout.strip()
+        for _ in range(5)
+    )

@@ -14,6 +14,7 @@ import pytest
 from metalswarm.context import Context
 from metalswarm.errors import HostError
 from metalswarm.features.network.trial import NetworkChange, change_network
+from metalswarm.features.network.uplink import answering
 from metalswarm.host.network_plan import network_document
 from metalswarm.settings.access import Access
 from metalswarm.settings.credentials import Credentials
@@ -29,6 +30,7 @@ class Network:
 
     :ivar switch: the largest packet that arrives.
     :ivar lasting: the MTU of n2 without a trial.
+    :ivar is_verified: whether the kernel lists a gateway as reachable at a time.
     """
 
     switch: int
@@ -36,6 +38,7 @@ class Network:
     now: float = 0
     trial_ends: float = 0
     answering: tuple[str, ...] = ()
+    is_verified: Any = lambda _: False
 
     @property
     def on_trial(self) -> bool:
@@ -64,7 +67,10 @@ class Ssh:
         mtu = 9000 if self.access.host == "n1" or network.on_trial else network.lasting
         match argv:
             case ("ip", "neighbour", *_):
-                return Completed(0, "", "")
+                return Completed(0, "REACHABLE" if network.is_verified(network.now) else "", "")
+            case ("ping", "-c", _, "-w", seconds, address) if address not in network.answering:
+                network.now += float(seconds)
+                return Completed(1, "", "")
             case ("ping", "-c", *_, address) | ("python3", *_, address):
                 return Completed(int(address not in network.answering), "", "")
             case "ip", *_:
@@ -75,6 +81,8 @@ class Ssh:
             case "sh", _, "try", seconds, _, _:
                 network.trial_ends = network.now + float(seconds)
             case "sh", _, "keep":
+                if not network.on_trial:
+                    return Completed(1, "", "")
                 network.lasting, network.trial_ends = mtu, 0
             case _:
                 raise NotImplementedError(argv)
@@ -146,3 +154,17 @@ def test_a_gateway_or_dns_server_that_was_silent_may_stay_so(tmp_path: Path, old
     network = Network(switch=9000, answering=(GATEWAY, DNS, SECOND))
     change(network, tmp_path, document(**old), document(**new))
     assert network.lasting == 9000
+
+
+@pytest.mark.parametrize("expiry", range(11))
+def test_a_gateway_that_ignores_pings_answers_whenever_its_neighbour_entry_expires(expiry):
+    network = Network(switch=9000, is_verified=lambda now: not expiry <= now <= expiry + 6)
+    ssh = network.connect(SimpleNamespace(host="n2"))
+    assert answering(ssh, document(gateway=GATEWAY)).gateways == (GATEWAY,)
+
+
+def test_checks_that_pass_too_late_name_the_deadline(tmp_path):
+    network = Network(switch=9000, answering=(GATEWAY,), is_verified=lambda _: not network.on_trial)
+    with pytest.raises(HostError, match="the host has rolled it back") as failed:
+        change(network, tmp_path, document(gateway=GATEWAY), document(gateway=TYPO))
+    assert "it passed the checks, but was not confirmed within `deadlines.network`" in failed.value.seen
