@@ -60,7 +60,8 @@ def change_features(ctx: Context, access: Access, changes: Changes, warn: Callab
             with ctx.shared(FirstHost).trial(step) if plan.trial else nullcontext():
                 step.apply()
                 step.verify()
-            ctx.run.progress(f"{access.host}: corrected {'; '.join(plan.differences)}")
+            verb = "corrected" if step.change.old == step.change.new else "changed"
+            ctx.run.progress(f"{access.host}: {verb} {'; '.join(plan.differences)}")
         for line in step.warnings:
             warn(f"{access.host}: {line}")
     return [(step, plan) for step, plan in planned if step.change.feature.drains]

@@ -120,8 +120,9 @@ def test_a_host_gets_its_settings_again_after_a_manual_change(
     ssh.run(["timedatectl", "set-timezone", "UTC"])
     seen = observe_features(ctx, access, berlin)
     assert seen == Findings({"timezone": "timezone: UTC; wanted: Europe/Berlin"})
+    assert any(line.startswith("n1: changed timezone: ") for line in lines)
     lines.clear()
-    change_features(ctx, access, berlin, pytest.fail)
+    change_features(ctx, access, [FeatureChange(FEATURE, one.new, one.new) for one in berlin], pytest.fail)
     assert [line for line in lines if "corrected" in line] == ["n1: corrected timezone: UTC; wanted: Europe/Berlin"]
     with pytest.raises(HostError, match="its timezone cannot be changed to Europe/Berlyn") as error:
         change_features(ctx, access, berlyn, pytest.fail)
