@@ -59,13 +59,13 @@ class Run:
         self._is_same_code = is_same_code
         saved = read_results(file) if resume else {}
         self.results = {name: one for name, one in saved.items() if one.complete}
-        self._failed_before = {name: one.failed_tests for name, one in saved.items() if not one.complete}
+        self._unfinished = {name: one for name, one in saved.items() if not one.complete}
         self._file, self._logs, self._locks = file, logs, locks
         self._save()
 
     def record(self, name: str, result: Result) -> None:
         changed = [] if self._is_same_code() else [f"{name} has run on changed code"]
-        flaky = sorted({*result.flaky, *self._failed_before.get(name, ())} - {*result.failed})
+        flaky = sorted({*result.flaky, *self._failed_before(name)} - {*result.failed})
         self.results[name] = replace(result, failed=[*result.failed, *changed], flaky=flaky)
         self._save()
 
@@ -77,7 +77,7 @@ class Run:
         """
         pending = [check for check in checks if check.name not in self.results]
         for name in (check.name for check in pending):
-            self.results[name] = Result(failed=[f"{name} did not finish"], flaky=self._failed_before.get(name, []))
+            self.results[name] = Result(failed=[f"{name} did not finish"], flaky=self._failed_before(name))
         self._save()
         self._run(pending, lanes, until, again=False, fills=fills)
 
@@ -123,11 +123,15 @@ class Run:
         for never_started in list(jobs):
             ended(never_started)
 
+    def _failed_before(self, name: str) -> list[str]:
+        return self._unfinished.get(name, Result()).failed_tests
+
     def _rows(self, job: Job) -> Path:
         return job.log(self._logs).with_suffix(".jsonl")
 
     def _save(self) -> None:
         self._file.parent.mkdir(parents=True, exist_ok=True)
         draft = self._file.with_suffix(".new")
-        draft.write_text(json.dumps({name: asdict(one) for name, one in self.results.items()}), encoding="utf-8")
+        every = self._unfinished | self.results
+        draft.write_text(json.dumps({name: asdict(one) for name, one in every.items()}), encoding="utf-8")
         draft.replace(self._file)

@@ -182,6 +182,7 @@ def test_a_test_that_passes_only_after_a_resume_is_flaky(run, tmp_path):
     checks = [module("def test_a(): assert os.path.exists('second')")]
     run.check(checks, lanes=1)
     Path("second").touch()
+    Run(tmp_path / "results.json", tmp_path, resume=True)  # interrupted during its preparation
     resumed = Run(tmp_path / "results.json", tmp_path, resume=True)
     resumed.check(checks, lanes=1)
     assert summary(resumed.results)[::2] == ["flaky: test_a.py::test_a", "1 passed, 0 failed, 0 skipped"]
