@@ -115,6 +115,7 @@ def restart(
         record.stop(service)
     if census.usable(name, host):
         volume.set_aside(DATA, Kind.KEPT)
+    _dismiss_stranded(ctx, census, name, {one.host for one in others})
     if older:
         # A new ID, because later writes are not in the copies that came from it before.
         marker = (older.marker or Marker()).fork()
@@ -138,9 +139,17 @@ def _set_aside(record: Record, census: Census, name: str, binding: Binding) -> b
             what = describe_copy(copy, measure_copies(record.ctx, [copy]))
             Volume(record.ctx, host, name).set_aside(DATA, Kind.ABANDONED)
             _warn(record, f"volume {name}: the copy that was given up is set aside on {what}")
+    _dismiss_stranded(record.ctx, census, name, hosts)
     left = tuple(host for host in binding.abandoned if host not in hosts)
     record.write({name: Binding(binding.host, binding.node, binding.stale, copy=binding.copy, abandoned=left)})
     return True
+
+
+def _dismiss_stranded(ctx: Context, census: Census, name: str, hosts: Collection[str]) -> None:
+    """Turn the source of an interrupted move into an older copy, which raises no doubt."""
+    for host in census.stranded(name):
+        if host in hosts and census.is_running(host):
+            Volume(ctx, host, name).set_aside(Kind.STALE, Kind.STALE)
 
 
 def _warn(record: Record, text: str) -> None:

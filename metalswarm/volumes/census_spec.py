@@ -162,6 +162,15 @@ class Census:
         usable = (one for one in self.copies(copy.volume, DATA) if one.filled or not copy.filled)
         return next((one for one in usable if copy.kind is Kind.STALE and one.comes_from(copy.id)), None)
 
+    def stranded(self, volume: str) -> dict[str, Copy]:
+        """Return, by host, each source of a move that was interrupted after its renaming, before that of its target."""
+        found = {}
+        for copy in self.copies(volume, Kind.STALE):
+            later = {one.kind for one in self.copies(volume) if one != copy and one.comes_from(copy.id)}
+            if copy.directory == Kind.STALE and copy.filled and later == {Kind.INCOMING}:
+                found[copy.host] = copy
+        return found
+
     @cached_property
     def _copies(self) -> dict[str, list[Copy]]:
         found: dict[str, list[Copy]] = {}

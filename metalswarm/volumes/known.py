@@ -79,7 +79,7 @@ def count_data(fleet: Fleet, root: Path) -> Counter[str]:
 
 def forget_homes(fleet: Fleet, cluster: str, root: Path) -> None:
     """Note that a cluster is deleted on purpose, so that its volumes do not hold up a new one."""
-    if (known := read_known(fleet, cluster, root)).homes:
+    if (known := read_known(fleet, cluster, root)).homes or known.rivals:
         write_known(fleet, cluster, root, replace(known, homes={}, rivals={}))
 
 

@@ -88,6 +88,8 @@ def locate(known: Evidence, census: Census, limits: Limits) -> Found | Doubt | N
     dismissed = {*binding.abandoned} - {*known.running} - heirs
     if known.shared:
         claims &= {*known.running, *(known.history if known.free else ())}
+    if intact and not binding.is_moving:  # a swarm from a backup does not know that move
+        claims |= census.stranded(name).keys()
     claims = (claims - dismissed - {home}) | heirs | ({home} if intact else set())
     if not (intact or heirs or is_abandoned(limits.abandon, home, [name])):
         return _lost(name, census, [home], sorted(claims))
@@ -146,7 +148,13 @@ def _choose(
         return Doubt(why, cure, (host,), (give_up([host], [name]),))
     if binding is None and host not in census.stocks:
         return _silent(name, census, [host]) if kept else None
-    return Found(host, census.usable(name, host), tuple(sorted({*claims, *dismissed} - {host})))
+    copy = census.usable(name, host) if binding and binding.host == host else _claimed(name, census, host)
+    return Found(host, copy, tuple(sorted({*claims, *dismissed} - {host})), lost=bool(copy and copy.kind is not DATA))
+
+
+def _claimed(name: str, census: Census, host: str) -> Copy | None:
+    own = census.usable(name, host)
+    return own if own and own.filled else census.stranded(name).get(host, own)
 
 
 def _unclaimed(known: Evidence, census: Census, limits: Limits) -> Found | Doubt | None:
@@ -191,7 +199,7 @@ def _keep_choices(name: str, hosts: Collection[str], gone: Collection[str] = ())
 
 
 def _diverged(name: str, census: Census, hosts: Collection[str]) -> Doubt:
-    copies = tuple(census.usable(name, host) or Copy(host, name) for host in hosts)
+    copies = tuple(_claimed(name, census, host) or Copy(host, name) for host in hosts)
     cure = "compare the copies, and decide which one is current. The others are set aside, not deleted"
     if silent := sorted({*census.silent} - {*hosts}):
         cure += f". {', '.join(silent)} could not be asked, and may have another copy"

@@ -105,6 +105,13 @@ class VolumesUpdate:
             return self.old.facts(name) is not None  # otherwise a node that was joined by hand
         return name in self.erased or not host.keeps or not host.fits(group.consumers)
 
+    def _may_not_fit(self, name: str, group: Group) -> bool:
+        """Return True if a host gets other labels, and a service's constraints are in no file that was read."""
+        old, new = self.old.hosts.get(name), self.new.hosts.get(name)
+        if not (old and new) or old.labels == new.labels:
+            return False
+        return bool({one.name for one in group.consumers} - {one.name for one in consumers_of(self.stacks.now)})
+
     def _targets(self, group: Group, source: str) -> list[str]:
         bindings = {name: Binding(self.known.hosts[name]) for name in group.volumes if name in self.known.hosts}
         return [host.name for host in choose_hosts(group, bindings, self._hosts.values(), leaving=source)]
@@ -139,6 +146,9 @@ class VolumesUpdate:
                     yield Line(f"{group.services} will {waits}", outage)
                 elif source in self.repaired and group.consumers:
                     yield Line(f"{group.services} may {waits}", may=outage)
+                if self._may_not_fit(source, group):
+                    text = f"{group.services} may stop or move if the new labels of {source} do not match its placement"
+                    yield Line(text, may=[*named(volumes, Verb.MOVE_VOLUME), *outage])
                 continue
             targets, why = self._targets(group, source), self._obstacle(group, source)
             if why == _OUT_OF_SERVICE and targets:  # `limits.restore` has its own line

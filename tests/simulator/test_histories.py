@@ -172,6 +172,23 @@ def test_a_dead_host_that_returns_during_a_restore_takes_no_writes_that_get_lost
     assert result.violation is None, "\n".join(result.trace)
 
 
+@pytest.mark.parametrize(("choice", "host"), [(1, "n2"), (2, "n3")])
+def test_a_restored_swarm_asks_about_the_data_of_a_move_that_it_does_not_know(choice, host):
+    steps = "start small 2521; backups n1 n3; up; timers; die @b; heal @b; up; repair; avoid a; up kill=25; restore"
+    result = play(f"{steps}; status; unhold; up refresh; follow {choice}; forget; up; status".split("; "))
+    trace = "\n".join(result.trace)
+    assert result.violation is None, trace
+    assert "has different copies on n2, n3" in trace
+    assert ("continues with the older copy on n3" in trace) == (host == "n3"), trace
+    assert trace.endswith("status: good"), trace
+
+
+def test_the_preview_warns_of_the_outage_of_a_removed_stack_that_a_restored_swarm_runs():
+    result = play(["start small 1895", "remove-stack a", "up", "restore", "up refresh", "label @a", "up"])
+    assert result.violation is None, "\n".join(result.trace)
+    assert "shop_db may stop or move if the new labels of n2" in "\n".join(result.trace)
+
+
 def test_a_move_is_finished_after_a_kill_at_any_boundary():
     at, trace = 0, ["the update is killed"]
     while any("the update is killed" in line for line in trace):
