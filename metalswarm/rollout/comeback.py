@@ -134,6 +134,8 @@ def _restore(node: RolledNode) -> None:
     node.health.ssh().remove(DRAINED_NOTE)
     enter_service(node.ctx, node.access, node.health.cluster)
     node.ask_manager("runs its services again", lambda manager, view: _await_whole(node, manager))
+    if node.health.is_manager:
+        node.health.await_reconnections()
     node.note_proven()
 
 

@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import TypeVar
 
+from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.quorum import abandons_data, may_restart
 from metalswarm.cluster.verdict import Wait
 from metalswarm.consul.api import ConsulRefused, ConsulSilent
@@ -145,6 +146,20 @@ class NodeHealth:
         spec = self._consul()
         if spec is not None:
             self._until(f"{self._host} is alive in Consul", lambda: self._alive(spec), limits.consul)
+
+    def await_reconnections(self) -> None:
+        """Wait for the nodes that an election has disconnected. One that stays away is no fault of this host."""
+
+        def probe() -> bool | Pending:
+            with self.manager() as found:
+                if found is None:
+                    return Pending(f"no manager answers ({self.silence})")
+                # A node without a name has never connected.
+                names = sorted(node.name for node in found[1].nodes if node.unheard and node.name)
+            return Pending(f"not yet: {names_in_short(names)}", last=False) if names else True
+
+        if not self._until("the other nodes have connected to the swarm's leader", probe, self.timeout):
+            self._ctx.run.progress(f"{self._host}: some nodes have not connected again; `metalswarm status` names them")
 
     def _ready(self) -> bool | Pending:
         """Check the engine's own state first, because the managers' list may be older than the change."""
