@@ -97,7 +97,8 @@ def _command(lab: LabSpec, host: HostSpec, *, from_network: bool) -> list[str]:
     return [
         "qemu-system-x86_64",
         *("-name", f"{lab.name}-{host.name}", "-machine", "q35,smm=on" if secure else "q35"),
-        *("-accel", "tcg,thread=multi", "-cpu", cpu, "-smp", "2", "-m", "1536" if host.redundant else "1024"),
+        # With two processors, QEMU before 8.1 can run kernel code that the other one has just patched: Linux panics.
+        *("-accel", "tcg", "-cpu", cpu, "-smp", "1", "-m", "1536" if host.redundant else "1024"),
         *("-nodefaults", "-no-user-config", "-display", "none", "-no-reboot", "-qmp", "stdio"),
         *("-qmp", f"unix:{MONITOR},server=on,wait=off"),
         *(uefi_options(host, secure=secure, from_network=from_network) if host.firmware is Firmware.UEFI else ()),
