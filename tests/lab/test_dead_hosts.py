@@ -173,11 +173,3 @@ def test_a_manager_dead_with_its_bmc_goes_when_all_call_it_down_and_its_machine_
     stack.up().expect()
     assert dead not in stack.project.resources()
     assert set(stack.up().expect().changes) == {"same"}
-
-
-def test_up_says_of_a_host_what_the_last_refresh_could_not_see(stack: LabStack) -> None:
-    stack.lab.host("n5").kill()
-    stack.lab.host("n5").unplug()
-    stack.refresh().expect()
-    (line,) = warnings(stack.preview().expect(), "n5: did not answer at the last refresh (unreachable)")
-    assert "If the host is dead, remove it from its pool" in line

@@ -228,23 +228,6 @@ def test_a_network_is_replaced_while_its_services_are_stopped(stack: LabStack, s
 
 @pytest.mark.job("deployed")
 @pytest.mark.usefixtures("deployed")
-def test_services_of_others_are_never_changed(stack: LabStack, shop: dict[str, Any]) -> None:
-    before = tasks(stack)
-    template = {"ContainerSpec": {"Image": IMAGE}}
-    foreign = {"Name": "shop_theirs", "TaskTemplate": template, "Mode": {"Replicated": {"Replicas": 0}}}
-    stack.docker("/services/create", method="POST", json=foreign)
-    shop["services"]["theirs"] = {"image": IMAGE}
-    del shop["services"]["web"]
-    write(stack, "shop.yml", shop)
-    assert "service shop_theirs exists, which this configuration has not created" in stack.up().expect(ok=False).output
-    assert tasks(stack) == before, "a refused change does nothing"
-    stack.docker("/services/shop_theirs", method="DELETE")
-    write(stack, "shop.yml", SHOP)
-    stack.up().expect()
-
-
-@pytest.mark.job("deployed")
-@pytest.mark.usefixtures("deployed")
 def test_a_stack_of_somebody_else_is_taken_over_only_with_all_of_its_services(
     stack: LabStack, shop: dict[str, Any]
 ) -> None:

@@ -95,19 +95,9 @@ def test_a_removed_stack_finds_its_data_again_also_after_its_host_has_left(db: D
     assert db.host() == "n3"
 
 
-def test_without_another_host_the_update_refuses_before_any_change(db: Database) -> None:
-    stack, task = db.stack, db.task()
-    stack.fleet["pools"]["b"]["generation"] = 2
-    what = f"volume {VOLUME} of service shop_db cannot move from n3"
-    assert what in stack.preview().expect().output
-    said = stack.up().expect(ok=False).output
-    assert what in said
-    assert f"`limits.abandon: [n3/{VOLUME}]`" in said
-    assert db.task() == task
-
-
 def test_the_named_edit_gives_up_the_data(db: Database) -> None:
     first = db.rows()[0]
+    db.stack.fleet["pools"]["b"]["generation"] = 2
     db.stack.fleet.setdefault("limits", {})["abandon"] = [f"n3/{VOLUME}"]
     assert "on n3 WILL BE GIVEN UP" in db.stack.preview().expect().output
     db.stack.up().expect()

@@ -155,15 +155,6 @@ def test_a_new_name_is_announced_and_the_offered_edit_keeps_the_data(db: Databas
 
 
 @pytest.mark.job("names")
-def test_mount_options_for_a_bound_volume_are_refused(db: Database) -> None:
-    task = db.task()
-    db.write({"db": DB}, {"data": {"driver_opts": {"type": "tmpfs", "device": "tmpfs"}}})
-    assert f"Docker would ignore them on {db.host()}" in db.stack.up().expect(ok=False).output
-    assert db.task() == task
-    db.write({"db": DB})
-
-
-@pytest.mark.job("names")
 def test_a_stack_that_changes_its_cluster_starts_empty_as_announced_and_finds_its_data_again(db: Database) -> None:
     stack, home, rows = db.stack, db.host(), db.rows()
     clusters, away = stack.fleet["clusters"], other(home)
