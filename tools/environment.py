@@ -31,7 +31,7 @@ def python_environment() -> Path:
         say("installing requirements.lock")
         # A killed run may have left half a package, which looks installed.
         again = ["--reinstall"] if python.exists() else []
-        run([sys.executable, "-m", "venv", "--without-pip", folder])
+        _create(folder)
         install_packages(python, *again, "--no-deps", "--require-hashes", "--requirement", str(LOCK))
         # The build backend is in the lock file, so nothing unpinned is fetched.
         # With this mode, `lab` and `tools` are found too. They belong to the checkout, not to the package.
@@ -39,6 +39,14 @@ def python_environment() -> Path:
         install_packages(python, "--no-deps", "--no-build-isolation", *editable)
         stamp.write_text(made_from)
     return python
+
+
+def _create(folder: Path) -> None:
+    # `venv` keeps existing links. Another Python would then run with the standard library of this one.
+    links = [path for path in folder.glob("bin/python*") if path.is_symlink()]
+    for link in [link for link in links if link.resolve() != Path(sys.executable).resolve()]:
+        link.unlink()
+    run([sys.executable, "-m", "venv", "--without-pip", folder])
 
 
 def newest_environment() -> Path:
