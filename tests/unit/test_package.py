@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-import tarfile
+import subprocess
 from pathlib import Path
 from zipfile import ZipFile
 
@@ -59,7 +59,6 @@ def test_the_wheel_has_the_manual_with_all_files_that_it_links(wheel: dict[str, 
 
 
 def test_the_source_distribution_builds_the_same_wheel(sources: Path, wheel: dict[str, bytes], tmp_path: Path) -> None:
-    with tarfile.open(build("sdist", sources)) as archive:
-        archive.extractall(tmp_path, filter="data")
+    subprocess.run(["tar", "-xf", build("sdist", sources), "-C", tmp_path], check=True)
     (unpacked,) = tmp_path.iterdir()
     assert contents(build("wheel", unpacked)) == wheel
