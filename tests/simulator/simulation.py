@@ -167,6 +167,16 @@ class Simulation:
                 world.ledger.check_returned()
         return self._shown(outcome)
 
+    def refresh(self) -> Outcome:
+        """Run `pulumi refresh`."""
+        outcome = Outcome()
+        with self.engine.provider(self._config(), outcome):
+            try:
+                self.engine.state = self.engine.refreshed()
+            except MetalError as error:
+                outcome.errors.append(error)
+        return self._shown(outcome)
+
     @contextmanager
     def command(self, command: Command, faults: dict[int, Callable[[], None]] | None = None) -> Iterator[None]:
         """Hold the product responsible for what happens in the block, and until the world has come to rest."""

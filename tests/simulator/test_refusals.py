@@ -1,4 +1,4 @@
-"""Refusals and timeouts that depend on Metalswarm's decisions alone. The lab tests their repairs."""
+"""Refusals and timeouts that depend on Metalswarm's decisions alone."""
 
 from tests.simulator import docker, test_guards
 from tests.simulator.test_guards import VOLUME
@@ -43,7 +43,9 @@ def test_services_of_others_are_never_changed(start):
 
 def test_the_preview_names_a_host_that_timed_out_at_the_last_refresh(start):
     user = start("small")
-    user.play("die n4; up refresh")
+    user.play("die n4")
+    refreshed = user.simulation.refresh()
+    assert refreshed.ok, refreshed.output
     warnings = user.simulation.up(preview=True).warnings
     (line,) = [line for line in warnings if "n4: did not answer at the last refresh (unreachable)" in line]
     assert "If the host is dead, remove it from its pool" in line
