@@ -61,7 +61,7 @@ def newest_environment() -> Path:
     made_from = hashlib.sha256(project.read_bytes() + sys.version.encode()).hexdigest()[:12]
 
     def install(folder: Path) -> None:
-        run([sys.executable, "-m", "venv", "--without-pip", folder])
+        _create(folder)
         install_packages(folder / "bin" / "python", "--requirement", str(project))
 
     return made_once(SHARED / f"newest-{week}-{made_from}", install)
