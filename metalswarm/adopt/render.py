@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shlex
+from collections.abc import Sequence
 from pathlib import Path
 
 from metalswarm.adopt.observe import ClusterState
@@ -20,12 +21,20 @@ def remarks(found: Adopted) -> list[str]:
 
 
 def report_text(
-    state: ClusterState, found: Adopted, *, stack: str, files: tuple[Path, Path], key: Path, profile: str
+    state: ClusterState,
+    found: Adopted,
+    *,
+    stack: str,
+    files: tuple[Path, Path],
+    key: Path,
+    profile: str,
+    first: Sequence[str] = (),
 ) -> str:
     """Return the summary that the command prints.
 
     :param files: the stack file and the inventory file.
     :param key: the private key that was used.
+    :param first: commands that complete a new project.
     """
     managers = sum(host.node.manager for host in state.hosts)
     whose = "of this stack" if found.ours else "created by hand"
@@ -44,7 +53,7 @@ def report_text(
     lines += [
         "",
         "Next:",
-        *(f"  {command}" for command in (create, seed, *others)),
+        *(f"  {command}" for command in (*first, create, seed, *others)),
         f"  metalswarm validate {' '.join(shlex.quote(str(path)) for path in files)}",
         "  pulumi preview # must show only creates",
         "  pulumi up # restarts nothing",

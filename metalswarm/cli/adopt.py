@@ -17,7 +17,8 @@ from metalswarm.cli.interrupt import begin_run
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault, InputError, SettingsError
 from metalswarm.local_files import create_files, refuse_existing
-from metalswarm.project.pulumi_cli import TO_PROJECT, project_name
+from metalswarm.project.new_project import name_for, new_project
+from metalswarm.project.pulumi_cli import find_project, project_name
 from metalswarm.settings.access import Access, Jump, with_port
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.inventory import read_inventory
@@ -52,12 +53,22 @@ def adopt(
     manager_url: Annotated[str, typer.Option(help="Download URL of its container manager, if any.")] = "",
     root: Annotated[Path, typer.Option(help="The project's directory.")] = Path(),
 ) -> None:
-    """Observe a running swarm, write inventory and stack file, and list the next steps. Changes nothing on any host."""
+    """Observe a running swarm, write inventory and stack file, and list the next steps. Changes nothing on any host.
+
+    In a directory without a Pulumi project, it creates one.
+    """
     for option, name in (("--stack", stack), ("--cluster", cluster or "main"), ("--profile", profile)):
         check_name(option, name)
-    owner = f"{_project(root)}/{stack}"
+    is_new = _lacks_project(root)
+    texts: dict[Path, str] = {}
+    first: list[str] = []
+    if is_new:
+        root = Path() if root.resolve() == Path.cwd() else root.resolve()
+        texts, commands = new_project(root)
+        first = commands if root == Path() else [f"cd {shlex.quote(str(root))}", *commands]
+    owner = f"{name_for(root) if is_new else project_name(root)}/{stack}"
     stack_file = root / f"Pulumi.{stack}.yaml"
-    refuse_existing(stack_file)
+    refuse_existing(*texts, stack_file)
     access, jump_entry = _login(manager, jump, jump_host_key, profile)
     facts = _known(known or [])
     _check_key(key)
@@ -84,14 +95,16 @@ def adopt(
     inventory_file = root / found.inventory_file
     create_files(
         {
+            **texts,
             inventory_file: settings_text("inventory", found.inventory, inventory_file, remarks(found)),
             stack_file: settings_text("stack", found.fleet, stack_file, remarks(found)),
         }
     )
+    for file in texts:
+        typer.echo(f"wrote {file}")
+    files = (stack_file, inventory_file)
     typer.echo(
-        report_text(
-            observed, found, stack=stack, files=(stack_file, inventory_file), key=key.expanduser(), profile=profile
-        )
+        report_text(observed, found, stack=stack, files=files, key=key.expanduser(), profile=profile, first=first)
     )
 
 
@@ -107,14 +120,20 @@ def _to_manager(error: HostError, access: Access, key: Path) -> str:
     return ""
 
 
-def _project(root: Path) -> str:
-    path = root / "Pulumi.yaml"
-    if not path.is_file():
+def _lacks_project(root: Path) -> bool:
+    """Return True if a project has to be created in the folder.
+
+    :raises SettingsError: the folder does not exist, or is inside a project.
+    """
+    if not root.is_dir():
+        raise SettingsError([f"--root = {root}: is not a directory; allowed: an existing directory"])
+    project = find_project(root.resolve())
+    if project not in (None, root.resolve()):
         raise SettingsError(
-            [f"{root.absolute()}: is not a Pulumi project; allowed: a directory with Pulumi.yaml"],
-            next_step=TO_PROJECT,
+            [f"{root.absolute()}: is not a Pulumi project, but inside one; allowed: the directory with Pulumi.yaml"],
+            next_step=f"run the same command with `--root {shlex.quote(str(project))}`",
         )
-    return project_name(root)
+    return project is None
 
 
 def _check_key(key: Path) -> None:

@@ -14,7 +14,15 @@ from metalswarm.errors import SettingsError
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.yaml_files import read_yaml
 
-__all__ = ["LOAD_ENVRC", "OLDEST_PULUMI", "PROGRAM_SECRETS", "complete_project", "new_project", "program_edits"]
+__all__ = [
+    "LOAD_ENVRC",
+    "OLDEST_PULUMI",
+    "PROGRAM_SECRETS",
+    "complete_project",
+    "name_for",
+    "new_project",
+    "program_edits",
+]
 
 OLDEST_PULUMI = "3.259.0"
 LOAD_ENVRC = ". ./.envrc"
@@ -55,6 +63,11 @@ _VARIABLES = {
 }
 
 
+def name_for(folder: Path) -> str:
+    """Return the name that a new project in this folder gets."""
+    return re.sub(r"[^A-Za-z0-9._-]+", "-", folder.resolve().name).strip("-") or "metalswarm"
+
+
 def new_project(folder: Path, *, own_program: bool = False) -> tuple[dict[Path, str], list[str]]:
     """Return the texts of a project's files, and the shell commands that complete its environment.
 
@@ -63,9 +76,8 @@ def new_project(folder: Path, *, own_program: bool = False) -> tuple[dict[Path, 
     :param folder: the project gets its name.
     :param own_program: the user declares the hosts in Python.
     """
-    name = re.sub(r"[^A-Za-z0-9._-]+", "-", folder.resolve().name).strip("-") or "metalswarm"
     texts = {
-        folder / "Pulumi.yaml": _PROJECT.format(name=name, pulumi=OLDEST_PULUMI, plugin="\n".join(_PLUGIN)),
+        folder / "Pulumi.yaml": _PROJECT.format(name=name_for(folder), pulumi=OLDEST_PULUMI, plugin="\n".join(_PLUGIN)),
         folder / "__main__.py": _OWN_PROGRAM if own_program else _PROGRAM,
     }
     more, commands = _environment(folder)

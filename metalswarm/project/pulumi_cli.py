@@ -17,7 +17,6 @@ from metalswarm.settings.yaml_files import read_yaml
 
 __all__ = [
     "PASSPHRASE_FILE",
-    "TO_PROJECT",
     "ask_pulumi",
     "backend_folder",
     "check_stack_file",

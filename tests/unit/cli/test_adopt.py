@@ -1,7 +1,8 @@
-"""`metalswarm adopt` up to the point where it would dial: what is refused before anything is looked at or written."""
+"""`metalswarm adopt` without a swarm: what it refuses before it dials, and the project that it creates."""
 
 from __future__ import annotations
 
+import shlex
 from pathlib import Path
 
 import pytest
@@ -9,6 +10,8 @@ from typer.testing import CliRunner
 
 from metalswarm.cli.adopt import app
 from metalswarm.errors import HostError, SettingsError
+from metalswarm.project.pulumi_cli import project_name
+from tests.unit.adopt.test_documents import by_hand
 from tests.unit.ssh.loopback_sshd import Sshd, make_key
 
 HOST_KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIEwHZ9Ap+5lKtX0eb3rVvbFoYv0Rld3r8Wq3Ws0fYQ0e"
@@ -28,8 +31,37 @@ def refused(root: Path, *arguments: str) -> str:
     return str(done.exception)
 
 
-def test_a_folder_that_is_no_project(tmp_path: Path) -> None:
-    assert "is not a Pulumi project" in refused(tmp_path, "ssh://10.0.0.1")
+def test_a_folder_that_is_no_project(project: Path) -> None:
+    (project / "stacks").mkdir()
+    said = refused(project / "stacks", "ssh://10.0.0.1")
+    assert "is not a Pulumi project" in said
+    assert f"`--root {project}`" in said
+    assert "is not a directory" in refused(project / "missing", "ssh://10.0.0.1")
+
+
+def test_a_refusal_leaves_no_new_project(tmp_path):
+    assert "--key = /nowhere" in refused(tmp_path, "ssh://10.0.0.1")
+    (tmp_path / "__main__.py").write_text("print('mine')\n")
+    assert "__main__.py: exists already" in refused(tmp_path, "ssh://10.0.0.1")
+
+
+@pytest.mark.parametrize("is_inside", [True, False])
+def test_an_empty_directory_becomes_a_project_that_runs_the_stack_file(tmp_path, monkeypatch, is_inside):
+    root, key = tmp_path / "my servers", tmp_path / "key"
+    root.mkdir()
+    key.write_text("unused")
+    monkeypatch.chdir(root if is_inside else tmp_path)
+    monkeypatch.setattr("metalswarm.cli.adopt.observe_swarm", lambda ctx, access: by_hand())
+    done = CliRunner().invoke(app, ["ssh://10.0.0.1", f"--key={key}", *([] if is_inside else ["--root=my servers"])])
+    assert done.exit_code == 0, done.output
+    assert project_name(root) == "my-servers"
+    assert "metalswarm.run()" in (root / "__main__.py").read_text()
+    assert "inventory/main.yaml" in (root / "Pulumi.prod.yaml").read_text()
+    steps = [line.strip() for line in done.output.partition("Next:\n")[2].splitlines()]
+    assert (steps[0] == f"cd '{root}'") != is_inside
+    assert steps.index(". ./.envrc") < steps.index("pulumi stack init prod")
+    (validate,) = [shlex.split(step)[2:] for step in steps if step.startswith("metalswarm validate")]
+    assert all((root / file).is_file() for file in validate)
 
 
 def test_a_stack_file_that_is_there(project: Path) -> None:
