@@ -89,8 +89,9 @@ def init(
 ) -> None:
     """Write a valid stack file for the hosts, and their inventory. Contacts no server without --setup.
 
-    In a directory without a Pulumi project, it creates one. In another one, it adds what Metalswarm needs. Without
-    hosts, the project is for a Python program that declares them.
+    In a directory without a Pulumi project, it creates one. In another one, it writes the missing files, and
+    prints commands that complete the existing ones. Without hosts, the project is for a Python program that declares
+    them.
     """
     check_name("--stack", stack)
     if (column or resolve) and not source:

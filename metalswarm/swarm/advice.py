@@ -127,7 +127,7 @@ class _Case:
             # The last output of a container is part of these errors. So they come first.
             (r"unhealthy container", lambda _: self._edit("correct `healthcheck`, or what it checks,") + self._logs),
             (r"non-zero exit \(137\)", lambda _: self._edit("raise `resources.limits.memory`") + self._logs),
-            (r"non-zero exit", lambda _: self._edit("correct the settings") + self._logs),
+            (r"non-zero exit", lambda _: self._edit("correct the configuration") + self._logs),
             (r"No such image: ([^\s()]+)(?: \((.*)\))?", self._image),
             (r"port already in use", self._port),
             (r"(?:address already in use|port is already allocated)(?: \((.*)\))?", self._taken_port),

@@ -79,7 +79,7 @@ SEEN = SwarmServices(
         (
             "shop_db",
             "task: non-zero exit (1) (bind: address already in use)",
-            "correct the settings of the service `db` in stacks/shop.yml. "
+            "correct the configuration of the service `db` in stacks/shop.yml. "
             "`metalswarm ssh n1 'docker service logs --tail 100 shop_db'` shows its output",
         ),
         (
