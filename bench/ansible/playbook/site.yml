@@ -151,6 +151,11 @@
         hostname: "{{ inventory_hostname }}"
         availability: drain
       delegate_to: "{{ manager }}"
+      # After a quick restart of the leader, two nodes can have the same host name for a while (moby/moby#46167).
+      register: drained
+      until: drained is succeeded
+      retries: 100
+      delay: 0.2
 
     - name: Its tasks have ended
       ansible.builtin.command: docker ps --quiet --filter label=com.docker.swarm.task
@@ -198,6 +203,10 @@
         hostname: "{{ inventory_hostname }}"
         availability: active
       delegate_to: "{{ manager }}"
+      register: activated
+      until: activated is succeeded
+      retries: 100
+      delay: 0.2
 
 - name: Swarm
   hosts: managers:workers
