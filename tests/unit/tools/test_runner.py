@@ -169,6 +169,16 @@ def test_a_run_is_not_resumed_on_other_code(tmp_path):
     assert (seen[0], len(set(seen)), seen[-1]) == ("", 6, fingerprint(tmp_path))
 
 
+def test_a_run_is_resumed_in_another_clone_of_its_commit(tmp_path):
+    git = "git -c user.name=a -c user.email=a@example.net"
+    first = f"git init -q a && cd a && echo x >Pulumi.dev.yaml && git add . && {git} commit -qm one"
+    subprocess.run(first, shell=True, cwd=tmp_path, check=True)
+    tested = fingerprint(tmp_path / "a")
+    later = f"{git} -C a commit -q --allow-empty -m two && git clone -q a b && git -C b checkout -q HEAD~"
+    subprocess.run(later, shell=True, cwd=tmp_path, check=True)
+    assert fingerprint(tmp_path / "b") == tested != fingerprint(tmp_path / "a")
+
+
 def test_a_run_is_not_resumed_after_the_demo_s_stack_file_was_staged(tmp_path):
     commit = "git add .; git -c user.name=a -c user.email=a@example.net commit -m 1"
     edit = "echo a >>Pulumi.dev.yaml"
