@@ -195,7 +195,7 @@ def write_file(path: Path, text: str) -> None:
         draft.unlink(missing_ok=True)
 
 
-def refuse_existing(*paths: Path) -> None:
+def refuse_existing(*paths: Path, next_step: str = "choose another name with --stack; or rename the file") -> None:
     """Check that none of the files exists. A stack file without settings is no obstacle: `pulumi stack init` made it.
 
     :raises SettingsError: one does.
@@ -206,10 +206,7 @@ def refuse_existing(*paths: Path) -> None:
         if os.path.lexists(path) and _written_by_pulumi(path) is None
     ]
     if found:
-        raise SettingsError(
-            found,
-            next_step="choose another name with --stack; or rename the file",
-        )
+        raise SettingsError(found, next_step=next_step)
 
 
 def _written_by_pulumi(path: Path) -> str | None:

@@ -34,7 +34,7 @@ def report_text(
 
     :param files: the stack file and the inventory file.
     :param key: the private key that was used.
-    :param first: commands that complete a new project.
+    :param first: commands that complete the project.
     """
     managers = sum(host.node.manager for host in state.hosts)
     whose = "of this stack" if found.ours else "created by hand"

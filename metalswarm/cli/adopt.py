@@ -17,7 +17,7 @@ from metalswarm.cli.interrupt import begin_run
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault, InputError, SettingsError
 from metalswarm.local_files import create_files, refuse_existing
-from metalswarm.project.new_project import name_for, new_project
+from metalswarm.project.new_project import complete_project, name_for, new_project, program_edits
 from metalswarm.project.pulumi_cli import find_project, project_name
 from metalswarm.settings.access import Access, Jump, with_port
 from metalswarm.settings.credentials import Credentials
@@ -59,16 +59,13 @@ def adopt(
     """
     for option, name in (("--stack", stack), ("--cluster", cluster or "main"), ("--profile", profile)):
         check_name(option, name)
-    is_new = _lacks_project(root)
-    texts: dict[Path, str] = {}
-    first: list[str] = []
-    if is_new:
-        root = Path() if root.resolve() == Path.cwd() else root.resolve()
-        texts, commands = new_project(root)
-        first = commands if root == Path() else [f"cd {shlex.quote(str(root))}", *commands]
-    owner = f"{name_for(root) if is_new else project_name(root)}/{stack}"
+    # Absolute, because the next steps begin with `cd`.
+    root = Path() if root.resolve() == Path.cwd() else root.resolve()
+    name, texts, first = _project(root)
+    owner = f"{name}/{stack}"
     stack_file = root / f"Pulumi.{stack}.yaml"
-    refuse_existing(*texts, stack_file)
+    refuse_existing(*texts, next_step="run the same command in an empty directory; or rename the file")
+    refuse_existing(stack_file)
     access, jump_entry = _login(manager, jump, jump_host_key, profile)
     facts = _known(known or [])
     _check_key(key)
@@ -93,6 +90,7 @@ def adopt(
     )
     found = adopted(observed, spec)
     inventory_file = root / found.inventory_file
+    refuse_existing(inventory_file, next_step="choose another name with --cluster")
     create_files(
         {
             **texts,
@@ -102,10 +100,8 @@ def adopt(
     )
     for file in texts:
         typer.echo(f"wrote {file}")
-    files = (stack_file, inventory_file)
-    typer.echo(
-        report_text(observed, found, stack=stack, files=files, key=key.expanduser(), profile=profile, first=first)
-    )
+    files, key = (stack_file, inventory_file), key.expanduser().absolute()
+    typer.echo(report_text(observed, found, stack=stack, files=files, key=key, profile=profile, first=first))
 
 
 def _to_manager(error: HostError, access: Access, key: Path) -> str:
@@ -120,20 +116,25 @@ def _to_manager(error: HostError, access: Access, key: Path) -> str:
     return ""
 
 
-def _lacks_project(root: Path) -> bool:
-    """Return True if a project has to be created in the folder.
+def _project(root: Path) -> tuple[str, dict[Path, str], list[str]]:
+    """Return the project's name, the files that it lacks, and the commands that complete it.
 
     :raises SettingsError: the folder does not exist, or is inside a project.
     """
+    quoted = shlex.quote(str(root))
     if not root.is_dir():
-        raise SettingsError([f"--root = {root}: is not a directory; allowed: an existing directory"])
+        problem = f"--root = {root}: is not a directory; allowed: an existing directory"
+        raise SettingsError([problem], next_step=f"`mkdir -p {quoted}`")
     project = find_project(root.resolve())
     if project not in (None, root.resolve()):
         raise SettingsError(
             [f"{root.absolute()}: is not a Pulumi project, but inside one; allowed: the directory with Pulumi.yaml"],
             next_step=f"run the same command with `--root {shlex.quote(str(project))}`",
         )
-    return project is None
+    name = project_name(root) if project else name_for(root)
+    texts, commands = complete_project(root) if project else new_project(root)
+    into = [] if root == Path() else [f"cd {quoted}"]
+    return name, texts, [*dict.fromkeys((*into, *commands)), *program_edits(root)]
 
 
 def _check_key(key: Path) -> None:

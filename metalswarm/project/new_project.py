@@ -10,6 +10,8 @@ from importlib.metadata import distribution
 from importlib.resources import files
 from pathlib import Path
 
+import yaml
+
 from metalswarm.errors import SettingsError
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.yaml_files import read_yaml
@@ -29,6 +31,7 @@ LOAD_ENVRC = ". ./.envrc"
 PROGRAM_SECRETS = ("seed", "ssh-default")
 """Secrets that a program needs, whatever its hosts are."""
 
+_LONGEST_NAME = 100
 _LAUNCHER = "pulumi-resource-pulumi-python"
 # The server for Metalswarm's resources. The project has its own launcher, because `pulumi install` needs its folder
 # before there is an environment.
@@ -65,7 +68,7 @@ _VARIABLES = {
 
 def name_for(folder: Path) -> str:
     """Return the name that a new project in this folder gets."""
-    return re.sub(r"[^A-Za-z0-9._-]+", "-", folder.resolve().name).strip("-") or "metalswarm"
+    return re.sub(r"[^A-Za-z0-9._-]+", "-", folder.resolve().name).strip("-")[:_LONGEST_NAME] or "metalswarm"
 
 
 def new_project(folder: Path, *, own_program: bool = False) -> tuple[dict[Path, str], list[str]]:
@@ -75,9 +78,17 @@ def new_project(folder: Path, *, own_program: bool = False) -> tuple[dict[Path, 
 
     :param folder: the project gets its name.
     :param own_program: the user declares the hosts in Python.
+    :raises SettingsError: the folder has a project file with the other ending that Pulumi accepts.
     """
+    if (other := folder / "Pulumi.yml").exists():
+        raise SettingsError(
+            [f"{other}: is not read by Metalswarm; allowed: Pulumi.yaml"],
+            next_step="rename it and its stack files from .yml to .yaml",
+        )
+    # YAML would read a name like 2026 as a number.
+    name = yaml.safe_dump(name_for(folder)).splitlines()[0]
     texts = {
-        folder / "Pulumi.yaml": _PROJECT.format(name=name_for(folder), pulumi=OLDEST_PULUMI, plugin="\n".join(_PLUGIN)),
+        folder / "Pulumi.yaml": _PROJECT.format(name=name, pulumi=OLDEST_PULUMI, plugin="\n".join(_PLUGIN)),
         folder / "__main__.py": _OWN_PROGRAM if own_program else _PROGRAM,
     }
     more, commands = _environment(folder)
@@ -125,9 +136,18 @@ def program_edits(folder: Path) -> list[str]:
     return ["# In __main__.py, add the lines `import metalswarm` and `metalswarm.run()`"] if ignores else []
 
 
+def _read(file: Path) -> str:
+    try:
+        return file.read_text(encoding="utf-8")
+    except UnicodeDecodeError:
+        raise SettingsError(
+            [f"{file}: has another encoding; allowed: UTF-8"], next_step="save the file as UTF-8"
+        ) from None
+
+
 def _append(file: Path, lines: Iterable[str]) -> str:
     """Return the shell command that adds lines to a file of the project."""
-    before = file.read_text(encoding="utf-8")
+    before = _read(file)
     # An empty line ends the last one of the file.
     whole = lines if before.endswith("\n") or not before else ("", *lines)
     return f"printf '%s\\n' {shlex.join(whole)} >> {file.name}"
@@ -155,7 +175,7 @@ def _environment(folder: Path, toolchain: str = "pip", venv: str = ".venv") -> t
     for file, lines in lists.items():
         path = folder / file
         if path.exists():
-            before = path.read_text(encoding="utf-8")
+            before = re.sub(r"(?m)^\s*#.*", "", _read(path))
             if missing := [line for word, line in lines.items() if word not in before and line not in before]:
                 commands.append(_append(path, missing))
         else:

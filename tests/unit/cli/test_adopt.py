@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shlex
 from pathlib import Path
 
@@ -45,23 +46,70 @@ def test_a_refusal_leaves_no_new_project(tmp_path):
     assert "__main__.py: exists already" in refused(tmp_path, "ssh://10.0.0.1")
 
 
-@pytest.mark.parametrize("is_inside", [True, False])
-def test_an_empty_directory_becomes_a_project_that_runs_the_stack_file(tmp_path, monkeypatch, is_inside):
-    root, key = tmp_path / "my servers", tmp_path / "key"
-    root.mkdir()
-    key.write_text("unused")
-    monkeypatch.chdir(root if is_inside else tmp_path)
+@pytest.fixture
+def adopt(tmp_path, monkeypatch):
+    """Give a function that adopts a recorded swarm, and returns the next steps."""
+    (tmp_path / "key").write_text("unused")
+    monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("metalswarm.cli.adopt.observe_swarm", lambda ctx, access: by_hand())
-    done = CliRunner().invoke(app, ["ssh://10.0.0.1", f"--key={key}", *([] if is_inside else ["--root=my servers"])])
-    assert done.exit_code == 0, done.output
+
+    def run(*options):
+        arguments = ["ssh://10.0.0.1", f"--key={os.path.relpath(tmp_path / 'key')}", *options]
+        done = CliRunner().invoke(app, arguments, catch_exceptions=False)
+        return [line.strip() for line in done.output.partition("Next:\n")[2].splitlines()]
+
+    return run
+
+
+@pytest.mark.parametrize("is_inside", [True, False])
+def test_an_empty_directory_becomes_a_project_that_runs_the_stack_file(tmp_path, monkeypatch, adopt, is_inside):
+    root = tmp_path / "my servers"
+    root.mkdir()
+    monkeypatch.chdir(root if is_inside else tmp_path)
+    steps = adopt() if is_inside else adopt("--root=my servers")
     assert project_name(root) == "my-servers"
     assert "metalswarm.run()" in (root / "__main__.py").read_text()
     assert "inventory/main.yaml" in (root / "Pulumi.prod.yaml").read_text()
-    steps = [line.strip() for line in done.output.partition("Next:\n")[2].splitlines()]
     assert (steps[0] == f"cd '{root}'") != is_inside
     assert steps.index(". ./.envrc") < steps.index("pulumi stack init prod")
     (validate,) = [shlex.split(step)[2:] for step in steps if step.startswith("metalswarm validate")]
-    assert all((root / file).is_file() for file in validate)
+    (key,) = [shlex.split(step, comments=True)[-1] for step in steps if "ssh-default" in step]
+    assert all((root / file).is_file() for file in (*validate, key))
+
+
+@pytest.mark.parametrize("name", ["2026", "2026-12-30", "true", "x" * 120])
+def test_any_directory_gives_a_name_that_pulumi_accepts(tmp_path, adopt, name):
+    (tmp_path / name).mkdir()
+    adopt(f"--root={name}")
+    assert project_name(tmp_path / name) == name[:100]
+
+
+def test_a_project_without_metalswarm_gets_the_steps_that_add_it(project, adopt):
+    (project / "__main__.py").write_text("import pulumi\n")
+    (project / "requirements.txt").write_text("# later: metalswarm\npulumi\n")
+    steps = "\n".join(adopt())
+    for words in (">> Pulumi.yaml", ">> requirements.txt", "`metalswarm.run()`"):
+        assert words in steps
+
+
+def test_a_second_swarm_needs_another_cluster_name(adopt):
+    adopt()
+    with pytest.raises(SettingsError, match="choose another name with --cluster"):
+        adopt("--stack=two")
+    assert adopt("--stack=two", "--cluster=two")[0] == "pulumi stack init two"
+
+
+@pytest.mark.parametrize(
+    ("file", "content", "said"),
+    [
+        ("Pulumi.yml", b"name: mine\n", "allowed: Pulumi.yaml"),
+        ("Pulumi.yaml", b"name: mine\nruntime: nodejs\n", "allowed: python"),
+        ("requirements.txt", "pulumi\n".encode("utf-16"), "allowed: UTF-8"),
+    ],
+)
+def test_a_project_that_cannot_be_completed(tmp_path, file, content, said):
+    (tmp_path / file).write_bytes(content)
+    assert said in refused(tmp_path, "ssh://10.0.0.1")
 
 
 def test_a_stack_file_that_is_there(project: Path) -> None:
