@@ -56,6 +56,8 @@ def run_tests(suites: Sequence[str], *, folder: str | None = None, minutes: floa
     )
     if run.results:
         say(f"resuming: {len(run.results)} jobs have passed on this code; to start over, delete {file}")
+    elif code and {*_RESULTS.glob(f"full-{code.partition('-')[0]}-*.json")} - {file}:
+        say(f"starting over: {_RESULTS} has results of this commit, but with other changes than `git status` shows")
     elif full and not code:
         say("this is not a git repository, so an interrupted run starts over")
     # Last, so that an installed Docker CLI is preferred to the lab's.
@@ -167,6 +169,8 @@ def _groups(run: Run, suite: str, *paths: str) -> list[Group]:
     # With CI, a module that skips itself on import is an error. It would otherwise be missing from the list.
     environment = {"CI": "true", "PYTEST_ADDOPTS": ""}
     found = _prepared(run, [Job(f"list of {suite} tests", collect, seconds=15, environment=environment)])
+    if not run.is_same_code():
+        raise ToolError(f"listing the {suite} tests", seen="the code has changed", next_step="undo it, and run again")
     return groups_of(json.loads(listing.read_text(encoding="utf-8"))) if found else []
 
 

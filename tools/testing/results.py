@@ -47,12 +47,14 @@ class Result:
 
     @property
     def failed_tests(self) -> list[str]:
-        """Tests that have failed at least once, without failures of the job as a whole."""
-        return [name for name in (*self.failed, *self.flaky) if "::" in name]
+        """Tests that have failed at least once, and crashes of the job. An interruption is no such failure."""
+        return [name for name in (*self.failed, *self.flaky) if "::" in name or "(exit code " in name]
 
     def retried(self, second: Result) -> Result:
         """Return the result of a failed job after its second run."""
-        return replace(second, flaky=self.failed) if second.complete else self
+        if second.complete:
+            return replace(second, flaky=self.failed)
+        return replace(self, failed=[*dict.fromkeys((*self.failed, *second.failed))])
 
 
 def is_success(results: Mapping[str, Result]) -> bool:

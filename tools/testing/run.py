@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
+from tools.cache import ToolError
 from tools.idle import Idle
 from tools.jobs import Job, run_jobs
 from tools.testing.results import Result
@@ -34,8 +35,14 @@ class Check:
 
 
 def read_results(file: Path) -> dict[str, Result]:
-    """Read the results that a run has saved; a missing file has none."""
-    saved = json.loads(file.read_text(encoding="utf-8")) if file.exists() else {}
+    """Read the results that a run has saved; a missing file has none.
+
+    :raises ToolError: the file is damaged.
+    """
+    try:
+        saved = json.loads(file.read_text(encoding="utf-8")) if file.exists() else {}
+    except ValueError as error:
+        raise ToolError(f"reading {file}", seen=str(error), next_step="copy it again; or delete it") from None
     return {name: Result(**values) for name, values in saved.items()}
 
 
@@ -56,7 +63,7 @@ class Run:
         is_same_code: Callable[[], bool] = lambda: True,
         locks: Sequence[int] = (),
     ) -> None:
-        self._is_same_code = is_same_code
+        self.is_same_code = is_same_code
         saved = read_results(file) if resume else {}
         self.results = {name: one for name, one in saved.items() if one.complete}
         self._unfinished = {name: one for name, one in saved.items() if not one.complete}
@@ -64,7 +71,7 @@ class Run:
         self._save()
 
     def record(self, name: str, result: Result) -> None:
-        changed = [] if self._is_same_code() else [f"{name} has run on changed code"]
+        changed = [] if self.is_same_code() else [f"{name} has run on changed code; see `git status`"]
         flaky = sorted({*result.flaky, *self._failed_before(name)} - {*result.failed})
         self.results[name] = replace(result, failed=[*result.failed, *changed], flaky=flaky)
         self._save()
@@ -91,8 +98,8 @@ class Run:
         jobs: dict[Job, Check] = {}
         for check in checks:
             name = f"{check.name} again" if again else check.name
-            # Options of the user's shell could deselect tests.
-            environment = {**check.environment, "PYTEST_ADDOPTS": ""}
+            # Options of the user's shell could deselect tests, or test another commit.
+            environment = {**check.environment, "PYTEST_ADDOPTS": "", "METALSWARM_TEST_COMMIT": ""}
             job = Job(name, check.command, seconds=check.seconds, environment=environment, inherits=self._locks)
             job.alone = check.alone
             # The end of a time budget must not hide a job that hangs.
@@ -104,10 +111,9 @@ class Run:
             jobs[job] = check
 
         def ended(job: Job) -> None:
-            check, rows = jobs.pop(job), self._rows(job)
-            lines = rows.read_text(encoding="utf-8").splitlines() if rows.exists() else []
-            result = Result.of(check.name, 0 if job.cut_short else job.code or 0, map(json.loads, lines), job.length)
-            size = max(check.size, int(rows.with_suffix(".size").read_text() or 0))
+            check = jobs.pop(job)
+            result = Result.of(check.name, 0 if job.cut_short else job.code or 0, self._read_rows(job), job.length)
+            size = max(check.size, int(self._rows(job).with_suffix(".size").read_text() or 0))
             missing = size - result.passed - len(result.failed + result.skipped)
             if job.cut_short or job.code is None:
                 # Tests have not passed before their fixtures have ended.
@@ -117,11 +123,25 @@ class Run:
             self.record(check.name, self.results[check.name].retried(result) if again else result)
 
         idle = Idle()
-        run_jobs(
-            list(jobs), self._logs, lanes=lanes, has_room=lambda: fills and idle.has_room(), until=until, ended=ended
-        )
+        has_room = idle.has_room if fills else lambda: False
+        try:
+            run_jobs(list(jobs), self._logs, lanes=lanes, has_room=has_room, until=until, ended=ended)
+        except KeyboardInterrupt:
+            for job, check in jobs.items():
+                self._note_interrupted(check.name, job)
+            raise
         for never_started in list(jobs):
             ended(never_started)
+
+    def _note_interrupted(self, name: str, job: Job) -> None:
+        """Keep the failures of an interrupted job, so that a resumed run reports them."""
+        seen, before = Result.of(name, 0, self._read_rows(job), 0), self.results[name]
+        self.results[name] = replace(before, flaky=sorted({*before.flaky, *seen.failed} - {*before.failed}))
+        self._save()
+
+    def _read_rows(self, job: Job) -> list[list[str]]:
+        rows = self._rows(job)
+        return [*map(json.loads, rows.read_text(encoding="utf-8").splitlines())] if rows.exists() else []
 
     def _failed_before(self, name: str) -> list[str]:
         return self._unfinished.get(name, Result()).failed_tests

@@ -198,6 +198,47 @@ def test_a_test_that_passes_only_after_a_resume_is_flaky(run, tmp_path):
     assert summary(resumed.results)[::2] == ["flaky: test_a.py::test_a", "1 passed, 0 failed, 0 skipped"]
 
 
+def test_failures_before_an_interruption_and_crashes_are_flaky_after_a_resume(run, tmp_path):
+    interrupt = "os.path.exists('second') or (os.kill(os.getppid(), 2), __import__('signal').pause())"
+    tests = module(f"def test_a(): assert os.path.exists('second')\ndef test_b(): {interrupt}")
+    checks = [shell("crashes", "test -e second || kill -KILL $$"), tests]
+    with pytest.raises(KeyboardInterrupt):
+        run.check(checks, lanes=1)
+    Path("second").touch()
+    resumed = Run(tmp_path / "results.json", tmp_path, resume=True)
+    resumed.check(checks, lanes=1)
+    assert summary(resumed.results)[:3] == [
+        "flaky: crashes (exit code -9)",
+        "flaky: test_a.py::test_a",
+        "2 flaky, 0 left out",
+    ]
+
+
+def test_a_test_that_fails_only_in_the_second_run_is_named(run):
+    checks = [
+        module("def test_a(): assert os.path.exists('second')\ndef test_b(): assert not os.path.exists('second')")
+    ]
+    run.check(checks, lanes=1)
+    Path("second").touch()
+    run.retry(checks)
+    assert run.results["test_a.py"].failed == ["test_a.py::test_a", "test_a.py::test_b"]
+
+
+def test_damaged_results_are_named_and_kept(tmp_path):
+    (tmp_path / "results.json").write_text('{"lint": {"pass')
+    with pytest.raises(ToolError, match=r"results\.json(?s:.*)copy it again"):
+        Run(tmp_path / "results.json", tmp_path, resume=True)
+    assert (tmp_path / "results.json").read_text() == '{"lint": {"pass'
+
+
+def test_a_list_of_the_tests_of_other_code_is_refused(run, tmp_path, monkeypatch):
+    for name, value in {"_RESULTS": tmp_path, "LOGS": tmp_path, "_PYTEST": PYTEST}.items():
+        monkeypatch.setattr(commands, name, value)
+    module("def test_one(): ...")
+    with pytest.raises(ToolError, match="the code has changed"):
+        commands._groups(Run(tmp_path / "other.json", tmp_path, is_same_code=lambda: False), "quick", "test_a.py")
+
+
 def test_options_of_the_shell_remove_no_job(run, tmp_path, monkeypatch):
     for name, value in {"_RESULTS": tmp_path, "LOGS": tmp_path, "_PYTEST": PYTEST}.items():
         monkeypatch.setattr(commands, name, value)
