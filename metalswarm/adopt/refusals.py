@@ -26,8 +26,8 @@ def refuse_foreign(hosts: Sequence[HostState], owner: str) -> None:
         raise PlanRefused(
             f"is claimed by {marker.owner}, so {owner} cannot take it over",
             host=host.node.name,
-            next_step=f"add `--stack {stack}` to this command, in the project {project}; or remove the host from that "
-            "stack first",
+            next_step=f"run this command with `--stack {stack}` in the project {project}, or in an empty directory of "
+            "that name; or remove the host from that stack first",
         )
 
 

@@ -103,7 +103,7 @@ def _own_consul(
     artifact = {"version": first.version, **({"url": url} if url else {}), "sha256": first.sha256}
     if not url:
         what = "release archive" if first.archive else "program"
-        fill_in.append(f"consul.url: add the URL of the {what} with this SHA-256")
+        fill_in.append(f"consul.url: add the URL of the {what} whose SHA-256 is in the stack file")
     servers = [name for name, consul in seen if consul.server]
     return artifact, {"datacenter": first.datacenter, "servers": servers}
 
@@ -115,7 +115,7 @@ def manager_part(state: ClusterState, url: str, fill_in: list[str], secrets: lis
         return {}
     secrets.append("manager-default")
     if not url:
-        fill_in.append("manager.url: add the URL of the program with this SHA-256")
+        fill_in.append("manager.url of the cluster: add the URL of the program whose SHA-256 is in the stack file")
     return {
         "driver": "stackengine",
         "nodes": [name for name, manager in seen if manager.admin],
@@ -294,6 +294,11 @@ def adopted(state: ClusterState, spec: AdoptOptions) -> Adopted:
     if not ours:
         # A destroy would stop every service of the swarm, so the user must allow it first.
         fleet["limits"] = {"destroy": "refuse"}
+    else:
+        notes.append(
+            "not rebuilt: Docker stacks, hooks, backups, the firewall, the floating address, and host settings such "
+            "as networks and SSH keys. Add those that the cluster had before you run `pulumi up`"
+        )
     fleet["docker"] = docker_part(state, notes)
     artifact, consul = consul_part(state, cluster, spec.consul_url, fill_in)
     if artifact:
