@@ -266,7 +266,7 @@ def _wait_active(ssh: Ssh, name: str, deadline: Deadline, data: str) -> None:
             refuse_damaged(ssh, name, data)
         if now.active == "failed":
             raise _failure(ssh, name)(f"{name} has failed", str(now))
-        return Pending(str(now))
+        return Pending("started; checking that it does not crash" if now.up else str(now))
 
     fail = _failure(ssh, name)
     wait_until(f"{name} is active", probe, deadline=deadline, fail=fail, interval=0.5, soon=False, host=_host(ssh))
