@@ -28,6 +28,9 @@ _TIMER = "metalswarm-engine-start"
 # The host starts its engine by itself after this time, in case that the update is killed.
 _STOPPED_SECONDS = 90
 _RESUME_SECONDS = 20
+# An election takes 10 to 20 s. A request that a manager gets meanwhile may still hang after it, so early ones get
+# little time. Later ones get the usual time, which a busy manager needs.
+_ELECTION_SECONDS = 25
 _START = ("systemctl", "start", SOCKET, UNIT)
 
 
@@ -44,9 +47,10 @@ def hand_over(
         return None
     ssh, limits = health.ssh(), ctx.fleet.deadlines
     host = ssh.access.host
+    voters = [node.host for node in view.nodes if node.reachable and node.id != own.id]
 
     def elected() -> bool | Pending:
-        with health.manager() as found:
+        with health.manager(briefly=() if election.passed else voters) as found:
             leaders = [node for node in found[1].nodes if node.leader] if found else []
         return any(node.id != own.id for node in leaders) or Pending("the election is under way")
 
@@ -57,6 +61,7 @@ def hand_over(
     ssh.run(["systemd-run", "--collect", f"--unit={_TIMER}", *when, *_START, *dependents])
     for unit in (SOCKET, UNIT):
         stop(ssh, unit, deadline=ctx.run.deadline(limits.engine), disable=False)
+    election = ctx.run.deadline(_ELECTION_SECONDS)
     wait_until(
         "another manager leads the swarm",
         elected,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 from typing import TypeVar
@@ -95,9 +95,12 @@ class NodeHealth:
         return local
 
     @contextmanager
-    def manager(self) -> Iterator[tuple[DockerApi, View] | None]:
-        """Connect to a reachable manager of the swarm. The host itself is tried last."""
-        with self._managers.open(self._swarm) as found:
+    def manager(self, *, briefly: Collection[str] = ()) -> Iterator[tuple[DockerApi, View] | None]:
+        """Connect to a reachable manager of the swarm. The host itself is tried last.
+
+        :param briefly: see :meth:`ReachableManagers.open`.
+        """
+        with self._managers.open(self._swarm, briefly=briefly) as found:
             yield found
 
     def forget_given_up(self) -> bool:

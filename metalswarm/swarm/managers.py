@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import ExitStack, contextmanager
 
 from metalswarm.advice import quorum_lost
@@ -68,29 +68,31 @@ class ReachableManagers:
         self._names += [name for name in dict.fromkeys(found) if name not in self._names and name != self._host]
 
     @contextmanager
-    def open(self, swarm: str | None) -> Iterator[tuple[DockerApi, View] | None]:
+    def open(self, swarm: str | None, *, briefly: Collection[str] = ()) -> Iterator[tuple[DockerApi, View] | None]:
         """Yield the API and node list of a manager, or None if none answers. Then :attr:`seen` has the reasons.
 
         :param swarm: required swarm ID; None accepts any swarm.
+        :param briefly: ask only these hosts, with a short timeout. A late engine is not skipped afterwards.
         """
         answers: list[str] = []
         for name in self._order():
             access = self._access if name == self._host else self._access_of(name)
-            if access is None:
+            if access is None or (briefly and name not in briefly):
                 continue
             begun = self._ctx.run.clock()
             with ExitStack() as stack:
                 try:
                     deadline = self._ctx.run.deadline(_CONNECT_SECONDS).look(_CONNECT_SECONDS)
                     ssh = self._ctx.ssh.connect(access, deadline=deadline)
-                    api = stack.enter_context(DockerApi(ssh, timeout=_CALL_SECONDS))
+                    api = stack.enter_context(DockerApi(ssh, timeout=_QUICK_SECONDS if briefly else _CALL_SECONDS))
                     view = self._view(ssh, api, swarm)
                 except Cancelled:
                     raise
                 except MetalError as error:
                     self._failures[name] = f"{name}: {error.seen or error.what}"
                     answers.append(self._failures[name])
-                    if (now := self._ctx.run.clock()) - begun > _QUICK_SECONDS:
+                    is_expected = briefly and isinstance(error, EngineSilent)
+                    if (now := self._ctx.run.clock()) - begun > _QUICK_SECONDS and not is_expected:
                         self._silent[name] = now + _SILENT_SECONDS
                     continue
                 if isinstance(view, str):

@@ -60,7 +60,7 @@ metalswarm.rollout.rolling.rolling = lambda ctx, host, access, layer: nullcontex
 metalswarm.rollout.system.change_system = metalswarm.features.host.change_features = lambda *given: []
 metalswarm.features.host.remove_features = lambda *given: None
 metalswarm.features.host.observe_features = lambda *given: metalswarm.features.host.Findings()
-metalswarm.rollout.reinstall.ReachableManagers.open = lambda self, swarm: nullcontext(None)
+metalswarm.rollout.reinstall.ReachableManagers.open = lambda self, swarm, **_: nullcontext(None)
 metalswarm.rollout.successors.await_new_servers = lambda ctx, name, host: None
 metalswarm.swarm.drain.refuse_needed_host = lambda ctx, name, host, wanted: None
 metalswarm.volumes.guard.before_erase = create_autospec(metalswarm.volumes.guard.before_erase)

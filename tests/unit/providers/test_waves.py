@@ -45,7 +45,7 @@ class ManagerNodeLike(Taken):
 @pytest.fixture
 def taken(monkeypatch, fleet):
     """A process in which the program has asked for n1 and n2, and no swarm is dialled."""
-    monkeypatch.setattr("metalswarm.rollout.reinstall.ReachableManagers.open", lambda self, swarm: nothing())
+    monkeypatch.setattr("metalswarm.rollout.reinstall.ReachableManagers.open", lambda self, swarm, **_: nothing())
     for host in ("n1", "n2"):
         process.remember("host", host)
     return process.ctx(OWNER).slots
