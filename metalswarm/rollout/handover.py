@@ -30,7 +30,7 @@ _STOPPED_SECONDS = 90
 _RESUME_SECONDS = 20
 # An election takes 10 to 20 s. A request that a manager gets meanwhile may still hang after it, so early ones get
 # little time. Later ones get the usual time, which a busy manager needs.
-_ELECTION_SECONDS = 25
+_BRIEFLY_SECONDS = 25
 _START = ("systemctl", "start", SOCKET, UNIT)
 
 
@@ -61,7 +61,7 @@ def hand_over(
     ssh.run(["systemd-run", "--collect", f"--unit={_TIMER}", *when, *_START, *dependents])
     for unit in (SOCKET, UNIT):
         stop(ssh, unit, deadline=ctx.run.deadline(limits.engine), disable=False)
-    election = ctx.run.deadline(_ELECTION_SECONDS)
+    election = ctx.run.deadline(_BRIEFLY_SECONDS)
     wait_until(
         "another manager leads the swarm",
         elected,
