@@ -104,12 +104,12 @@ class Fencing:
 class _Pools:
     """Connections of a context, made at first use. A preview that connects to nothing imports no client library."""
 
-    def __init__(self, fleet: Fleet, credentials: Credentials, folder: Path) -> None:
+    def __init__(self, fleet: Fleet, credentials: Credentials, folder: Path, slots: RolloutSlots) -> None:
         self._fleet = fleet
         self._credentials = credentials
         self.folder = folder
         self._guard = threading.Lock()
-        self.slots = RolloutSlots()
+        self.slots = slots
         self.departures = Departures()
         self._ssh: SshPool | None = None
         self._bmcs: BmcPool | None = None
@@ -219,6 +219,7 @@ class Context:
         settled: Collection[str] = (),
         folder: Path | None = None,
         known_guid: Callable[[str], str] = lambda host: "",
+        slots: RolloutSlots | None = None,
     ) -> Context:
         """Make a context. Connections are made at first use.
 
@@ -227,8 +228,9 @@ class Context:
         :param settled: hosts whose swarm membership matches the state, so this run does not change it. Names may be
             added.
         :param folder: project folder; None for the current one.
+        :param slots: those of a run that has begun already.
         """
-        pools = _Pools(fleet, credentials, folder or Path.cwd())
+        pools = _Pools(fleet, credentials, folder or Path.cwd(), slots or RolloutSlots())
         return cls(fleet, credentials, run, pools, {} if pins is None else pins, replaced, settled, known_guid)
 
     @property

@@ -434,15 +434,14 @@ def _open_context(props: dict[str, Any]) -> Context | None:
 
 def _under_way(props: dict[str, Any]) -> AbstractContextManager[None]:
     """Register the operation while the block runs, because other hosts may wait for its result."""
-    ctx = _open_context(props)
-    return ctx.slots.under_way(str(props["host"])) if ctx and "host" in props else nullcontext()
+    return process.slots.under_way(str(props["host"])) if "host" in props else nullcontext()
 
 
 def _note_failure(props: dict[str, Any], error: BaseException) -> None:
     from metalswarm.rollout.reinstall import note_failure
 
-    if ctx := _open_context(props):
-        note_failure(ctx, props, error)
+    ctx = _open_context(props)
+    note_failure(process.slots, ctx.fleet.hosts if ctx else {}, props, error)
 
 
 @contextmanager

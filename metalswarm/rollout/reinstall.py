@@ -6,7 +6,7 @@ of many operations of the engine, and the slot outlasts each of them.
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 from typing import Any
 
@@ -18,9 +18,9 @@ from metalswarm.rollout.comeback import await_first_tasks
 from metalswarm.rollout.node import RolledNode
 from metalswarm.rollout.plan import edits_of
 from metalswarm.rollout.slots import await_slot, read_neighbours
-from metalswarm.rollout.state.slots import Neighbours, slot_of
+from metalswarm.rollout.state.slots import Neighbours, RolloutSlots, slot_of
 from metalswarm.rollout.state.trials import Layer
-from metalswarm.settings.spec import Moment, Purpose
+from metalswarm.settings.spec import HostSpec, Moment, Purpose
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.returning import is_global
 from metalswarm.swarm.steady import read_steady
@@ -78,15 +78,20 @@ def note_made(ctx: Context, link: str, props: dict[str, Any]) -> None:
         ctx.slots.done(host)
 
 
-def note_failure(ctx: Context, props: dict[str, Any], error: BaseException) -> None:
-    """Record a failed operation, so that no other host waits for this one or its cluster."""
+def note_failure(
+    slots: RolloutSlots, hosts: Mapping[str, HostSpec], props: dict[str, Any], error: BaseException
+) -> None:
+    """Record a failed operation, so that no other host waits for this one or its cluster.
+
+    :param hosts: those of the settings. May be empty until a host is reinstalled.
+    """
     if isinstance(error, Cancelled):
         return
     why, cure = (error.brief, error.next_step) if isinstance(error, MetalError) else (str(error), "")
-    for host in _concerned(ctx, props):
-        ctx.slots.fail(host, why, cure)
-        if host in ctx.slots.reinstalling:
-            ctx.slots.stop(host, why, cure)
+    for host in _concerned(slots, hosts, props):
+        slots.fail(host, why, cure)
+        if host in slots.reinstalling:
+            slots.stop(host, why, cure)
 
 
 def await_host(ctx: Context, host: str, reinstalled: Collection[str] = ()) -> None:
@@ -144,16 +149,12 @@ def check_joined(ctx: Context, host: str) -> None:
         await_first_tasks(RolledNode(ctx, host, ctx.access(host), Layer.SWARM), services)
 
 
-def _concerned(ctx: Context, props: dict[str, Any]) -> list[str]:
+def _concerned(slots: RolloutSlots, hosts: Mapping[str, HostSpec], props: dict[str, Any]) -> list[str]:
     if "host" in props:
         return [str(props["host"])]
     # A failed barrier also stops the hosts that depend on it, and the engine does not report these.
     cluster = str(props.get("cluster", ""))
-    return [
-        host
-        for host in tuple(ctx.slots.reinstalling)
-        if (spec := ctx.fleet.hosts.get(host)) and spec.cluster == cluster
-    ]
+    return [host for host in tuple(slots.reinstalling) if (spec := hosts.get(host)) and spec.cluster == cluster]
 
 
 def assignment_of(props: dict[str, Any]) -> str:

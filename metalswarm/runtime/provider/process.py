@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any
 from metalswarm.actions import Action
 from metalswarm.machine.plan import DeleteReason
 from metalswarm.machine.spec import generation_of
+from metalswarm.rollout.state.slots import RolloutSlots
 from metalswarm.runtime.command import cli_process
 from metalswarm.runtime.provider.presence import Presence
 from metalswarm.runtime.provider.preview import Preview
@@ -57,6 +58,8 @@ class ProviderProcess:
         self.unsaved = Unsaved(self.data, session, self.seeds)
         self.presence = Presence(session)
         self.stalls = Stalls()
+        # The first operations of a run begin, and may fail, before its context is open.
+        self.slots = RolloutSlots()
         self.update_log = UpdateLog(lambda text: session.secrecy.masked(text))
         self._lock = threading.Lock()
         self._loading = threading.Lock()
@@ -154,11 +157,12 @@ class ProviderProcess:
                     settled=self._settled,
                     folder=Path.cwd(),
                     known_guid=partial(self._known_guid, owner),
+                    slots=self.slots,
                 )
                 self._ctx = replace(opened, before_erase=self._before_erase)
                 self.session.at_exit(self._ctx.close)
                 serving = [one.name for one in fleet.hosts.values() if one.power == "on" and not (one.hold or one.lost)]
-                self._ctx.slots.trials.resume(fleet.data(Path.cwd()).records / "unchecked", serving)
+                self.slots.trials.resume(fleet.data(Path.cwd()).records / "unchecked", serving)
             return self._ctx
 
     def _progress(self, line: str) -> None:

@@ -131,21 +131,21 @@ def test_a_failure_stops_the_waves_that_the_host_is_in(taken, link, monkeypatch)
     assert taken.failures() == {"n1"}
 
 
-def test_a_failed_barrier_stops_the_chains_of_its_cluster(taken) -> None:
+def test_a_failed_barrier_stops_the_chains_of_its_cluster(taken, fleet) -> None:
     Taken().delete("x", props("n1"))
     note_failure(
-        process.ctx(OWNER), {"owner": OWNER, "cluster": "green"}, HostError("no leader", fault=HostFault.TIMEOUT)
+        taken, fleet.hosts, {"owner": OWNER, "cluster": "green"}, HostError("no leader", fault=HostFault.TIMEOUT)
     )
     assert not taken.has_stopped("n1")
     note_failure(
-        process.ctx(OWNER), {"owner": OWNER, "cluster": "blue"}, HostError("no leader", fault=HostFault.TIMEOUT)
+        taken, fleet.hosts, {"owner": OWNER, "cluster": "blue"}, HostError("no leader", fault=HostFault.TIMEOUT)
     )
     assert taken.has_stopped("n1")
 
 
-def test_an_interrupt_is_nobodys_failure(taken) -> None:
+def test_an_interrupt_is_nobodys_failure(taken, fleet) -> None:
     Taken().delete("x", props("n1"))
-    note_failure(process.ctx(OWNER), props("n1"), Cancelled("cancelled"))
+    note_failure(taken, fleet.hosts, props("n1"), Cancelled("cancelled"))
     assert not taken.failures()
 
 
@@ -158,3 +158,18 @@ def test_the_last_link_of_each_kind_of_host(begin) -> None:
     plain["clusters"]["blue"]["manager"] = {"driver": "none"}
     fleet = begin(plain)
     assert last_resource(fleet, fleet.hosts["n2"]) == SwarmNodeProvider()._kind()
+
+
+@pytest.mark.parametrize("operation", [Taken().create, lambda given: Taken().update("x", props("n1"), given)])
+def test_a_failure_is_recorded_before_any_operation_has_read_the_settings(fleet, operation) -> None:
+    """The repetition of a failed update has no change of the plan, so a host's operation is the first."""
+    with pytest.raises(Exception, match="no answer"):
+        operation(props("n1", bad=True))
+    assert process.ctx(OWNER).slots.has_failed("n1")
+
+
+def test_the_first_operation_of_a_run_counts_as_under_way(fleet, monkeypatch) -> None:
+    """Otherwise the hosts that wait for a long installation give up."""
+    monkeypatch.setattr(Taken, "apply", lambda *_: {"counted": process.ctx(OWNER).slots.is_under_way("n1")})
+    assert Taken().create(props("n1")).outs["counted"]
+    assert not process.ctx(OWNER).slots.is_under_way("n1")
