@@ -242,15 +242,17 @@ def observe_member(ctx: Context, spec: MemberSpec) -> MemberStatus:
 def node_checks(api: ConsulApi, host: str, *, port_open: bool = False) -> dict[str, str]:
     """Return the states of a host's checks by their IDs: `passing`, `warning` or `critical`.
 
+    Any check may be missing for a moment: the agent registers that of its service, and the leader that of the gossip.
+
     :param port_open: the host's port for the swarm's gossip is known to be open. Its check then passes at once, and not
         only when the agent repeats it.
     """
     checks = {str(check["CheckID"]): check for check in api.get(f"health/node/{host}") or []}
-    port = checks.get(SWARM_CHECK)
-    if port_open and port is not None and port["Status"] == "critical" and checks[SERF_CHECK]["Status"] == "passing":
-        port["Status"] = "passing"
-        api.put("catalog/register", {"Node": host, "SkipNodeUpdate": True, "Check": port})
-    return {name: str(check["Status"]) for name, check in checks.items()}
+    states = {name: str(check["Status"]) for name, check in checks.items()}
+    if port_open and states.get(SWARM_CHECK) == "critical" and states.get(SERF_CHECK) == "passing":
+        states[SWARM_CHECK] = checks[SWARM_CHECK]["Status"] = "passing"
+        api.put("catalog/register", {"Node": host, "SkipNodeUpdate": True, "Check": checks[SWARM_CHECK]})
+    return states
 
 
 def _is_voter(api: ConsulApi, host: str) -> bool:
@@ -329,7 +331,7 @@ def read_catalog(api: ConsulApi, run: Run) -> dict[str, CatalogMember]:
             healthy=name not in voters.all - voters.healthy,
             leader=name in leaders,
             registered=name in services,
-            swarm_passing=name in services and _all_pass(services[name]),
+            swarm_passing=serf.get(name, False) and name in services and _all_pass(services[name]),
             listed=not listed.isdisjoint((line_key(address), old_line_key(address))),
             version=str((node.get("Meta") or {}).get("consul-version", "")),
         )

@@ -189,3 +189,24 @@ def test_an_open_swarm_port_shows_in_consul_before_its_next_check(serf: str, por
     check = {**checks[1], "Status": "passing"}
     expected = ("catalog/register", {"Node": "n1", "SkipNodeUpdate": True, "Check": check})
     assert written == ([expected] if port == "passing" else [])
+
+
+def test_a_node_whose_service_is_back_before_its_gossip_check_is_not_healthy_yet() -> None:
+    """After a reboot, the agent registers its service, and the leader registers the gossip check."""
+    port = {"Node": "n1", "CheckID": "swarm-gossip", "Status": "critical"}
+    answers = {
+        "health/node/n1": [port],
+        "health/service/docker-swarm": [{"Node": {"Node": "n1"}, "Checks": [{**port, "Status": "passing"}]}],
+        "catalog/nodes": [{"Node": "n1", "Address": "10.0.0.1"}],
+    }
+
+    class Api:
+        def get(self, path, **params):
+            return answers.get(path)
+
+        def autopilot(self):
+            return {}
+
+    assert node_checks(Api(), "n1", port_open=True) == {"swarm-gossip": "critical"}
+    n1 = read_catalog(Api(), quick_run())["n1"]
+    assert (n1.registered, n1.alive, n1.swarm_passing) == (True, False, False)

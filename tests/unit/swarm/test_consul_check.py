@@ -46,6 +46,7 @@ def test_a_node_has_joined_when_consul_has_seen_its_port(tmp_path, monkeypatch, 
     [
         (PORT_SEEN, {"n1"}, True),
         ({"serfHealth": "passing"}, {"n1"}, Pending("Consul's check swarm-gossip is missing")),
+        ({"swarm-gossip": "critical"}, {"n1"}, Pending("Consul's check serfHealth is missing")),
         ({**PORT_SEEN, "serfHealth": "critical"}, {"n1"}, Pending("Consul's check serfHealth is critical")),
         (PORT_SEEN, set(), Pending("not a healthy voter yet")),
     ],
