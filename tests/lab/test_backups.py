@@ -69,6 +69,13 @@ class TestKeeper:
             db.stack.up(timeout=1200).expect()
             yield db
 
+    @pytest.fixture
+    def without_timer(self, db):
+        """Stop the timer. A test can make a volume due, so its backup is taken before the next test begins."""
+        db.stack.ssh("n1", "systemctl stop metalswarm-backup.timer metalswarm-backup.service")
+        yield
+        db.stack.ssh("n1", "systemctl start metalswarm-backup.service metalswarm-backup.timer")
+
     def saved(self, db):
         return db.stack.ssh("n2", f"ls {REPOSITORY}/snapshots").split()
 
@@ -102,6 +109,7 @@ class TestKeeper:
             pytest.param(f"dump_silence=2 dumps[{VOLUME}]='sleep 500'", "printed nothing for 2 s", id="hung dump"),
         ],
     )
+    @pytest.mark.usefixtures("without_timer")
     def test_a_failure_saves_nothing_and_ends_the_pause(self, db, setting, words):
         before, said = self.saved(db), now(db.stack, setting)
         assert (words in said, "status 0" in said) == (True, False), said
