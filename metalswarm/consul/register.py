@@ -12,6 +12,7 @@ from metalswarm.pki.secrets import ClusterSecrets
 from metalswarm.settings.access import with_port
 
 __all__ = [
+    "CHECK_SECONDS",
     "SERF_CHECK",
     "SWARM_CHECK",
     "line_key",
@@ -32,8 +33,10 @@ SERF_CHECK = "serfHealth"
 """ID of Consul's own check of a host: its agent answers the gossip of the others."""
 SWARM_CHECK = "swarm-gossip"
 """ID of our check of a host: its port for the swarm's gossip is open."""
+CHECK_SECONDS = 5
+"""Time after which an agent repeats that check."""
 _CHECK_NAME = "swarm gossip port"
-_INTERVAL = "5s"
+_INTERVAL = f"{CHECK_SECONDS}s"
 _TIMEOUT = "2s"
 # Consul's minimum is 1 min. One hour is long enough for maintenance of the engine.
 _DEREGISTER_AFTER = "60m"

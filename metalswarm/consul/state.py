@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from typing import Any
@@ -12,13 +13,13 @@ from metalswarm.consul.api import ConsulApi, ConsulRefused, ConsulSilent, open_a
 from metalswarm.consul.connect import reachable_hosts
 from metalswarm.consul.node_list import is_listed
 from metalswarm.consul.plan import ServerState, Voters
-from metalswarm.consul.register import SERF_CHECK, SWARM_CHECK, line_key, old_line_key
+from metalswarm.consul.register import CHECK_SECONDS, SERF_CHECK, SWARM_CHECK, line_key, old_line_key
 from metalswarm.consul.renew import certificate_end
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError, PlanRefused
 from metalswarm.ssh.session import Ssh
-from metalswarm.wait import LOOK_SECONDS, Run
+from metalswarm.wait import LOOK_SECONDS, Pending, Run, wait_until
 
 __all__ = [
     "CatalogMember",
@@ -30,6 +31,7 @@ __all__ = [
     "observe_others",
     "raft_id",
     "read_catalog",
+    "read_settled_catalog",
     "read_voters",
     "refuse_foreign",
     "see_member",
@@ -336,6 +338,26 @@ def read_catalog(api: ConsulApi, run: Run) -> dict[str, CatalogMember]:
             version=str((node.get("Meta") or {}).get("consul-version", "")),
         )
     return members
+
+
+def read_settled_catalog(api: ConsulApi, run: Run, ready: Collection[str]) -> dict[str, CatalogMember]:
+    """Return :func:`read_catalog`, but let agents repeat a failing check that contradicts the swarm.
+
+    The result of a check can be older than the host's join or restart. Until the agent repeats the check, each of its
+    full synchronizations restores that result, also after :func:`node_checks` has replaced it.
+
+    :param ready: hosts that the swarm reports as ready.
+    """
+
+    def probe() -> dict[str, CatalogMember] | Pending:
+        members = read_catalog(api, run)
+        failing = (name for name, one in members.items() if one.alive and one.registered and not one.swarm_passing)
+        doubted = [name for name in failing if name in ready]
+        return Pending(f"it fails on {', '.join(doubted)}", last=members) if doubted else members
+
+    # The last probe is up to a second before the deadline, and a result needs time to reach the servers.
+    deadline = run.deadline(CHECK_SECONDS + 2)
+    return wait_until("Consul has repeated its check of the swarm port", probe, deadline=deadline)
 
 
 def _all_pass(checks: list[dict[str, Any]]) -> bool:

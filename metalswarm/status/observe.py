@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 from metalswarm.compose.stacks import stack_names
 from metalswarm.consul.connect import leader_api
 from metalswarm.consul.spec import MemberSpec
-from metalswarm.consul.state import CatalogMember, read_catalog
+from metalswarm.consul.state import CatalogMember, read_settled_catalog
 from metalswarm.context import Context
 from metalswarm.deployment.drift import digest_services
 from metalswarm.docker.api import DockerApi
@@ -176,10 +176,12 @@ def _ask_cluster(
     :param fleet: the settings. In those of `ctx`, silent hosts are on hold.
     """
 
-    def catalogue() -> dict[str, CatalogMember]:
+    def catalogue(nodes: Collection[Node]) -> dict[str, CatalogMember]:
+        answering = {name for name, host in ctx.fleet.hosts.items() if not host.hold}
+        ready = answering & {node.host for node in nodes if node.ready}
         spec = MemberSpec.asking(ctx.fleet, cluster.id)
         with leader_api(ctx, spec, deadline=ctx.run.deadline(_LEADER_SECONDS)) as api:
-            return read_catalog(api, ctx.run)
+            return read_settled_catalog(api, ctx.run, ready)
 
     def ask(hosts: Collection[str], question: Callable[[], T]) -> Answer[T]:
         if not all(ctx.fleet.hosts[name].hold for name in hosts):
@@ -198,7 +200,7 @@ def _ask_cluster(
     asked = ask(cluster.managers, swarm)
     view, stacks, volumes = asked.value or (None, (), ())
     return _ClusterAnswers(
-        consul=ask(cluster.consul_servers, catalogue),
+        consul=ask(cluster.consul_servers, lambda: catalogue(view.nodes if view else ())),
         swarm=Answer(view.nodes if view else None, asked.why, asked.error),
         manager=ask(cluster.container_managers, lambda: read_nodes(ctx, cluster.id)) if has_manager else Answer(),
         floating=observe_floating(ctx, cluster),

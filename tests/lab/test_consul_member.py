@@ -18,7 +18,7 @@ from metalswarm.consul.connect import leader_api, member_api
 from metalswarm.consul.formed import wait_formed
 from metalswarm.consul.join import ensure_member
 from metalswarm.consul.leave import remove_member
-from metalswarm.consul.state import observe_member, read_voters
+from metalswarm.consul.state import observe_member, read_settled_catalog, read_voters
 from metalswarm.consul.stopped import start_stopped
 from metalswarm.errors import ClusterError, HostError, PlanRefused
 from metalswarm.rollout.health import NodeHealth
@@ -148,6 +148,8 @@ def test_a_host_that_is_reset_vanishes_by_itself_and_is_then_evicted(formed: Mem
     # Stands in for the swarm's gossip port, so that the service passes.
     listen = "systemd-socket-activate --listen=0.0.0.0:7946 --inetd --accept cat"
     formed.ssh("n4").run(["systemd-run", "--unit=swarm-port", *listen.split()])
+    with leader_api(formed.ctx, formed.consul("n1"), deadline=formed.run.deadline(10)) as api:
+        assert read_settled_catalog(api, formed.run, {"n4"})["n4"].swarm_passing, "status waits for the next check"
     host = formed.lab.host("n4")
     spec = formed.consul("n4")
     with formed.catalog("n1") as catalog:
