@@ -19,7 +19,7 @@ from metalswarm.consul.spec import MemberSpec
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError, PlanRefused
 from metalswarm.ssh.session import Ssh
-from metalswarm.wait import LOOK_SECONDS, Pending, Run, wait_until
+from metalswarm.wait import LOOK_SECONDS, Deadline, Pending, Run, wait_until
 
 __all__ = [
     "CatalogMember",
@@ -340,24 +340,30 @@ def read_catalog(api: ConsulApi, run: Run) -> dict[str, CatalogMember]:
     return members
 
 
-def read_settled_catalog(api: ConsulApi, run: Run, ready: Collection[str]) -> dict[str, CatalogMember]:
+def read_settled_catalog(api: ConsulApi, ready: Collection[str], *, deadline: Deadline) -> dict[str, CatalogMember]:
     """Return :func:`read_catalog`, but let agents repeat a failing check that contradicts the swarm.
 
     The result of a check can be older than the host's join or restart. Until the agent repeats the check, each of its
     full synchronizations restores that result, also after :func:`node_checks` has replaced it.
 
     :param ready: hosts that the swarm reports as ready.
+    :param deadline: latest end of the wait. Then, or if Consul stops answering, the last answer counts.
     """
+    members: dict[str, CatalogMember] = {}
 
     def probe() -> dict[str, CatalogMember] | Pending:
-        members = read_catalog(api, run)
-        failing = (name for name, one in members.items() if one.alive and one.registered and not one.swarm_passing)
-        doubted = [name for name in failing if name in ready]
+        nonlocal members
+        members = read_catalog(api, deadline.run)
+        doubted = [name for name, member in members.items() if name in ready and not member.swarm_passing]
         return Pending(f"it fails on {', '.join(doubted)}", last=members) if doubted else members
 
-    # The last probe is up to a second before the deadline, and a result needs time to reach the servers.
-    deadline = run.deadline(CHECK_SECONDS + 2)
-    return wait_until("Consul has repeated its check of the swarm port", probe, deadline=deadline)
+    try:
+        # The last probe is up to a second before the deadline, and a result needs time to reach the servers.
+        return wait_until("Consul has checked the swarm nodes", probe, deadline=deadline.within(CHECK_SECONDS + 2))
+    except (ConsulSilent, HostError):
+        if not members:
+            raise
+        return members
 
 
 def _all_pass(checks: list[dict[str, Any]]) -> bool:

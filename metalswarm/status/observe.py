@@ -175,13 +175,15 @@ def _ask_cluster(
 
     :param fleet: the settings. In those of `ctx`, silent hosts are on hold.
     """
+    # A cluster that exceeds its limit loses all answers, so a slow one gets no time for repeated checks.
+    halfway = ctx.run.deadline(_CLUSTERS_SECONDS / 2)
 
     def catalogue(nodes: Collection[Node]) -> dict[str, CatalogMember]:
         answering = {name for name, host in ctx.fleet.hosts.items() if not host.hold}
         ready = answering & {node.host for node in nodes if node.ready}
         spec = MemberSpec.asking(ctx.fleet, cluster.id)
         with leader_api(ctx, spec, deadline=ctx.run.deadline(_LEADER_SECONDS)) as api:
-            return read_settled_catalog(api, ctx.run, ready)
+            return read_settled_catalog(api, ready, deadline=halfway)
 
     def ask(hosts: Collection[str], question: Callable[[], T]) -> Answer[T]:
         if not all(ctx.fleet.hosts[name].hold for name in hosts):

@@ -149,7 +149,7 @@ def test_a_host_that_is_reset_vanishes_by_itself_and_is_then_evicted(formed: Mem
     listen = "systemd-socket-activate --listen=0.0.0.0:7946 --inetd --accept cat"
     formed.ssh("n4").run(["systemd-run", "--unit=swarm-port", *listen.split()])
     with leader_api(formed.ctx, formed.consul("n1"), deadline=formed.run.deadline(10)) as api:
-        assert read_settled_catalog(api, formed.run, {"n4"})["n4"].swarm_passing, "status waits for the next check"
+        assert read_settled_catalog(api, {"n4"}, deadline=formed.run.deadline(30))["n4"].swarm_passing
     host = formed.lab.host("n4")
     spec = formed.consul("n4")
     with formed.catalog("n1") as catalog:
