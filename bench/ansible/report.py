@@ -184,7 +184,7 @@ def _times(seconds: Sequence[float]) -> tuple[str, str]:
     return f"{statistics.median(seconds):.1f} s", range_of(seconds)
 
 
-SUMMARY = "`pulumi up` turns five bare hosts into a swarm "
+SUMMARY = "On five virtual servers that run Debian, `pulumi up` builds a swarm "
 """Beginning of the summary in the README."""
 
 

@@ -23,7 +23,7 @@ FILES = {block.text.split()[1]: block.text for block in README.blocks if block.l
 
 
 def write_configuration(root: Path) -> dict:
-    for name, text in {**FILES, "stacks/shop.yml": "services: {web: {image: nginx}}"}.items():
+    for name, text in FILES.items():
         (root / name).parent.mkdir(exist_ok=True)
         (root / name).write_text(text, encoding="utf-8")
     return yaml.safe_load(FILES["Pulumi.prod.yaml"])["config"]["metalswarm:fleet"]
