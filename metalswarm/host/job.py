@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import os
+import secrets
 import shlex
 import signal
 import subprocess
@@ -58,8 +59,13 @@ pid=$(systemctl show --property=MainPID --value -- "$1")
 exec systemctl show --no-pager --property={_PROPERTIES} -- "$1"
 """
 
-# Shows the last $2 lines of output of invocation $1.
-_OUTPUT = 'journalctl --sync; exec journalctl --no-pager --output=cat --lines="$2" _SYSTEMD_INVOCATION_ID="$1"'
+# Shows the last $2 lines of output of invocation $1 of unit $3. Lines that journald reads after the unit's end have no
+# invocation ID, so each start also gets an identifier of its own. Jobs of earlier releases have none.
+_OUTPUT = """
+own=$(systemctl show --property=SyslogIdentifier --value -- "$3")
+journalctl --sync
+exec journalctl --no-pager --output=cat --lines="$2" _SYSTEMD_INVOCATION_ID="$1" + SYSLOG_IDENTIFIER="${own:-$1}"
+"""
 
 
 @dataclass(frozen=True)
@@ -249,6 +255,7 @@ def _start(ssh: Ssh, job: Job) -> None:
             f"--description=metalswarm {job.name} {job.fingerprint}",
             *([f"--property=RuntimeMaxSec={job.deadline:.0f}"] if job.stoppable else []),
             f"--property=TimeoutStopSec={_STOP_SECONDS / 2:.0f}",
+            f"--property=SyslogIdentifier=metalswarm-{secrets.token_hex(6)}",
             "--property=WorkingDirectory=/",
             "/bin/sh",
             "-e",
@@ -279,7 +286,7 @@ def _await_end(ctx: Context, ssh: Ssh, job: Job) -> None:
                 return Pending(f"the host does not answer: {error.seen or error.what}")
             raise
         if seen.state is JobState.FAILED:
-            output = ssh.script(_OUTPUT, seen.invocation, str(_OUTPUT_LINES), check=False).stdout
+            output = ssh.script(_OUTPUT, seen.invocation, str(_OUTPUT_LINES), job.unit, check=False).stdout
             # Without its unit, the next run starts the job again.
             _stop(ssh, job)
             raise _failure(host, job, seen, output)

@@ -256,6 +256,19 @@ def test_a_job_that_fails_shows_its_last_lines_and_begins_anew(ctx: Context, acc
     assert "DIMM" not in str(caught.value)
 
 
+def test_a_job_that_fails_before_a_busy_journal_reads_its_lines_shows_them(ctx, access, ssh):
+    signal = "systemctl kill systemd-journald --signal"
+    ended = "until systemctl --quiet is-failed metalswarm-quick; do sleep 0.1; done"
+    ssh.run(["systemd-run", "sh", "-c", f"timeout 30 sh -c '{ended}'; {signal} CONT"])
+    ssh.script(f"{signal} STOP")
+    with pytest.raises(HostError) as caught:
+        run_job(ctx, access, Job("quick", "echo $((6 * 7)) errors\ntest -e /missing\necho done", 60))
+    by_unit = ssh.run(["journalctl", "_SYSTEMD_UNIT=metalswarm-quick.service"]).stdout
+    assert "42 errors" in by_unit, "the errors of services are read this way"
+    assert "tried: test -e /missing\n" in str(caught.value)
+    assert "42 errors" in str(caught.value)
+
+
 @pytest.mark.parametrize("orphaned", [True, False])
 def test_a_run_that_dies_leaves_it_to_the_next_one_and_a_cancelled_one_ends_it(
     lab: Lab, ctx: Context, access: Access, ssh: Ssh, orphaned: bool
