@@ -54,7 +54,9 @@ class Result:
         """Return the result of a failed job after its second run."""
         if second.complete:
             return replace(second, flaky=self.failed)
-        return replace(self, failed=[*dict.fromkeys((*self.failed, *second.failed))])
+        more = [name for name in second.failed if name not in self.failed]
+        passed = max(0, self.passed - sum("::" in name for name in more))
+        return replace(self, passed=passed, failed=[*self.failed, *more])
 
 
 def is_success(results: Mapping[str, Result]) -> bool:
@@ -68,7 +70,8 @@ def summary(results: Mapping[str, Result]) -> list[str]:
     """Return the last lines of a run."""
     every = results.values()
     failed = [test for one in every for test in one.failed]
-    flaky = [test for one in every for test in one.flaky]
+    # An incomplete job may not have reached the test that failed earlier.
+    flaky = [test for one in every if one.complete for test in one.flaky]
     skipped = Counter(reason for one in every for reason in one.skipped)
     left_out = sum(one.left_out for one in every)
     return [

@@ -222,6 +222,16 @@ def test_a_test_that_fails_only_in_the_second_run_is_named(run):
     Path("second").touch()
     run.retry(checks)
     assert run.results["test_a.py"].failed == ["test_a.py::test_a", "test_a.py::test_b"]
+    assert summary(run.results)[-1] == "0 passed, 2 failed, 0 skipped"
+
+
+def test_a_test_that_fails_and_then_crashes_is_not_flaky(run, tmp_path):
+    checks = [module("def test_a(): assert os.path.exists('second') and os._exit(3)")]
+    run.check(checks, lanes=1)
+    Path("second").touch()
+    resumed = Run(tmp_path / "results.json", tmp_path, resume=True)
+    resumed.check(checks, lanes=1)
+    assert summary(resumed.results)[:2] == ["failed: test_a.py (exit code 3)", "0 flaky, 0 left out"]
 
 
 def test_damaged_results_are_named_and_kept(tmp_path):
