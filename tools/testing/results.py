@@ -50,12 +50,12 @@ class Result:
         """Tests that have failed at least once, and crashes of the job. An interruption is no such failure."""
         return [name for name in (*self.failed, *self.flaky) if "::" in name or "(exit code " in name]
 
-    def retried(self, second: Result) -> Result:
-        """Return the result of a failed job after its second run."""
+    def retried(self, second: Result, first_rows: Iterable[Sequence[str]]) -> Result:
+        """Return the result of a failed job after its second run. A test that failed only then has not passed."""
         if second.complete:
             return replace(second, flaky=self.failed)
         more = [name for name in second.failed if name not in self.failed]
-        passed = max(0, self.passed - sum("::" in name for name in more))
+        passed = min(self.passed, Result.of("", 0, (row for row in first_rows if row[0] not in more), 0).passed)
         return replace(self, passed=passed, failed=[*self.failed, *more])
 
 

@@ -120,7 +120,9 @@ class Run:
                 result = replace(result, passed=0, left_out=missing + result.passed)
             elif missing > 0 and not result.failed and "pytest" in job.command:
                 result = replace(result, failed=[f"{check.name} ended before its last test"])
-            self.record(check.name, self.results[check.name].retried(result) if again else result)
+            if again:
+                result = self.results[check.name].retried(result, self._read_rows(Job(check.name, check.command)))
+            self.record(check.name, result)
 
         idle = Idle()
         has_room = idle.has_room if fills else lambda: False

@@ -225,6 +225,14 @@ def test_a_test_that_fails_only_in_the_second_run_is_named(run):
     assert summary(run.results)[-1] == "0 passed, 2 failed, 0 skipped"
 
 
+def test_a_failure_that_the_first_run_did_not_reach_leaves_its_passed_tests(run):
+    checks = [module("def test_a(): ...\ndef test_b(): os.path.exists('second') or os._exit(3)\ndef test_c(): 1 / 0")]
+    run.check(checks, lanes=1)
+    Path("second").touch()
+    run.retry(checks)
+    assert summary(run.results)[-1] == "1 passed, 2 failed, 0 skipped"
+
+
 def test_a_test_that_fails_and_then_crashes_is_not_flaky(run, tmp_path):
     checks = [module("def test_a(): assert os.path.exists('second') and os._exit(3)")]
     run.check(checks, lanes=1)
