@@ -259,6 +259,8 @@ simulates {bmcs} BMCs in {subnets} subnets on the same machine. Metalswarm has i
 |---|---|---|---|---|---|---|---|
 {sweeps}
 
+*With start* includes the start of the Python process.
+
 **Powering on all {bmcs} servers**
 
 | dead | total | slowest healthy | timeout | memory | threads | hung | commands | failed |
@@ -266,7 +268,8 @@ simulates {bmcs} BMCs in {subnets} subnets on the same machine. Metalswarm has i
 {power}
 
 *Dead* BMCs are unreachable, or stop responding after the login. *Commands* is the number of power commands that each
-healthy BMC executed. *Failed* is the number of servers with a healthy BMC that stayed off.
+healthy BMC executed. *Failed* is the number of servers with a healthy BMC that stayed off. *Hung* is the number of
+operations that still ran well after their timeout.
 """
 
 
