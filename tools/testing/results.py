@@ -31,8 +31,7 @@ class Result:
     @classmethod
     def of(cls, name: str, code: int, rows: Iterable[Sequence[str]], seconds: float) -> Result:
         """Judge a job by its exit code and the rows that `pytest --results` has written."""
-        # A failed teardown follows the row of its test.
-        last = {test: (outcome, reason) for test, outcome, reason in rows}
+        last = _outcomes(rows)
         failed = [test for test, (outcome, _) in last.items() if outcome == "failed"]
         return cls(
             passed=sum(outcome == "passed" for outcome, _ in last.values()),
@@ -55,8 +54,14 @@ class Result:
         if second.complete:
             return replace(second, flaky=self.failed)
         more = [name for name in second.failed if name not in self.failed]
-        passed = min(self.passed, Result.of("", 0, (row for row in first_rows if row[0] not in more), 0).passed)
-        return replace(self, passed=passed, failed=[*self.failed, *more])
+        passed = sum(outcome == "passed" and test not in more for test, (outcome, _) in _outcomes(first_rows).items())
+        # If the first run was cut short, its passed rows do not count.
+        return replace(self, passed=min(self.passed, passed), failed=[*self.failed, *more])
+
+
+def _outcomes(rows: Iterable[Sequence[str]]) -> dict[str, tuple[str, str]]:
+    """Return the last outcome and reason of each test. A failed teardown follows the row of its test."""
+    return {test: (outcome, reason) for test, outcome, reason in rows}
 
 
 def is_success(results: Mapping[str, Result]) -> bool:
