@@ -20,9 +20,9 @@ from metalswarm.volumes.move import await_running, find_obstacle, move
 from metalswarm.volumes.observe import Seen
 from metalswarm.volumes.plan import choose_hosts
 from metalswarm.volumes.record import Record
-from metalswarm.volumes.restore import restore_lost
 from metalswarm.volumes.review import Review, refuse
 from metalswarm.volumes.spec import Binding, Group, Host
+from metalswarm.volumes.takeover import restore_lost
 from metalswarm.wait import Pending
 
 __all__ = ["place_group", "place_new", "stranded"]

@@ -2,76 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from metalswarm.actions import Action, Verb
 from metalswarm.errors import HostError, HostFault, PlanRefused
-from metalswarm.swarm.placement import NodeCandidate
 from metalswarm.volumes.copies import Volume
-from metalswarm.volumes.hosts import RunNotes
 from metalswarm.volumes.move import await_running, clean_up, finish_moves, stop_services
 from metalswarm.volumes.record import Record
 from metalswarm.volumes.repositories import fetch, read_catalog
 from metalswarm.volumes.review import Review, refuse
 from metalswarm.volumes.snapshots import Catalog, Snapshot
-from metalswarm.volumes.spec import Binding, Group
-from metalswarm.wait import Pending, wait_until
+from metalswarm.volumes.spec import Group
 
-__all__ = ["restore_in_place", "restore_lost"]
+__all__ = ["choose_backup", "download", "restore_in_place"]
 
 # Not `incoming`, which may have the complete copy of an interrupted move.
 _DIRECTORY = "incoming-restore"
-
-
-def restore_lost(record: Record, group: Group, times: Mapping[str, str], target: NodeCandidate) -> None:
-    """Restore volumes of a dead host on another one. Their services start when all of them are there.
-
-    :param times: of the backups that `limits.restore` names, by volume.
-    :raises PlanRefused: one is no backup of the current copy.
-    """
-    ctx, seen = record.ctx, record.look()
-    for host in sorted({seen.bindings[name].host for name in times}):
-        _await_down(record, host)
-    catalog, after = read_catalog(ctx, record.cluster), {}
-    chosen = {
-        name: _choose(catalog, name, catalog.current(name, seen.bindings[name].copy), time, "`limits.restore`")
-        for name, time in times.items()
-    }
-    for name, snapshots in chosen.items():
-        was, copy = seen.bindings[name], _download(record, group, snapshots, target.host)
-        abandoned = tuple(sorted({*was.abandoned, was.host} - {target.host}))
-        services = tuple(seen.bound_to([name]))
-        after[name] = Binding(target.host, target.id, source=was.host, stopped=services, copy=copy, abandoned=abandoned)
-    for name, time in times.items():
-        ctx.run.record(Action(Verb.RESTORE_VOLUME, record.cluster, name))
-        ctx.shared(RunNotes).warn(f"{target.host}: volume {name} is restored to {time}; later writes are lost")
-    # First, or the dead host could return after a kill and take writes that the restored copy lacks.
-    record.label(without=times)
-    record.write(after)
-    for consumer in group.consumers:  # the old placement may name the dead host
-        if consumer.name in seen.bound_to(times):
-            record.constrain(consumer.name, own=consumer.constraints)
-    finish_moves(record)
-    await_running(record, seen.bound_to(times), target.host)
-
-
-def _await_down(record: Record, host: str) -> None:
-    """Refuse a host that is only on hold, or whose SSH server has failed. It still has the latest writes."""
-
-    def probe() -> bool | Pending:
-        own = {node.id for node in record.look().nodes if node.host == host}
-        nodes = record.ask(lambda api: api.nodes())
-        is_ready = any(node["ID"] in own and node["Status"]["State"] == "ready" for node in nodes)
-        return Pending("its node is ready, so no backup replaces its data") if is_ready else True
-
-    wait_until(
-        "the swarm reports the host as down",
-        probe,
-        deadline=record.ctx.run.deadline(record.ctx.fleet.deadlines.down),
-        next_step=f"bring {host} back into service, so that its volumes can move; or power it off",
-        host=host,
-    )
 
 
 def restore_in_place(record: Record, now: Review, volumes: Sequence[str], time: str, check: Callable[[], None]) -> str:
@@ -96,8 +42,8 @@ def restore_in_place(record: Record, now: Review, volumes: Sequence[str], time: 
             )
         wanted = own[-1].time if own and time == "latest" else time
         among = own if any(one.time == wanted for one in own) else catalog.of(name)
-        chosen[name] = _choose(catalog, name, among, wanted, "`--time`")
-    copies = {name: _download(record, now.group_of(name), snapshots, host) for name, snapshots in chosen.items()}
+        chosen[name] = choose_backup(catalog, name, among, wanted, "`--time`")
+    copies = {name: download(record, now.group_of(name), snapshots, host) for name, snapshots in chosen.items()}
     check()
     seen = record.look()
     if not (node := seen.node_of(host)) or any(seen.bindings.get(name) != one for name, one in before.items()):
@@ -133,7 +79,7 @@ def _check_replaceable(record: Record, now: Review, name: str, host: str) -> Non
     raise PlanRefused(f"volume {name} is not restored: it {why}", next_step=cure)
 
 
-def _choose(catalog: Catalog, volume: str, among: Sequence[Snapshot], time: str, setting: str) -> list[Snapshot]:
+def choose_backup(catalog: Catalog, volume: str, among: Sequence[Snapshot], time: str, setting: str) -> list[Snapshot]:
     """Return the backup of a time, from each place that has it."""
     if found := [one for one in among if one.time == time]:
         return found
@@ -144,7 +90,7 @@ def _choose(catalog: Catalog, volume: str, among: Sequence[Snapshot], time: str,
     )
 
 
-def _download(record: Record, group: Group, snapshots: Sequence[Snapshot], host: str) -> str:
+def download(record: Record, group: Group, snapshots: Sequence[Snapshot], host: str) -> str:
     """Put a backup beside the volume's data, from the first place that works. Return the ID of the copy."""
     ctx, name = record.ctx, snapshots[0].volume
     volume, marker = Volume(ctx, host, name), snapshots[0].marker()
