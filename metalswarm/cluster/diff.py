@@ -15,6 +15,9 @@ __all__ = ["BEGUN", "Difference", "advice", "compare", "plain", "wants_eviction"
 BEGUN = "begun"
 """Output of a resource whose last operation failed half-way. The next run updates it even if no input changed."""
 
+_SCALARS = frozenset({str, int, bool})
+"""Types of most values. They are much faster to test for than Mapping."""
+
 
 @dataclass(frozen=True)
 class Difference:
@@ -39,13 +42,13 @@ def plain(value: Any) -> Any:
 
     Whole floats become integers. Members that are None, and keys that begin with ``__``, are dropped.
     """
-    if isinstance(value, str):  # most values, and much faster to test for than Mapping
+    if type(value) in _SCALARS:
         return value
-    if isinstance(value, Mapping):
+    if isinstance(value, (dict, Mapping)):
         return {
-            str(key): plain(member)
+            str(key): member if type(member) in _SCALARS else plain(member)
             for key, member in value.items()
-            if member is not None and not str(key).startswith("__")
+            if member is not None and str(key)[:2] != "__"
         }
     if isinstance(value, list | tuple):
         return [plain(member) for member in value]

@@ -55,6 +55,7 @@ class Host:
     :ivar system: number of installations; 0 for empty disks.
     :ivar up: its system has booted.
     :ivar cut: its network cable is out. Its BMC has its own.
+    :ivar cut_until: when that ends by itself.
     :ivar unplugged: it has no power supply, so its BMC is silent too.
     :ivar broken: error with which every container fails to start.
     :ivar breaks: value of `broken` after its next boot.
@@ -75,6 +76,7 @@ class Host:
     up: bool = False
     up_at: float | None = None
     cut: bool = False
+    cut_until: float | None = None
     unplugged: bool = False
     broken: str = ""
     breaks: str = ""

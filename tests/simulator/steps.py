@@ -302,6 +302,17 @@ class Operator:
         self._host(host).cut = True
         self._disturb()
 
+    def flap(self, host: str) -> None:
+        """Cut a host off for long enough that the swarm replaces its tasks. A running update may see it return."""
+        self._host(host).cut_until = self.world.clock.alarm(40)
+        self.cut(host)
+
+    def reconnect(self) -> None:
+        """End all partitions. Unlike `repair`, this switches no host on."""
+        for host in self.world.hosts.values():
+            host.cut = False
+        self._disturb()
+
     def repair(self) -> None:
         """Bring all hosts and the registry back, end their faults, and make room on all disks."""
         self.world.registry = True

@@ -100,7 +100,7 @@ def remembered(function: Callable[..., Any], key: Callable[..., Any]) -> Callabl
 
     def call(*given: Any, **named: Any) -> Any:
         if (found := key(*given, **named)) not in results:
-            if len(results) > 500:
+            if len(results) > 2000:
                 del results[next(iter(results))]
             result = function(*given, **named)
             results[found] = [*result] if isinstance(result, Iterator) else result, given
@@ -119,10 +119,11 @@ def _by_identity(*given: Any, **named: Any) -> tuple[Any, ...]:
     return *map(id, given), *named.values()
 
 
-# Parsing and printing of settings, which most histories share, with the key of each call.
+# Parsing, printing and certificates, which most histories share, with the key of each call.
 _REMEMBERED = {
     "compose.document.read_document": lambda text: text,
     "compose.prepare.prepare_stacks": with_stacks,
+    "features.backups.keys.keeper_certificate": lambda *given: given,
     "review.quiet_settings.describe_quiet_settings": _by_identity,
     "review.report.changed_settings": _by_identity,
     "settings.codec.plain_values": _by_identity,
@@ -132,6 +133,8 @@ _REMEMBERED = {
         now.simulation.files["inventory.yaml"],
         root,
     ),
+    "swarm.listing.service_of": id,
+    "volumes.observe.consumer_of": _by_identity,
 }
 
 

@@ -99,6 +99,10 @@ class World:
             if host.engine_at is not None and host.engine_at <= now:
                 host.running, host.engine_at = True, None
                 self.clock.stir()
+            if host.cut_until is not None and host.cut_until <= now:
+                self.log(f"{host.name} has its network again")
+                host.cut, host.cut_until = False, None
+                self.clock.stir()
             for container in [*host.containers.values()]:
                 if container.stops_at is not None and container.stops_at <= now:
                     self.stop(host, container)
