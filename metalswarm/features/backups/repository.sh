@@ -23,6 +23,28 @@ patiently() {
     done
 }
 
+# probe PLACE: opens its repository, and notes if that is no longer the one which this host has known.
+do_probe() {
+    local id known=$state/id-$1
+    id=$(limit=${limit:-45} at "$1" cat config --no-lock | grep -Eo '[0-9a-f]{64}') || return
+    mkdir -p "$state"
+    [[ ! -s $known || $(<"$known") == "$id" ]] || echo " $id" >"$state/replaced-$1"
+    echo "$id" >"$known"
+}
+
+# Probes each place every 15 minutes. A failure is left to the next backup, which records it.
+watch_repositories() {
+    local place limit=20
+    mkdir -p "$state"
+    for place in "${!urls[@]}"; do
+        (($(date +%s) - $(modified "$state/id-$place") > 900)) || continue
+        do_probe "$place" 2>/dev/null || touch "$state/id-$place"
+    done
+}
+
+# repository_at PLACE: prints a text that changes with its address, and when a new repository takes that address.
+repository_at() { echo "${urls[$1]/\/\/*@/\/\/}$(cat "$state/replaced-$1" 2>/dev/null || :)"; }
+
 # Prints the ID of the key that a password opens, or nothing for a wrong password.
 key_of() {
     local said
@@ -43,7 +65,7 @@ do_open() {
     if [ -n "$listen" ]; then
         id $name &>/dev/null || useradd --system --user-group --home-dir $state --shell /usr/sbin/nologin $name
         install -d -m 700 $state/repository
-        chown -hR $name: $state/repository
+        chown -hR $name:$name $state/repository
     fi
     said=$(own init 2>&1) || [[ $said == *already* ]] || fail "$(brief <<<"$said")"
     key=$(key_of "$RESTIC_PASSWORD")
@@ -65,6 +87,7 @@ do_open() {
             echo "an earlier seed still opens the backups (prune: false); run \`restic key remove $key\` on their server"
         fi
     done
+    [ -n "$listen" ] || do_probe "${!urls[@]}"
 }
 
 # On a disk that is nearly full, the server cannot write any file. Restores take no lock, so they still work.
