@@ -5,8 +5,10 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Sequence
+from dataclasses import dataclass
 
 __all__ = [
+    "Problem",
     "by_bmc",
     "clock_wrong",
     "continue_or_read_log",
@@ -33,6 +35,14 @@ _OF_A_STACK = re.compile(
     r"backup|console|consul|context|discover|doctor|heal|known_hosts|measure|plan|power|recover|report|restore|scale|"
     r"ssh|status|volume (?:backup|ls|password|prune|restore|snapshots)))\b"
 )
+
+
+@dataclass(frozen=True)
+class Problem:
+    """A fault that `status` reports, with its cure."""
+
+    what: str
+    next_step: str
 
 
 def naming_stack(text: str, stack: str) -> str:

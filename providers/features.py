@@ -5,7 +5,17 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from metalswarm.features.plan import DRIFTED, TRIED, Changes, compare_features, describe_features
+from metalswarm.features.plan import (
+    DRIFTED,
+    REVISIONS,
+    TRIED,
+    Changes,
+    compare_features,
+    describe_features,
+    features_of,
+    is_outdated,
+    revision_outputs,
+)
 from metalswarm.providers.resource import HostResource, pinned_access
 from metalswarm.rollout.change import Change, Operation
 from metalswarm.runtime.provider.process import process
@@ -26,7 +36,7 @@ class FeatureResource(HostResource):
     def announce(self, change: Change, olds: dict[str, Any], news: dict[str, Any]) -> Change:
         changes = self.features(olds if change.operation is Operation.UPDATE else {}, news)
         for feature, line in describe_features(changes):
-            change = replace(change, explained=(*change.explained, feature.key, DRIFTED))
+            change = replace(change, explained=(*change.explained, feature.key, DRIFTED, REVISIONS))
             if feature.drains and (line.will or line.may):
                 change = replace(change, disrupts=(*change.disrupts, line))
             else:
@@ -52,7 +62,13 @@ class FeatureResource(HostResource):
         return {DRIFTED: names} if names or DRIFTED in props else {}
 
     def drift(self, olds: dict[str, Any], news: dict[str, Any]) -> tuple[str, ...]:
-        return (DRIFTED,) if olds.get(DRIFTED) else ()
+        outputs = [DRIFTED] if olds.get(DRIFTED) else []
+        if any(is_outdated(feature, olds, news) for feature in features_of(self.carrier(news))):
+            outputs.append(REVISIONS)
+        return tuple(outputs)
+
+    def _carry_out(self, spec: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
+        return super()._carry_out(spec, before) | revision_outputs(self.carrier(spec), spec)
 
     def change_features(self, olds: dict[str, Any], news: dict[str, Any]) -> None:
         """Apply features that need no drain."""

@@ -144,8 +144,8 @@ def _print(found: FleetStatus) -> None:
     if found.volumes:
         console.print()
         console.print(_volumes(found.volumes))
-    for address in (one for one in found.floating if not one.problem):
-        console.print(str(address), soft_wrap=True)
+    for line in (line for feature in found.features for line in feature.lines()):
+        console.print(line, soft_wrap=True)
     for note in filter(None, (found.note, found.reminder)):
         console.print(f"note: {note}", soft_wrap=True)
     for name, host in hosts:

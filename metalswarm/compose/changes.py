@@ -98,7 +98,8 @@ class StacksUpdate:
                 yield Line(f"stack {name} is new{hint}", named([f"{name}_*"], Verb.CREATE_SERVICE))
             elif not self._is_known(name):
                 yield Line(f"the files of stack {name} have changed{hint}", may=named([f"{name}_*"], *_SERVICE_VERBS))
-        yield from (Line(note) for note in self.notes if note.partition(":")[0] in self.changed or DIFFERENTLY in note)
+        unchanged = self.now.keys() - self.changed
+        yield from (Line(note) for note in self.notes if note.partition(":")[0] not in unchanged or DIFFERENTLY in note)
 
     def _upgrade(self) -> Iterator[Line]:
         """Describe what happens to the services of release 4067d1b."""

@@ -12,8 +12,9 @@ from metalswarm.compose.document import find_line, read_document
 from metalswarm.compose.objects import networks_in, object_name
 from metalswarm.compose.source import Source
 from metalswarm.settings.problems import Path, Problems, spell
+from metalswarm.settings.spec import ClusterSpec, Fleet
 
-__all__ = ["CheckedService", "CheckedStack"]
+__all__ = ["CheckedCluster", "CheckedService", "CheckedStack"]
 
 
 class CheckedStack:
@@ -113,3 +114,17 @@ class CheckedService:
     def tasks(self) -> int:
         """Number of tasks that run at the same time. Those of jobs end."""
         return {"replicated": int(self.deploy.get("replicas", 1)), "global": len(self.fitting)}.get(self.mode, 0)
+
+
+@dataclass(frozen=True)
+class CheckedCluster:
+    """The Docker stacks of a cluster, as `check_services` in `checks.py` of a host feature gets them.
+
+    That function adds its refusals to `problems`, and yields warnings, which `validate` and every preview show.
+    """
+
+    fleet: Fleet
+    cluster: ClusterSpec
+    stacks: Sequence[CheckedStack]
+    services: Sequence[CheckedService]
+    problems: Problems

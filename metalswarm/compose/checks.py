@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from metalswarm.compose.backup_checks import check_backup_names
-from metalswarm.compose.checked import CheckedService, CheckedStack
+from metalswarm.compose.checked import CheckedCluster, CheckedService, CheckedStack
 from metalswarm.compose.constraints import Constraint, facts_of
 from metalswarm.compose.conversion_checks import check_conversion
 from metalswarm.compose.definition_checks import check_files, check_objects, check_service
@@ -16,6 +16,7 @@ from metalswarm.compose.objects import object_name
 from metalswarm.compose.overlay_size import check_overlay_sizes
 from metalswarm.compose.source import Source
 from metalswarm.settings.checks import ports_in_use
+from metalswarm.settings.features import feature_modules
 from metalswarm.settings.networks import overlays, parse_address
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import Fleet, HostSpec, ManagerDriver
@@ -62,6 +63,8 @@ def check_stacks(
     check_backup_names(spec, normal, problems)
     _check_subnets(stacks, hosts, overlays(spec.swarm, {})["ingress"])
     _check_addresses(stacks, services)
+    for feature in feature_modules("checks").values():
+        notes += feature.check_services(CheckedCluster(fleet, spec, stacks, services, problems))
     return notes + check_overlay_sizes(stacks, services, hosts, spec.swarm)
 
 

@@ -1,8 +1,12 @@
 """The contract of a host feature.
 
 A feature's package has `plan.py` with a :class:`Feature` named `FEATURE`, and `host.py` with a subclass of
-:class:`OnHost` named `Host`. Previews load only the first. `config.py` adds its key to the configuration; see
-:mod:`metalswarm.settings.features`.
+:class:`OnHost` named `Host`. Previews load only the first. These modules are optional:
+
+- `config.py` adds its key to the configuration; see :mod:`metalswarm.settings.features`.
+- `ports.py` names the ports that it needs; see :mod:`metalswarm.settings.feature_ports`.
+- `checks.py` compares it with the Compose files; see :class:`metalswarm.compose.checked.CheckedCluster`.
+- `status.py` tests its result in a whole cluster; see :mod:`metalswarm.features.status`.
 """
 
 from __future__ import annotations
@@ -15,7 +19,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar
 
 from metalswarm.actions import Line
 from metalswarm.settings.access import Access
-from metalswarm.settings.codec import encode
+from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.spec import Fleet
 
 if TYPE_CHECKING:
@@ -52,6 +56,9 @@ class Feature(ABC, Generic[Spec, Seen]):
     :cvar drains: a change needs a drain. Only features of `HostReady` can ask for one.
     :cvar removable: it is taken off a host that no longer has it in its configuration. Otherwise it stays as it is.
     :cvar needs_bmc: it is read through the BMC.
+    :cvar spec_type: the dataclass of its spec; without one, the spec is the value in the configuration.
+    :cvar revision: `revision_of` the scripts and templates that it leaves on a host. A new one starts an update, in
+        which :meth:`plan` must find the difference, and which must restart none of the user's services.
     """
 
     name: ClassVar[str]
@@ -60,6 +67,8 @@ class Feature(ABC, Generic[Spec, Seen]):
     drains: ClassVar[bool] = False
     removable: ClassVar[bool] = False
     needs_bmc: ClassVar[bool] = False
+    spec_type: ClassVar[type | None] = None
+    revision: ClassVar[str] = ""
 
     def spec(self, fleet: Fleet, host: str) -> Spec | None:
         """Return what the configuration wants for a host."""
@@ -67,8 +76,11 @@ class Feature(ABC, Generic[Spec, Seen]):
 
     def stored(self, props: Mapping[str, Any]) -> Spec | None:
         """Return the spec in the inputs or outputs of the resource."""
-        value: Spec | None = props.get(self.key, {}).get(self.name) if self.key == "features" else props.get(self.key)
-        return value or None
+        value = props.get(self.key, {}).get(self.name) if self.key == "features" else props.get(self.key)
+        if not value:
+            return None
+        spec: Spec = decode(self.spec_type, value) if self.spec_type else value
+        return spec
 
     def outputs(self, old: Spec | None, new: Spec | None) -> dict[str, Any]:
         """Return what the state keeps besides the input."""
@@ -111,6 +123,7 @@ class FeatureChange(Generic[Spec, Seen]):
 
     :ivar first: see :meth:`Feature.describe`.
     :ivar doubt: why the host may differ from `old`; empty without a reason.
+    :ivar outdated: the host has the feature in another :attr:`Feature.revision`.
     """
 
     feature: Feature[Spec, Seen]
@@ -118,11 +131,12 @@ class FeatureChange(Generic[Spec, Seen]):
     new: Spec | None
     first: bool = False
     doubt: str = ""
+    outdated: bool = False
 
     @property
     def expected(self) -> bool:
         """The state shows that the host may need a change, so the preview has announced it."""
-        return self.old != self.new or bool(self.doubt)
+        return self.old != self.new or bool(self.doubt) or self.outdated
 
     @property
     def acts(self) -> bool:

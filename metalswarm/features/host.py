@@ -9,7 +9,7 @@ from importlib import import_module
 from typing import Any
 
 from metalswarm.context import Context
-from metalswarm.errors import BmcError, HostError, PlanRefused
+from metalswarm.errors import SILENT, BmcError, HostError, PlanRefused
 from metalswarm.features import NAMES
 from metalswarm.features.contract import OnHost, Plan
 from metalswarm.features.first_host import FirstHost
@@ -51,7 +51,7 @@ def change_features(ctx: Context, access: Access, changes: Changes, warn: Callab
     """Make the changes that need no drain. Return the features that drain, with their plans."""
     concerned = [one for one in changes if one.new is not None or one.expected or one.feature.removable]
     steps = [_HOSTS[change.feature.name](ctx, access, change) for change in concerned]
-    planned = [(step, _plan(step)) for step in steps]
+    planned = [(step, _plan_or_warn(step, warn)) for step in steps]
     for step, plan in planned:
         if plan.tidies:
             step.tidy()
@@ -60,7 +60,7 @@ def change_features(ctx: Context, access: Access, changes: Changes, warn: Callab
             with ctx.shared(FirstHost).trial(step) if plan.trial else nullcontext():
                 step.apply()
                 step.verify()
-            verb = "corrected" if step.change.old == step.change.new else "changed"
+            verb = "corrected" if step.change.old == step.change.new and not step.change.outdated else "changed"
             ctx.run.progress(f"{access.host}: {verb} {'; '.join(plan.differences)}")
         for line in step.warnings:
             warn(f"{access.host}: {line}")
@@ -84,3 +84,15 @@ def remove_features(ctx: Context, access: Access, changes: Changes, warn: Callab
 
 def _plan(step: OnHost[Any, Any]) -> Plan:
     return step.change.feature.plan(step.spec, step.observe())
+
+
+def _plan_or_warn(step: OnHost[Any, Any], warn: Callable[[str], None]) -> Plan:
+    """An unchanged feature that cannot be read must not hold up the others, such as the removal of an SSH key."""
+    try:
+        return _plan(step)
+    except (BmcError, HostError) as error:
+        host_is_silent = isinstance(error, HostError) and error.fault in SILENT
+        if step.change.expected or host_is_silent:
+            raise
+        warn(f"{step.host}: {step.change.feature.name} was not checked: {error.brief}")
+        return Plan()

@@ -21,6 +21,8 @@ DRIFTED = "drifted"
 """The features in which the host was found to differ from the state."""
 TRIED = "tried"
 """The features that a failed update may have changed."""
+REVISIONS = "revisions"
+"""The revision of each feature that the host has. States up to release 0.4 lack it."""
 
 _UNFINISHED = "the last update did not finish"
 
@@ -46,8 +48,23 @@ def compare_features(
         failed = name in olds[TRIED] if TRIED in olds else bool(olds.get(BEGUN) and (old or new))
         cut_short = killed is not None and (name in killed.get(TRIED, ()) or feature.stored(killed) != old)
         drifted = "the host differs from the configuration" if name in olds.get(DRIFTED, ()) else ""
-        found.append(FeatureChange(feature, old, new, not olds, _UNFINISHED if failed or cut_short else drifted))
+        doubt = _UNFINISHED if failed or cut_short else drifted
+        found.append(FeatureChange(feature, old, new, not olds, doubt, is_outdated(feature, olds, news)))
     return found
+
+
+def is_outdated(feature: Feature[Any, Any], olds: Mapping[str, Any], news: Mapping[str, Any]) -> bool:
+    """Return True if a host keeps a feature, but has the scripts of another release."""
+    if not feature.revision or olds.get(REVISIONS, {}).get(feature.name) == feature.revision:
+        return False
+    return feature.stored(olds) is not None and feature.stored(news) is not None
+
+
+def revision_outputs(resource: str, news: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the outputs of a resource whose features have all been applied."""
+    applied = (feature for feature in features_of(resource) if feature.revision and feature.stored(news) is not None)
+    revisions = {feature.name: feature.revision for feature in applied}
+    return {REVISIONS: revisions} if revisions else {}
 
 
 def configured(fleet: Fleet, host: str) -> Changes:
@@ -62,6 +79,8 @@ def describe_features(changes: Changes) -> Iterator[tuple[Feature[Any, Any], Lin
         feature, same = change.feature, change.old == change.new
         same = same or bool(feature.drains and change.doubt and change.new and not change.acts)
         line = feature.describe(None if same else change.old, change.new, first=change.first)
-        if line and change.expected:
+        if line and (change.old != change.new or change.doubt):
             text = f"{line}, because {change.doubt}" if same else line
             yield feature, Line(text, may=line.will | line.may) if change.doubt else line
+        if change.outdated:
+            yield feature, Line(f"`{feature.name}` is updated to revision {feature.revision} (no service restarts)")

@@ -9,8 +9,10 @@ for a host that does not get the feature.
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import cache
 from importlib import import_module
 from importlib.util import find_spec
+from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
 from pydantic import Field, create_model
@@ -19,8 +21,15 @@ from metalswarm.features import NAMES
 from metalswarm.settings.inventory_model import Model
 from metalswarm.settings.spec import Fleet
 
-_PATHS = {name: f"metalswarm.features.{name}.config" for name in NAMES}
-CONFIGS = {name: import_module(path) for name, path in _PATHS.items() if find_spec(path)}
+
+@cache
+def feature_modules(part: str) -> dict[str, ModuleType]:
+    """Return an optional module, such as `config`, of each feature that has it."""
+    paths = {name: f"metalswarm.features.{name}.{part}" for name in NAMES}
+    return {name: import_module(path) for name, path in paths.items() if find_spec(path)}
+
+
+CONFIGS = feature_modules("config")
 
 
 def _model(level: str) -> type[Model]:

@@ -17,6 +17,7 @@ from metalswarm.deployment.drift import digest_services
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import ClusterError
 from metalswarm.features.floating.spec import candidates
+from metalswarm.features.status import ClusterView, observe_cluster_features
 from metalswarm.host.spec import ReadyStatus
 from metalswarm.pki.expiry import expiries_of
 from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec
@@ -24,7 +25,6 @@ from metalswarm.stackengine.driver import RingNode
 from metalswarm.stackengine.ring import read_nodes
 from metalswarm.status.ask_host import SILENT, Answer, HostAnswers, ask_host, presence_of, show_installation, try_ask
 from metalswarm.status.backups import observe_backups
-from metalswarm.status.floating import FloatingStatus, observe_floating
 from metalswarm.status.hardware import QUICK_SECONDS, complete_health
 from metalswarm.status.host_certificates import accepting_check, expired_check
 from metalswarm.status.last_update import DeployedService
@@ -75,7 +75,6 @@ class _ClusterAnswers:
     swarm: Answer[tuple[Node, ...]] = field(default_factory=Answer)
     manager: Answer[dict[str, RingNode]] = field(default_factory=Answer)
     stacks: tuple[StackStatus, ...] = ()
-    floating: FloatingStatus | None = None
     settings: SwarmState | None = None
     volumes: tuple[VolumeStatus, ...] = ()
 
@@ -135,12 +134,13 @@ def observe_fleet(
     stacks = tuple(stack for name in clusters if name in answers for stack in answers[name].stacks)
     lost = {clusters[name].name: _lost_voters(clusters[name], hosts, seen) for name, seen in answers.items()}
     lost = {name: gone for name, gone in lost.items() if gone}
-    floating = tuple(seen.floating for seen in answers.values() if seen.floating)
-    status = FleetStatus(found, tuple(strangers), stacks, lost=lost, updating=updating, floating=floating)
+    status = FleetStatus(found, tuple(strangers), stacks, lost=lost, updating=updating)
     for name in (name for name in clusters if name in answers):
         not_silent = _only(ctx, answering | (fleet.hosts.keys() - asked.keys()))
         volumes, faults = observe_backups(not_silent, clusters[name], answers[name].volumes)
         status = replace(status, volumes=status.volumes + volumes, repositories=status.repositories + faults)
+        features = observe_cluster_features(not_silent, ClusterView(clusters[name], fleet))
+        status = replace(status, features=status.features + features)
     return status
 
 
@@ -205,7 +205,6 @@ def _ask_cluster(
         consul=ask(cluster.consul_servers, lambda: catalogue(view.nodes if view else ())),
         swarm=Answer(view.nodes if view else None, asked.why, asked.error),
         manager=ask(cluster.container_managers, lambda: read_nodes(ctx, cluster.id)) if has_manager else Answer(),
-        floating=observe_floating(ctx, cluster),
         stacks=stacks,
         volumes=volumes,
         settings=view.settings if view else None,

@@ -13,11 +13,11 @@ from metalswarm.consul.state import CatalogMember
 from metalswarm.docker.packet_filter import no_forwarding
 from metalswarm.docker.spec import EngineStatus
 from metalswarm.errors import BmcError, BmcFault, MetalError, SettingsError
+from metalswarm.features.status import FeatureStatus
 from metalswarm.host.service import UnitState
 from metalswarm.host.spec import ReadyStatus
 from metalswarm.pki.expiry import Expiry
 from metalswarm.settings.spec import EngineRule, HostSpec, PowerState, Purpose
-from metalswarm.status.floating import FloatingStatus
 from metalswarm.status.next_step import UP, choose_next_step
 from metalswarm.status.stacks import Problem, StackStatus
 from metalswarm.status.volumes import VolumeStatus
@@ -150,7 +150,7 @@ class FleetStatus:
     volumes: tuple[VolumeStatus, ...] = ()
     reminder: str = ""
     repositories: tuple[Problem, ...] = ()
-    floating: tuple[FloatingStatus, ...] = ()
+    features: tuple[FeatureStatus, ...] = ()
 
     @property
     def good(self) -> bool:
@@ -158,11 +158,11 @@ class FleetStatus:
 
     @property
     def problems(self) -> tuple[Problem, ...]:
-        """Problems of volumes, of floating addresses, and of services in the settings."""
+        """Problems of volumes, of host features, and of services in the settings."""
         of_volumes = (problem for volume in self.volumes for problem in volume.problems())
-        of_addresses = (one.problem for one in self.floating if one.problem)
+        of_features = (problem for feature in self.features for problem in feature.problems())
         of_stacks = (problem for stack in self.stacks for problem in stack.problems())
-        return (*of_volumes, *of_addresses, *of_stacks, *self.repositories)
+        return (*of_volumes, *of_features, *of_stacks, *self.repositories)
 
     @property
     def next_step(self) -> str:
@@ -171,13 +171,16 @@ class FleetStatus:
         return naming_stack(step, self.stack) if self.stack else step
 
     def to_dict(self) -> dict[str, Any]:
+        features: dict[str, list[dict[str, Any]]] = {}
+        for feature in self.features:
+            features.setdefault(feature.key, []).append(feature.to_dict())
         return {
             "good": self.good,
             "hosts": {name: host.to_dict() for name, host in self.hosts.items()},
             "strangers": [stranger.what for stranger in self.strangers],
             "stacks": [stack.to_dict() for stack in self.stacks],
             "volumes": [volume.to_dict() for volume in self.volumes],
-            **({"floating": [one.to_dict() for one in self.floating]} if self.floating else {}),
+            **features,
             "services": [problem.what for problem in self.problems],
             "note": "; ".join(filter(None, (self.note, self.reminder))),
             "updating": self.updating,

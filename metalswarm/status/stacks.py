@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from metalswarm.advice import Problem
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.verdict import Check
 from metalswarm.compose.names import WORKLOADS
@@ -17,12 +18,6 @@ from metalswarm.swarm.shortage import Shortage, find_shortage
 from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
 
 __all__ = ["Problem", "ServiceStatus", "StackStatus", "SwarmServices", "compare_stacks"]
-
-
-@dataclass(frozen=True)
-class Problem:
-    what: str
-    next_step: str
 
 
 @dataclass(frozen=True)

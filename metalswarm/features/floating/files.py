@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import hashlib
 import shlex
-from importlib.resources import files
 
 from metalswarm.features.floating.spec import FloatingSpec
+from metalswarm.host.script import HostScript
 
 HOME, UNIT = "/etc/metalswarm-floating", "metalswarm-floating.service"
 AWAY = f"{HOME}/away"
-SCRIPT = files(__package__).joinpath("floating.sh").read_text()
+SCRIPT = HostScript.load(__package__, "floating.sh")
 _RUN = "/run/metalswarm-floating"
 SERVICE = f"""\
 [Unit]
@@ -50,4 +50,4 @@ def render_settings(spec: FloatingSpec) -> str:
 
 
 def digest(spec: FloatingSpec) -> str:
-    return hashlib.sha256((render_settings(spec) + SCRIPT + "".join(UNITS.values())).encode()).hexdigest()
+    return hashlib.sha256((render_settings(spec) + SCRIPT.text + "".join(UNITS.values())).encode()).hexdigest()

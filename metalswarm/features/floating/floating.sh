@@ -6,8 +6,17 @@ drop_in=/etc/systemd/system/docker.socket.d/metalswarm-floating.conf
 
 # Sets network, link and own: the host's network with the address, its interface, and its own address there.
 locate() {
-    set -- $(ip -o -4 route show proto kernel scope link match "$address" |
-        awk '$3 !~ /^docker(0|_gwbridge)$/ && $4 == "src" {print $1, $3, $5; exit}')
+    set -- $(ip -o -4 address show up primary | awk -v address="$address" '
+        function prefix(text, bits,    byte) {
+            split(text, byte, ".")
+            return int((((byte[1] * 256 + byte[2]) * 256 + byte[3]) * 256 + byte[4]) / 2 ^ (32 - bits))
+        }
+        $2 ~ /^(lo|docker0|docker_gwbridge)$/ || split($4, own, "/") < 2 || own[2] == 32 { next }
+        own[2] > longest + 0 && prefix(own[1], own[2]) == prefix(address, own[2]) {
+            longest = own[2]
+            best = $4 " " $2 " " own[1]
+        }
+        END { print best }')
     network=${1-} link=${2-} own=${3-}
 }
 holds() { [ -n "$(ip -o -4 address show to "$address/32")" ]; }
@@ -65,7 +74,7 @@ address=
 [ ! -e "$home/settings" ] || . "$home/settings"
 
 case $1 in
-observe) # with an argument, it also asks the network
+observe) # with the argument `network`, it also looks for other holders; with `rival`, only if it is one itself
     echo 'installed yes'
     [ -n "$address" ] || exit 0
     locate
@@ -84,7 +93,14 @@ observe) # with an argument, it also asks the network
         echo 'running yes'
         cat "$run/verdict" 2>/dev/null || true
     fi
-    [ -z "${2-}" ] || [ -z "$link" ] || other 1
+    [ -n "$link" ] || exit 0
+    case ${2-} in
+    rival) if holds; then other 1; fi ;;
+    network)
+        other 1
+        if nft list chain ip metalswarm_floating heard 2>/dev/null | grep -q 'packets [1-9]'; then echo 'hears yes'; fi
+        ;;
+    esac
     ;;
 configure) # before each start, because the interface may have become a bond
     locate
@@ -136,6 +152,11 @@ table ip metalswarm_floating {
     chain api {
         type nat hook prerouting priority -101
         $([ "$api" = 0 ] || echo "ip daddr $address tcp dport $api dnat to $own")
+    }
+    # It comes after the host's firewall, so it counts only the advertisements that keepalived gets.
+    chain heard {
+        type filter hook input priority 1000
+        ip daddr $(group) ip protocol 112 counter
     }
 }
 END

@@ -5,10 +5,11 @@ from __future__ import annotations
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault
 from metalswarm.features.contract import OnHost
-from metalswarm.features.floating.control import ask_hosts, control
+from metalswarm.features.floating.answers import Candidate, Survey
 from metalswarm.features.floating.files import HOME, SCRIPT, UNIT, UNITS, render_settings
 from metalswarm.features.floating.handover import hand_over, resume
-from metalswarm.features.floating.plan import Seen, objection
+from metalswarm.features.floating.peers import ask_hosts
+from metalswarm.features.floating.plan import objection
 from metalswarm.features.floating.spec import FloatingSpec, candidates
 from metalswarm.host.package_managers import Apt, packages_of
 from metalswarm.host.service import ensure_units, remove_unit
@@ -18,11 +19,12 @@ _APT = ("keepalived", "nftables", "iputils-arping", "conntrack", "curl")
 _DNF = ("keepalived", "nftables", "iputils", "conntrack-tools")
 
 
-class Host(OnHost[FloatingSpec, Seen]):
-    _seen: Seen
+class Host(OnHost[FloatingSpec, Candidate]):
+    _seen = Candidate()
 
-    def observe(self) -> Seen:
-        self._seen = control(self.ssh, "observe") if self.spec or self.change.expected else {}
+    def observe(self) -> Candidate:
+        if self.spec or self.change.expected:
+            self._seen = SCRIPT.ask(self.ssh, Candidate, "observe", "rival")
         return self._seen
 
     def prepare(self) -> None:
@@ -30,13 +32,13 @@ class Host(OnHost[FloatingSpec, Seen]):
             return
         ctx, address = self.ctx, self.spec.address
         install_packages(ctx, self.ssh)
-        if self._seen["address"] == [address]:
+        if self._seen.address == address:
             return
-        survey, cluster = control(self.ssh, "survey", address), ctx.fleet.hosts[self.host].cluster or ""
+        survey, cluster = SCRIPT.ask(self.ssh, Survey, "survey", address), ctx.fleet.hosts[self.host].cluster or ""
         # The holder may be a former candidate that this update has not reached yet.
-        groups = (candidates(ctx.fleet, cluster), ctx.fleet.hosts) if survey["other"] else ()
+        groups = (candidates(ctx.fleet, cluster), ctx.fleet.hosts) if survey.other else ()
         answers = (seen for hosts in groups for seen in ask_hosts(ctx, hosts, "observe").values())
-        if found := objection(address, survey, ours=any(seen["address"] == [address] for seen in answers)):
+        if found := objection(address, survey, ours=any(seen.address == address for seen in answers)):
             raise HostError(
                 f"the floating address {address} {found[0]}",
                 fault=HostFault.NOT_READY,
@@ -48,17 +50,22 @@ class Host(OnHost[FloatingSpec, Seen]):
 
     def apply(self) -> str:
         ctx, ssh, spec = self.ctx, self.ssh, self.spec
-        if self._seen["installed"] and (spec is None or self._seen["address"] != [spec.address]):
+        if self._seen.installed and (spec is None or self._seen.address != spec.address):
             hand_over(ctx, ssh, ctx.fleet.deadlines.drain)  # its successor may still be joining
             remove_unit(ssh, UNIT, deadline=ctx.run.deadline(ctx.fleet.deadlines.ready))
-            control(ssh, "remove")
+            SCRIPT.run(ssh, "remove")
         if spec:
             # The check reads the settings each time, so keepalived keeps running.
-            files = [File(f"{HOME}/floating.sh", SCRIPT, 0o700), File(f"{HOME}/settings", render_settings(spec), 0o600)]
+            files = [
+                File(f"{HOME}/floating.sh", SCRIPT.text, 0o700),
+                File(f"{HOME}/settings", render_settings(spec), 0o600),
+            ]
             ensure_units(ssh, UNITS, files, enabled=[UNIT])
-            resume(ctx, ssh)
-            control(ssh, "translate")
         return ""
+
+    def verify(self) -> None:
+        if self.spec:
+            resume(self.ctx, self.ssh)
 
     def before_drain(self) -> None:
         hand_over(self.ctx, self.ssh)

@@ -4,27 +4,22 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
-from typing import Any
 
 from metalswarm.actions import Line
 from metalswarm.compose.changes import StacksUpdate
 from metalswarm.features.contract import Feature, Plan
-from metalswarm.features.floating.files import digest
+from metalswarm.features.floating.answers import Candidate, Survey
+from metalswarm.features.floating.files import SCRIPT, UNITS, digest
 from metalswarm.features.floating.spec import NAME, FloatingSpec, candidates, is_usable
-from metalswarm.settings.codec import decode
+from metalswarm.host.script import revision_of
 from metalswarm.settings.spec import Fleet
 
-Seen = Mapping[str, list[str]]
-"""The lines that `floating.sh` prints, by their first word. Any other word has an empty list."""
 
-
-class Floating(Feature[FloatingSpec, Seen]):
+class Floating(Feature[FloatingSpec, Candidate]):
     name = NAME
     removable = True
-
-    def stored(self, props: Mapping[str, Any]) -> FloatingSpec | None:
-        value = props.get(self.key, {}).get(NAME)
-        return decode(FloatingSpec, value) if value else None
+    spec_type = FloatingSpec
+    revision = revision_of(SCRIPT.text, *UNITS.values())
 
     def describe(self, old: FloatingSpec | None, new: FloatingSpec | None, *, first: bool) -> Line | None:
         if new is None:
@@ -48,28 +43,35 @@ class Floating(Feature[FloatingSpec, Seen]):
                     if closed := ", ".join(f"{spec.address}:{port}" for port in spec.ports if str(port) in ports):
                         yield Line(f"{name}: {closed} may fail for a few seconds while service {service} is updated")
 
-    def plan(self, spec: FloatingSpec | None, seen: Seen) -> Plan:
-        if spec is None:
-            lines = ["installed; wanted: none"] if seen.get("installed") else []
-        elif seen["address"] != [spec.address]:
-            lines = [f"{''.join(seen['address']) or 'none'}; wanted: {spec.address}"]
-        else:
-            same = seen["files"] == [digest(spec)]
-            lines = [*seen["fault"], *([] if same else ["its files differ from the configuration"])]
-        return Plan(tuple(f"floating address: {line}" for line in lines))
+    def plan(self, spec: FloatingSpec | None, seen: Candidate) -> Plan:
+        return Plan(tuple(f"floating address: {line}" for line in _differences(spec, seen)))
 
 
-def objection(address: str, survey: Seen, *, ours: bool) -> tuple[str, str] | None:
+def _differences(spec: FloatingSpec | None, host: Candidate) -> Iterator[str]:
+    if spec is None:
+        if host.installed:
+            yield "installed; wanted: none"
+    elif host.address != spec.address:
+        yield f"{host.address or 'none'}; wanted: {spec.address}"
+    else:
+        yield from host.fault
+        if host.files != digest(spec):
+            yield "its files differ from the configuration"
+        if host.has_rival:
+            yield "a second machine holds it"
+
+
+def objection(address: str, survey: Survey, *, ours: bool) -> tuple[str, str] | None:
     """Return why a host must not get an address, and what was seen.
 
     :param ours: another host of the stack has it as its floating address.
     """
-    if not any(is_usable(address, network) for network in survey["network"]):
-        return "is outside its networks", f"the host has {', '.join(survey['has']) or 'no IPv4 address'}"
-    if survey["holds"]:
+    if not (survey.network and is_usable(address, survey.network)):
+        return "is outside its networks", f"the host has {', '.join(survey.has) or 'no IPv4 address'}"
+    if survey.holds:
         return "is in use", "the host itself has it"
-    if survey["other"] and not ours:
-        return "is in use", f"the machine with the MAC {survey['other'][0].lower()} answers"
+    if survey.other and not ours:
+        return "is in use", f"the machine with the MAC {survey.other[0].lower()} answers"
     return None
 
 

@@ -9,6 +9,7 @@ from metalswarm.settings.codec import decode
 from metalswarm.settings.spec import Fleet
 
 NAME = "floating"
+ADMIT_VRRP = "let VRRP (IP protocol 112, multicast) pass the firewalls and switches between"
 
 
 @dataclass(frozen=True)

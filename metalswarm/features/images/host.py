@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from metalswarm.features.contract import OnHost
+from metalswarm.features.images.files import SCRIPT, SERVICE, TIMER
 from metalswarm.features.images.plan import Seen
 from metalswarm.host.service import UNIT_FOLDER, ensure_active, ensure_units, observe_unit, remove_unit
 from metalswarm.ssh.session import File
@@ -10,40 +11,10 @@ from metalswarm.ssh.session import File
 _NAME = "metalswarm-images"
 _PATH = "/var/lib/metalswarm/docker/remove-images"
 
-# The argument is the number of tags to keep. Docker lists the newest image first, and refuses to remove one that a
-# container uses. A tag without a digest came from no registry, so the host could not download it again.
-SCRIPT = """set -eu
-export DOCKER_HOST=unix:///var/run/docker.sock
-docker image ls --digests --format '{{.Repository}} {{.Tag}} {{.Digest}}' |
-  awk -v keep="$1" '$2 != "<none>" && !seen[$1 ":" $2]++ && ++tags[$1] > keep && $3 != "<none>" {print $1 ":" $2}' |
-  while read -r image; do docker image rm "$image" || true; done
-docker image prune --force
-"""
-
-_SERVICE = """[Unit]
-Description=Remove old Docker images
-Requisite=docker.service
-After=docker.service
-
-[Service]
-Type=oneshot
-ExecStart=/bin/sh {path} {keep}
-"""
-_TIMER = """[Unit]
-Description=Remove old Docker images daily
-
-[Timer]
-OnCalendar=daily
-RandomizedDelaySec=6h
-
-[Install]
-WantedBy=timers.target
-"""
-
 
 class Host(OnHost[int, Seen]):
     def observe(self) -> Seen:
-        files = {_PATH: SCRIPT} | {f"{UNIT_FOLDER}/{name}": text for name, text in self._units().items()}
+        files = {_PATH: SCRIPT.text} | {f"{UNIT_FOLDER}/{name}": text for name, text in self._units().items()}
         found = self.ssh.read_all(*files)
         same = found == [text.encode() for text in files.values()]
         timer = observe_unit(self.ssh, f"{_NAME}.timer") if same else None
@@ -55,9 +26,9 @@ class Host(OnHost[int, Seen]):
             remove_unit(ssh, *self._units(), deadline=deadline)
             ssh.remove(_PATH)
         else:
-            ensure_units(ssh, self._units(), [File(_PATH, SCRIPT, 0o644)], enabled=[f"{_NAME}.timer"])
+            ensure_units(ssh, self._units(), [File(_PATH, SCRIPT.text, 0o644)], enabled=[f"{_NAME}.timer"])
             ensure_active(ssh, f"{_NAME}.timer", deadline=deadline)
         return ""
 
     def _units(self) -> dict[str, str]:
-        return {f"{_NAME}.timer": _TIMER, f"{_NAME}.service": _SERVICE.format(path=_PATH, keep=self.spec)}
+        return {f"{_NAME}.timer": TIMER, f"{_NAME}.service": SERVICE.format(path=_PATH, keep=self.spec)}

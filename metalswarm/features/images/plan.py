@@ -8,6 +8,8 @@ from typing import Any
 
 from metalswarm.actions import Line
 from metalswarm.features.contract import Feature, Plan
+from metalswarm.features.images.files import SCRIPT, SERVICE, TIMER
+from metalswarm.host.script import revision_of
 from metalswarm.settings.spec import EngineRule, Fleet
 
 
@@ -28,6 +30,7 @@ class Images(Feature[int, Seen]):
     resource = "DockerEngine"
     key = "keep_images"
     removable = True
+    revision = revision_of(SCRIPT.text, SERVICE, TIMER)
 
     def spec(self, fleet: Fleet, host: str) -> int | None:
         wanted = fleet.hosts[host]

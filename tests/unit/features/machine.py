@@ -12,6 +12,7 @@ import re
 import subprocess
 from collections import defaultdict
 from contextlib import nullcontext
+from functools import partial
 from types import SimpleNamespace
 
 import asyncssh
@@ -22,6 +23,7 @@ from metalswarm.docker.spec import EngineStatus
 from metalswarm.errors import HostError, HostFault
 from metalswarm.features.floating.files import HOME, UNITS
 from metalswarm.features.network.plan import FILE
+from metalswarm.host.script import HostScript
 from metalswarm.host.spec import ReadyResult, ReadyStatus
 from metalswarm.rollout.state.slots import Neighbours
 from metalswarm.settings.ssh_login import SshLogin
@@ -92,10 +94,10 @@ class Machine:
     def run(self, argv, **named):
         return self.script('"$@"', *argv, **named)
 
-    def script(self, text, *arguments, check=True):
+    def script(self, text, *arguments, check=True, stdin="", timeout=60):
         words = ("sh", "-ec", _PROGRAMS + text, "sh", *arguments)
         argv = [re.sub(r"(?<![\w.])/(?=(proc|run|sys|etc|var)/(?!\$pid))", f"{self.root}/", word) for word in words]
-        done = subprocess.run(argv, capture_output=True, text=True, check=check)
+        done = subprocess.run(argv, capture_output=True, text=True, check=check, input=stdin, timeout=timeout)
         return Completed(done.returncode, done.stdout.replace(str(self.root), ""), done.stderr)
 
     def _does(self, what):
@@ -139,14 +141,15 @@ class Machine:
             self.script("rm -r /etc/metalswarm-backup /etc/systemd/system/metalswarm-backup*")
         return ""
 
-    def _floating(self, ssh, verb, *_):
+    def _floating(self, verb, *_, **__):
+        if verb == "survey":
+            return "network 10.0.0.2/24"
         if verb == "remove":
             self.remove(*FLOATING)
-        seen = defaultdict(list, network=["10.0.0.0/24"])
-        if settings := self.read(FLOATING[0]):
-            files = hashlib.sha256(b"".join(self.read_all(*FLOATING))).hexdigest()
-            seen.update(installed=["yes"], address=re.findall("address=(.*)", settings.decode()), files=[files])
-        return seen
+        if not (settings := self.read(FLOATING[0])):
+            return ""
+        files = hashlib.sha256(b"".join(self.read_all(*FLOATING))).hexdigest()
+        return f"installed yes\naddress {re.search('address=(.*)', settings.decode())[1]}\nfiles {files}"
 
     def _drain(self, node, why):
         self._does("drain")
@@ -159,6 +162,12 @@ class Machine:
             return SimpleNamespace()
 
         engine = SimpleNamespace(version="20.10.24", endpoint="", certificate="", not_after="", accepts_hosts=False)
+        imitated, run = {"floating.sh": self._floating}, HostScript.run
+
+        def run_script(script, ssh, *arguments, **named):
+            return imitated.get(script.name, partial(run, script, ssh))(*arguments, **named)
+
+        monkeypatch.setattr(HostScript, "run", run_script)
         monkeypatch.setattr(Context, "ssh", self)
         for path, function in {
             "features.backups.host.run_script": self._backups,
@@ -166,7 +175,6 @@ class Machine:
             "features.bios.host.stage_bios": self._stage,
             "features.firewall.host.control": self._firewall,
             "features.firewall.members.control": self._firewall,
-            "features.floating.host.control": self._floating,
             "features.images.host.ensure_active": lambda *_, **__: self.write(TIMER, "yes"),
             "features.images.host.observe_unit": lambda *_: SimpleNamespace(up=self.read(TIMER), enabled=True),
             "features.images.host.remove_unit": lambda ssh, *units, **_: self.remove(

@@ -12,11 +12,13 @@ from metalswarm.errors import SettingsError
 from metalswarm.features.firewall.plan import FEATURE as FIREWALL
 from metalswarm.features.firewall.rules import render_rules
 from metalswarm.features.floating import handover
+from metalswarm.features.floating.answers import Candidate, Connections, Survey
 from metalswarm.features.floating.plan import FEATURE, objection
 from metalswarm.features.floating.spec import FloatingSpec, candidates
+from metalswarm.features.floating.status import count_holders
+from metalswarm.host.script import HostScript
 from metalswarm.netboot.server.dnsmasq import find_address
 from metalswarm.runtime.provider.process import process
-from metalswarm.status.floating import count_holders
 from tests.lab.scenario import patched
 from tests.unit.features.conftest import _BASE, _FACTS
 from tests.unit.previewing import PROVIDERS, preview_of, registered
@@ -29,10 +31,6 @@ ADDRESS, MAC = "10.0.0.100", "52:54:00:00:00:99"
 def fleet(root, more=None, **keys):
     edit = {"clusters": {"blue": {"floating": {"address": ADDRESS} | keys}}}
     return small_fleet(root, patched(patched(document(), more or {}), edit), **(_FACTS if more else {}))
-
-
-def seen(**words):
-    return defaultdict(list, {key: [value] for key, value in words.items()})
 
 
 @pytest.mark.parametrize(
@@ -93,12 +91,12 @@ def test_a_boot_service_does_not_answer_at_the_floating_address(tmp_path):
 
 @pytest.mark.parametrize(
     ("survey", "ours", "said"),
-    [(seen(network="10.0.0.0/24"), False, None),
-     (seen(network="10.0.0.0/24", other=MAC), True, None),
-     (seen(network="10.0.0.0/24", other=MAC), False, "is in use"),
-     (seen(network="10.0.0.0/24", holds="yes"), True, "is in use"),
-     (seen(network="10.0.0.100/30"), False, "is outside its networks"),
-     (seen(), True, "is outside its networks")],
+    [(Survey(network="10.0.0.0/24"), False, None),
+     (Survey(network="10.0.0.0/24", other=(MAC,)), True, None),
+     (Survey(network="10.0.0.0/24", other=(MAC,)), False, "is in use"),
+     (Survey(network="10.0.0.0/24", holds=True), True, "is in use"),
+     (Survey(network="10.0.0.100/30"), False, "is outside its networks"),
+     (Survey(), True, "is outside its networks")],
 )  # fmt: skip
 def test_a_host_refuses_an_address_that_cannot_work(survey, ours, said):
     found = objection(ADDRESS, survey, ours=ours)
@@ -107,15 +105,15 @@ def test_a_host_refuses_an_address_that_cannot_work(survey, ours, said):
 
 @pytest.mark.parametrize(
     ("answers", "holders", "fault"),
-    [({"n1": {"holds": "yes"}, "n2": {"other": MAC}}, ("n1",), ""),
-     ({"n2": {"other": MAC}}, (MAC,), ""),  # n1 is on hold
-     ({"n1": {"other": MAC}, "n2": {"other": MAC}}, (MAC,), "an unknown machine"),
-     ({"n1": {"holds": "yes", "other": MAC}}, ("n1", MAC), "an unknown machine"),
-     ({"n1": {"holds": "yes", "other": MAC}, "n2": {"holds": "yes"}}, ("n1", "n2"), "on n1 and n2 at once"),
+    [({"n1": {"holds": True}, "n2": {"other": (MAC,)}}, ("n1",), ""),
+     ({"n2": {"other": (MAC,)}}, (MAC,), ""),  # n1 is on hold
+     ({"n1": {"other": (MAC,)}, "n2": {"other": (MAC,)}}, (MAC,), "an unknown machine"),
+     ({"n1": {"holds": True, "other": (MAC,)}}, ("n1", MAC), "an unknown machine"),
+     ({"n1": {"holds": True, "other": (MAC,)}, "n2": {"holds": True}}, ("n1", "n2"), "on n1 and n2 at once"),
      ({"n2": {"unfit": "Docker Engine is stopped"}}, (), "no host (n1: not asked; n2: Docker Engine is stopped)")],
 )  # fmt: skip
 def test_status_counts_the_holders(answers, holders, fault):
-    answers = {name: seen(address=ADDRESS, **words) for name, words in answers.items()}
+    answers = {name: Candidate(address=ADDRESS, **words) for name, words in answers.items()}
     found = count_holders("blue", ADDRESS, ("n1", "n2"), answers)
     assert (found.holders, bool(found.problem)) == (holders, bool(fault))
     assert not fault or fault in found.problem.what
@@ -141,18 +139,19 @@ def test_a_handover_names_the_next_holder_so_that_no_host_on_hold_takes_over(beg
     begin(patched(document(), floating | {"pools": {"core": {"hosts": ["n1", "n2", "n5"]}}}))
     calls = []
 
-    def control(ssh, verb, *arguments):
+    def ask(script, ssh, result, *_):
         host = ssh.access.host
-        if verb in ("expect", "suspend"):
-            calls.append((host, verb, *arguments))
-        holds = {"holds": "yes"} if host == ("n2" if calls else "n1") else {}
-        return seen(address=ADDRESS, own=f"10.0.0.{host[1]}", running="yes", ready="yes", open="0", **holds)
+        if result is Connections:
+            return Connections(0)
+        holds = host == ("n2" if calls else "n1")
+        return Candidate(address=ADDRESS, own=f"10.0.0.{host[1]}", running=True, ready=True, holds=holds)
 
     def connect(ctx, host):
         return SimpleNamespace(access=SimpleNamespace(host=host))
 
-    for module in ("control", "handover"):
-        monkeypatch.setattr(f"metalswarm.features.floating.{module}.control", control)
+    monkeypatch.setattr(HostScript, "ask", ask)
+    monkeypatch.setattr(HostScript, "run", lambda script, ssh, *arguments: calls.append((ssh.access.host, *arguments)))
+    for module in ("peers", "handover"):
         monkeypatch.setattr(f"metalswarm.features.floating.{module}.connect", connect)
     handover.hand_over(process.ctx(OWNER), connect(None, "n1"))
     assert calls == [("n2", "expect", "10.0.0.1"), ("n1", "suspend", "10.0.0.2")]

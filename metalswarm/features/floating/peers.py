@@ -1,42 +1,33 @@
-"""Calls of `floating.sh` on hosts."""
+"""Questions to the other hosts that can hold a floating address."""
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Collection
 from concurrent.futures import ThreadPoolExecutor
 
 from metalswarm.context import Context
 from metalswarm.errors import HostError
+from metalswarm.features.floating.answers import Candidate
 from metalswarm.features.floating.files import SCRIPT
-from metalswarm.features.floating.plan import Seen
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import LOOK_SECONDS
 
 _AT_ONCE = 32
 
 
-def control(ssh: Ssh, *arguments: str) -> Seen:
-    found: dict[str, list[str]] = defaultdict(list)
-    for line in ssh.script(SCRIPT, *arguments).stdout.splitlines():
-        key, _, value = line.partition(" ")
-        found[key] += [value] if value else []
-    return found
-
-
 def connect(ctx: Context, host: str) -> Ssh:
     return ctx.ssh.connect(ctx.access(host), deadline=ctx.run.deadline(LOOK_SECONDS), auth_grace=0)
 
 
-def ask_hosts(ctx: Context, hosts: Collection[str], *arguments: str) -> dict[str, Seen]:
+def ask_hosts(ctx: Context, hosts: Collection[str], *arguments: str) -> dict[str, Candidate]:
     """Call the script on several hosts. Leave out those that are on hold or do not answer."""
 
-    def ask(host: str) -> Seen | None:
+    def ask(host: str) -> Candidate | None:
         spec = ctx.fleet.hosts[host]
         try:
             if spec.hold or spec.given_up or ctx.fencing.known(host):
                 return None
-            return control(connect(ctx, host), *arguments)
+            return SCRIPT.ask(connect(ctx, host), Candidate, *arguments)
         except HostError:
             return None
 

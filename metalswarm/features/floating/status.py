@@ -6,20 +6,22 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from metalswarm.advice import Problem
 from metalswarm.context import Context
-from metalswarm.features.floating.control import ask_hosts
-from metalswarm.features.floating.plan import Seen
-from metalswarm.features.floating.spec import candidates
-from metalswarm.settings.spec import ClusterSpec
-from metalswarm.status.stacks import Problem
+from metalswarm.features.floating.answers import Candidate
+from metalswarm.features.floating.peers import ask_hosts
+from metalswarm.features.floating.spec import ADMIT_VRRP, NAME, candidates
+from metalswarm.features.status import ClusterView, FeatureStatus
 
 
 @dataclass(frozen=True)
-class FloatingStatus:
+class FloatingStatus(FeatureStatus):
     """A floating address.
 
     :ivar holders: names of hosts, or the MAC of a machine that was not asked.
     """
+
+    key = NAME
 
     cluster: str
     address: str
@@ -29,34 +31,46 @@ class FloatingStatus:
     def __str__(self) -> str:
         return f"{self.cluster}: floating address {self.address} is on {' and '.join(self.holders) or 'no host'}"
 
+    @property
+    def subject(self) -> str:
+        return f"the floating address {self.address}"
+
+    def problems(self) -> list[Problem]:
+        return [self.problem] if self.problem else []
+
+    def lines(self) -> list[str]:
+        return [] if self.problem else [str(self)]
+
     def to_dict(self) -> dict[str, Any]:
         return {"cluster": self.cluster, "address": self.address, "holders": [*self.holders], "good": not self.problem}
 
 
-def observe_floating(ctx: Context, cluster: ClusterSpec) -> FloatingStatus | None:
+def observe(ctx: Context, view: ClusterView) -> FloatingStatus | None:
     """Return None for a cluster without a floating address."""
-    if not (hosts := candidates(ctx.fleet, cluster.id)):
+    if not (hosts := candidates(ctx.fleet, view.cluster.id)):
         return None
     address = next(iter(hosts.values())).address
-    return count_holders(cluster.name, address, hosts, ask_hosts(ctx, hosts, "observe", "network"))
+    return count_holders(view.cluster.name, address, hosts, ask_hosts(ctx, hosts, "observe", "network"))
 
 
-def count_holders(cluster: str, address: str, hosts: Collection[str], answers: Mapping[str, Seen]) -> FloatingStatus:
+def count_holders(
+    cluster: str, address: str, hosts: Collection[str], answers: Mapping[str, Candidate]
+) -> FloatingStatus:
     """Decide from the answers of those `hosts` that could be asked."""
-    seen = {name: one for name, one in answers.items() if one["address"] == [address]}
-    own = [name for name in seen if seen[name]["holds"]]
+    seen = {name: one for name, one in answers.items() if one.address == address}
+    own = [name for name in seen if seen[name].holds]
     # A host does not answer its own ARP request, so an answer to the only holder comes from a second machine.
-    macs = sorted({mac.lower() for name in own or seen for mac in seen[name]["other"]}) if len(own) < 2 else []
+    macs = sorted({mac.lower() for name in own or seen for mac in seen[name].other}) if len(own) < 2 else []
     found = FloatingStatus(cluster, address, (*own, *macs))
     if len(own) > 1:
-        step = f"let VRRP (IP protocol 112, multicast) pass the firewalls and switches between {' and '.join(own)}"
+        step = f"{ADMIT_VRRP} {' and '.join(own)}"
         problem = Problem(f"{found} at once", step)
     elif macs and (len(found.holders) > 1 or len(answers) == len(hosts)):
         step = f"remove {address} from the machine with the MAC {' or '.join(macs)}"
         problem = Problem(f"{found}, an unknown machine", step)
     elif not found.holders:
         reasons = dict.fromkeys(hosts, "not asked") | dict.fromkeys(answers, "not installed")
-        reasons |= {name: ", ".join(one["fault"] + one["unfit"]) or "starting" for name, one in seen.items()}
+        reasons |= {name: ", ".join(filter(None, (*one.fault, one.unfit))) or "starting" for name, one in seen.items()}
         why = "; ".join(f"{name}: {reason}" for name, reason in reasons.items())
         problem = Problem(f"{found} ({why})", "run `pulumi up --refresh`")
     else:
