@@ -7,7 +7,7 @@ from dataclasses import dataclass, fields
 from enum import StrEnum
 from typing import Annotated
 
-from metalswarm.settings.fields import Duration, Positive, is_name
+from metalswarm.settings.fields import Duration, Name, Positive, is_name
 from metalswarm.settings.rules import Rules, Setting, problem
 from metalswarm.wait import Limit
 
@@ -53,6 +53,7 @@ class Limits(Setting):
     :ivar fall_back: `HOST/VOLUME` for each older copy that replaces data which is given up.
     :ivar restore: `HOST/VOLUME@TIME` for each backup that replaces a volume which must leave a host that does not
         answer.
+    :ivar drop_backups: hosts whose volume backups are given up if they cannot be copied to another repository.
     """
 
     destroy: DestroyRule = DestroyRule.ALLOW
@@ -63,6 +64,7 @@ class Limits(Setting):
     abandon: tuple[Annotated[str, Rules(_abandoned)], ...] = ()
     fall_back: tuple[Annotated[str, Rules(_abandoned)], ...] = ()
     restore: tuple[Annotated[str, Rules(_restored)], ...] = ()
+    drop_backups: tuple[Name, ...] = ()
 
     def restore_time(self, host: str, volume: str) -> str:
         """Return the time of the backup that may replace a volume of a host; empty without consent."""

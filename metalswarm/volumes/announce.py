@@ -103,9 +103,9 @@ def describe_binding(outputs: Mapping[str, Any], plans: Plans) -> Iterator[Line]
 
 def remind_of_limits(limits: Limits) -> str:
     """Return the reminder of consent that is still in the settings; empty without any."""
-    if not (entries := [*limits.abandon, *limits.fall_back, *limits.restore]):
+    if not (entries := [*limits.abandon, *limits.fall_back, *limits.restore, *limits.drop_backups]):
         return ""
-    keys = [f"`limits.{key}`" for key in ("abandon", "fall_back", "restore") if getattr(limits, key)]
+    keys = [f"`limits.{key}`" for key in ("abandon", "fall_back", "restore", "drop_backups") if getattr(limits, key)]
     return f"{', '.join(entries)}: remove {' and '.join(keys)} from the stack file once the update is done"
 
 
@@ -117,6 +117,11 @@ def describe_limits(fleet: Fleet) -> Iterator[Line]:
             f"{remind_of_limits(fleet.limits)}. Until then, this data MAY BE GIVEN UP if it is missing, differs from "
             "another copy or cannot move, and its services then restart, empty or with another copy",
             may=[*may, *(Action(Verb.OUTAGE, id_, "*") for id_ in fleet.clusters)],
+        )
+    if hosts := ", ".join(fleet.limits.drop_backups):
+        yield Line(
+            f"the volume backups on {hosts} MAY BE LOST if they cannot be copied to another repository. "
+            "Remove `limits.drop_backups` from the stack file once the update is done"
         )
     for entry in fleet.limits.restore:
         host, _, backup = entry.partition("/")
