@@ -25,7 +25,9 @@ __all__ = ["Key", "choose_key", "name_hosts", "user_keys"]
 
 T = TypeVar("T")
 
-_FILES = ("metalswarm", "id_ed25519", "id_ecdsa", "id_rsa")
+_DEDICATED = "metalswarm"
+_PERSONAL = ("id_ed25519", "id_ecdsa", "id_rsa")
+_FILES = (_DEDICATED, *_PERSONAL)
 _SECONDS = 15
 _REFUSED = (HostFault.AUTH, HostFault.SETUP)
 
@@ -39,18 +41,15 @@ class Key:
 
 
 def user_keys() -> list[Key]:
-    """Return the user's keys. Of those that need ssh-agent, only the public part.
+    """Return the user's keys, the best first. Of those in ssh-agent, only the public part.
+
+    Everyone who can decrypt the stack gets a private key that is stored in it, so personal key files come last.
 
     :raises InputError: there is none.
     """
     if {"METALSWARM_SSH_DEFAULT", "METALSWARM_SSH_DEFAULT_FILE"} & os.environ.keys():
         return [Key("the environment", Credentials.from_config({}).ssh_key("default"))]
-    files = [Path.home() / ".ssh" / name for name in _FILES]
-    found = [Key(str(file), file.read_text(errors="replace")) for file in files if file.is_file()]
-    keys = [key for key in found if not has_passphrase(key.text.strip())]
-    if os.environ.get("SSH_AUTH_SOCK") and shutil.which("ssh-add"):
-        listed = subprocess.run(["ssh-add", "-L"], capture_output=True, text=True, check=False)
-        keys += [] if listed.returncode else [Key("ssh-agent", listed.stdout)]
+    keys = [*_key_files([_DEDICATED]), *_agent_keys(), *_key_files(_PERSONAL)]
     if not keys:
         raise InputError(
             [f"found no SSH key in ssh-agent, and none without a passphrase in ~/.ssh ({', '.join(_FILES)})"],
@@ -58,6 +57,19 @@ def user_keys() -> list[Key]:
             "without a passphrase, and copy it to the hosts with ssh-copy-id",
         )
     return keys
+
+
+def _key_files(names: Sequence[str]) -> list[Key]:
+    files = [Path.home() / ".ssh" / name for name in names]
+    keys = [Key(str(file), file.read_text(errors="replace")) for file in files if file.is_file()]
+    return [key for key in keys if not has_passphrase(key.text.strip())]
+
+
+def _agent_keys() -> list[Key]:
+    if not (os.environ.get("SSH_AUTH_SOCK") and shutil.which("ssh-add")):
+        return []
+    listed = subprocess.run(["ssh-add", "-L"], capture_output=True, text=True, check=False)
+    return [] if listed.returncode else [Key("ssh-agent", listed.stdout)]
 
 
 def name_hosts(entries: Sequence[str]) -> tuple[list[str], Key | None]:

@@ -5,6 +5,7 @@ import subprocess
 import pytest
 
 from metalswarm.errors import HostError, HostFault
+from metalswarm.project.setup.ssh import choose_key
 from metalswarm.settings.credentials import Credentials
 from metalswarm.ssh.keys import authorized_keys
 from metalswarm.ssh.openssh import openssh
@@ -117,3 +118,16 @@ def test_a_missing_key_says_nothing_about_the_host(keys, file, variables, seen, 
     assert seen in refused.value.seen
     assert step in refused.value.next_step
     assert "wrong-words" not in str(refused.value)
+
+
+def test_setup_stores_a_personal_key_only_if_the_agent_cannot_log_in(keys, monkeypatch):
+    monkeypatch.setenv("HOME", str(keys.folder))
+    monkeypatch.setenv("SSH_AUTH_SOCK", keys.socket)
+    keys.shell("mkdir .ssh; cp plain .ssh/id_ed25519; ssh-add -D; ssh-add other0")
+    keys.authorise((keys.folder / "me.pub").read_text())
+    hosts = [keys.server.access()]
+    assert choose_key(hosts).source.endswith("id_ed25519")
+    keys.shell("ssh-add plain")
+    assert "PRIVATE" not in choose_key(hosts).text
+    keys.shell("cp plain .ssh/metalswarm")
+    assert choose_key(hosts).source.endswith(".ssh/metalswarm")
