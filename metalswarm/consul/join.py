@@ -250,8 +250,6 @@ class _Ensuring:
         def probe() -> MemberStatus | Pending:
             with self._own_api(deadline) as api:
                 seen = see_member(api, self.spec)
-                if seen.swarm != "passing" and self._is_in_swarm():
-                    seen = see_member(api, self.spec, port_open=True)
                 listed = replace_old_entry(api, self.spec)
                 if seen.serf == "passing" and not seen.registered:
                     # An interrupted run may have written the service without a reload.
@@ -276,10 +274,6 @@ class _Ensuring:
         """
         with suppress(ConsulSilent, ConsulRefused), self._own_api(self._deadline()) as api:  # `registered` checks it
             api.put(f"agent/service/maintenance/{paths.SWARM_SERVICE}", enable="false")
-
-    def _is_in_swarm(self) -> bool:
-        """Return True if the host's port for the swarm's gossip is open."""
-        return bool(self.ssh.run(["ss", "-Hltn", f"sport = :{paths.SWARM_GOSSIP_PORT}"]).stdout.strip())
 
     def _join(self) -> None:
         """Add a new server to an existing cluster. The next server can join when this one votes."""

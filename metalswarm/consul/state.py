@@ -241,33 +241,24 @@ def observe_member(ctx: Context, spec: MemberSpec) -> MemberStatus:
         return MemberStatus(spec.host, active=True, not_after=not_after)
 
 
-def node_checks(api: ConsulApi, host: str, *, port_open: bool = False) -> dict[str, str]:
+def node_checks(api: ConsulApi, host: str) -> dict[str, str]:
     """Return the states of a host's checks by their IDs: `passing`, `warning` or `critical`.
 
     Any check may be missing for a moment: the agent registers that of its service, and the leader that of the gossip.
-
-    :param port_open: the host's port for the swarm's gossip is known to be open. Its check then passes at once, and not
-        only when the agent repeats it.
     """
-    checks = {str(check["CheckID"]): check for check in api.get(f"health/node/{host}") or []}
-    states = {name: str(check["Status"]) for name, check in checks.items()}
-    if port_open and states.get(SWARM_CHECK) == "critical" and states.get(SERF_CHECK) == "passing":
-        states[SWARM_CHECK] = checks[SWARM_CHECK]["Status"] = "passing"
-        api.put("catalog/register", {"Node": host, "SkipNodeUpdate": True, "Check": checks[SWARM_CHECK]})
-    return states
+    return {str(check["CheckID"]): str(check["Status"]) for check in api.get(f"health/node/{host}") or []}
 
 
 def _is_voter(api: ConsulApi, host: str) -> bool:
     return any(server["Name"] == host and server["Voter"] for server in api.autopilot().get("Servers") or [])
 
 
-def see_member(api: ConsulApi, spec: MemberSpec, *, port_open: bool = False) -> MemberStatus:
+def see_member(api: ConsulApi, spec: MemberSpec) -> MemberStatus:
     """Return the status of the spec's host, as any agent of the cluster reports it.
 
-    :param port_open: see :func:`node_checks`.
     :raises ConsulSilent: no answer, or no leader.
     """
-    checks = node_checks(api, spec.host, port_open=port_open)
+    checks = node_checks(api, spec.host)
     services = (api.get(f"catalog/node-services/{spec.host}") or {}).get("Services") or []
     own = api.get("agent/self") if api.host == spec.host else {}
     return MemberStatus(
@@ -343,8 +334,7 @@ def read_catalog(api: ConsulApi, run: Run) -> dict[str, CatalogMember]:
 def read_settled_catalog(api: ConsulApi, ready: Collection[str], *, deadline: Deadline) -> dict[str, CatalogMember]:
     """Return :func:`read_catalog`, but let agents repeat a failing check that contradicts the swarm.
 
-    The result of a check can be older than the host's join or restart. Until the agent repeats the check, each of its
-    full synchronizations restores that result, also after :func:`node_checks` has replaced it.
+    The result of a check can be older than the host's join or restart.
 
     :param ready: hosts that the swarm reports as ready.
     :param deadline: latest end of the wait. Then, or if Consul stops answering, the last answer counts.

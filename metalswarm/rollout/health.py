@@ -181,7 +181,7 @@ class NodeHealth:
         return True
 
     def _alive(self, spec: MemberSpec) -> bool | Pending:
-        asked = self._ask_consul(spec, port_open=self.in_swarm)
+        asked = self._ask_consul(spec)
         if isinstance(asked, Pending):
             return asked
         checks, voters = asked
@@ -194,14 +194,11 @@ class NodeHealth:
             return Pending("not a healthy voter yet")
         return True
 
-    def _ask_consul(self, spec: MemberSpec, *, port_open: bool = False) -> tuple[dict[str, str], Voters] | Pending:
-        """Return the states of the host's checks, and the voters.
-
-        :param port_open: see :func:`node_checks`.
-        """
+    def _ask_consul(self, spec: MemberSpec) -> tuple[dict[str, str], Voters] | Pending:
+        """Return the states of the host's checks, and the voters."""
         try:
             with leader_api(self._ctx, spec, deadline=self._consul_deadline()) as api:
-                return node_checks(api, self._host, port_open=port_open), read_voters(api, self._ctx.run)
+                return node_checks(api, self._host), read_voters(api, self._ctx.run)
         except (ConsulSilent, ConsulRefused) as error:
             return Pending(error.seen or error.what)
 

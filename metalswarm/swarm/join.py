@@ -9,7 +9,7 @@ from metalswarm.actions import Action, Verb
 from metalswarm.advice import on_host, restart_docker
 from metalswarm.cluster.quorum import Rule, waives
 from metalswarm.cluster.verdict import Keep, Refuse, Wait
-from metalswarm.consul.register import SWARM_CHECK
+from metalswarm.consul.register import CHECK_SECONDS, SWARM_CHECK
 from metalswarm.consul.stopped import start_stopped
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
@@ -359,10 +359,22 @@ class _Member:
             endpoint = f"tcp://{with_port(self.spec.access.address, self.spec.swarm.port)}"
         else:
             remove_swarm_port(self.ssh, deadline=port)
-        if self.record.checks(self.host, port_open=True).get(SWARM_CHECK) != "passing":
+        if not self._passes_consul_check():
             start_stopped(self.ctx, self.ssh)
             return Pending("Consul reports it as down, or does not list its swarm port")
         return NodeResult(local.swarm, node.id, self.spec.role, node.address, endpoint)
+
+    def _passes_consul_check(self) -> bool:
+        """Wait for the agent's next check of the swarm port, because its last one may be older than the join."""
+
+        def probe() -> bool | Pending:
+            state = self.record.checks(self.host).get(SWARM_CHECK, "missing")
+            return state == "passing" or Pending(f"its check {SWARM_CHECK} is {state}", last=False)
+
+        deadline = self.ctx.run.deadline(CHECK_SECONDS + 1)
+        return wait_until(
+            "Consul reaches its swarm port", probe, deadline=deadline, interval=0.5, soon=False, host=self.host
+        )
 
     def _prune(
         self, manager: DockerApi, nodes: tuple[str, ...], deadline: Deadline, *, left: str | None = None

@@ -54,9 +54,9 @@ class ConsulRecord:
             return False
         return bool(self._api.delete(f"kv/{self._key}", cas=str(index)))
 
-    def checks(self, host: str, *, port_open: bool = False) -> dict[str, str]:
+    def checks(self, host: str) -> dict[str, str]:
         """Return the states of the host's checks; see :func:`node_checks`. Empty for an unknown host."""
-        return node_checks(self._api, host, port_open=port_open)
+        return node_checks(self._api, host)
 
     def images(self) -> dict[str, list[str]]:
         """Return the IDs of the images that `metalswarm image push` gave to the cluster, by name."""
@@ -172,8 +172,8 @@ class ReachedRecord:
     def complete(self, host: str, swarm: str, *, replacing: BirthRecord | None) -> bool:
         return self._ask(lambda record: record.complete(host, swarm, replacing=replacing))
 
-    def checks(self, host: str, *, port_open: bool = False) -> dict[str, str]:
-        return self._ask(lambda record: record.checks(host, port_open=port_open))
+    def checks(self, host: str) -> dict[str, str]:
+        return self._ask(lambda record: record.checks(host))
 
     def forget(self, *, replacing: BirthRecord) -> bool:
         return self._ask(lambda record: record.forget(replacing=replacing))

@@ -203,11 +203,8 @@ class SwarmRecord(Protocol):
     def complete(self, host: str, swarm: str, *, replacing: BirthRecord | None) -> bool:
         """Record the ID of the swarm on `host`."""
 
-    def checks(self, host: str, *, port_open: bool = False) -> Mapping[str, str]:
-        """Return the states of the host's checks in Consul by their IDs. Empty for an unknown host.
-
-        :param port_open: the host's port for the swarm's gossip is known to be open.
-        """
+    def checks(self, host: str) -> Mapping[str, str]:
+        """Return the states of the host's checks in Consul by their IDs. Empty for an unknown host."""
 
     def forget(self, *, replacing: BirthRecord) -> bool:
         """Delete the record after its swarm has ended."""

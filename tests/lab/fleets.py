@@ -107,7 +107,7 @@ class MemoryRecord:
     def complete(self, host: str, swarm: str, *, replacing: BirthRecord | None) -> bool:
         return self._set(BirthRecord(host, swarm), replacing)
 
-    def checks(self, host: str, *, port_open: bool = False) -> dict[str, str]:
+    def checks(self, host: str) -> dict[str, str]:
         return {SWARM_CHECK: "passing"}
 
     def forget(self, *, replacing: BirthRecord) -> bool:

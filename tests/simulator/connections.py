@@ -277,7 +277,7 @@ class Consul:
         return [{"Value": base64.b64encode(value).decode(), "ModifyIndex": index}] if index else None
 
     def put(self, path: str, body: Any, cas: str = "") -> bool:
-        return path == "catalog/register" or self._write(path, body, int(cas))
+        return self._write(path, body, int(cas))
 
     def delete(self, path: str, cas: str) -> bool:
         return self._write(path, None, int(cas))

@@ -167,30 +167,6 @@ def test_catalogue_tells_a_node_that_is_registered_from_one_that_takes_part():
     assert seen["n3"].listed
 
 
-@pytest.mark.parametrize(
-    ("serf", "port_open", "port"),
-    [("passing", True, "passing"), ("passing", False, "critical"), ("critical", True, "critical")],
-)
-def test_an_open_swarm_port_shows_in_consul_before_its_next_check(serf: str, port_open: bool, port: str) -> None:
-    checks = [
-        {"CheckID": "serfHealth", "Status": serf},
-        {"CheckID": "swarm-gossip", "Status": "critical", "ServiceID": "docker-swarm"},
-    ]
-    written = []
-
-    class Api:
-        def get(self, path):
-            return json.loads(json.dumps(checks))
-
-        def put(self, path, body):
-            written.append((path, body))
-
-    assert node_checks(Api(), "n1", port_open=port_open) == {"serfHealth": serf, "swarm-gossip": port}
-    check = {**checks[1], "Status": "passing"}
-    expected = ("catalog/register", {"Node": "n1", "SkipNodeUpdate": True, "Check": check})
-    assert written == ([expected] if port == "passing" else [])
-
-
 def test_a_node_whose_service_is_back_before_its_gossip_check_is_not_healthy_yet() -> None:
     """After a reboot, the agent registers its service, and the leader registers the gossip check."""
     port = {"Node": "n1", "CheckID": "swarm-gossip", "Status": "critical"}
@@ -207,6 +183,6 @@ def test_a_node_whose_service_is_back_before_its_gossip_check_is_not_healthy_yet
         def autopilot(self):
             return {}
 
-    assert node_checks(Api(), "n1", port_open=True) == {"swarm-gossip": "critical"}
+    assert node_checks(Api(), "n1") == {"swarm-gossip": "critical"}
     n1 = read_catalog(Api(), quick_run())["n1"]
     assert (n1.registered, n1.alive, n1.swarm_passing) == (True, False, False)

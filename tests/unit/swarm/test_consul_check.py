@@ -28,12 +28,13 @@ def test_a_node_has_joined_when_consul_has_seen_its_port(tmp_path, monkeypatch, 
         monkeypatch.setattr(join, change, lambda *a, **k: None)
     started: list[object] = []
     monkeypatch.setattr(join, "start_stopped", lambda ctx, ssh: started.append(ssh))
+    monkeypatch.setattr(join, "CHECK_SECONDS", 0)
     fleet, found = small_fleet(tmp_path), node("n2")
     member: Any = object.__new__(join._Member)
     member.ctx = SimpleNamespace(fleet=fleet, run=Run())
     member.host, member.ssh, member.api = "n2", "SSH to n2", None
     member.spec = NodeSpec("n2", fleet.hosts["n2"].access, "blue", Role.WORKER, SwarmSpec())
-    member.record = SimpleNamespace(images=dict, checks=lambda host, port_open: checks)
+    member.record = SimpleNamespace(images=dict, checks=lambda host: checks)
     member._await_healthy = lambda *a: found
     local = Local("n2", LocalState.ACTIVE, node=found.id, swarm="s1", role=Role.WORKER)
     done = member._settle(local, (None, View("s1", (found,))), Run().deadline(60))
@@ -57,7 +58,7 @@ def test_a_host_is_back_when_all_of_consul_says_so(tmp_path, monkeypatch, checks
     ctx: Any = SimpleNamespace(fleet=small_fleet(tmp_path))
     health: Any = NodeHealth(ctx, "n1", ctx.fleet.hosts["n1"].access)
     health.node = "id1"
-    health._ask_consul = lambda spec, port_open: (checks, Voters(frozenset({"n1"}), frozenset(healthy)))
+    health._ask_consul = lambda spec: (checks, Voters(frozenset({"n1"}), frozenset(healthy)))
     health.ssh = lambda: "SSH to n1"
     assert health._alive(None) == waits
     assert started == ([] if checks == PORT_SEEN else ["SSH to n1"]), "nothing waits for an agent that was stopped"
