@@ -15,6 +15,7 @@ __all__ = [
     "BY_HAND",
     "DISPOSABLE",
     "HERE",
+    "NO_DATA",
     "ONE_HOST",
     "PINNED",
     "UPDATE_KEYS",
@@ -26,6 +27,7 @@ __all__ = [
     "custom_volumes",
     "is_pin",
     "local_device",
+    "mounts_in",
     "pin_of",
     "with_volumes",
 ]
@@ -45,7 +47,7 @@ UPDATE_KEYS = ("update_config", "rollback_config")
 
 _PIN = ".pinned"
 _PREFIX = f"{NODE_LABELS}{VOLUME_LABEL}"
-_NO_DATA = (
+NO_DATA = (
     *("/dev/", "/proc/", "/run/", "/sys/", "/var/run/", "/lib/modules/", "//"),
     *("/etc/hosts/", "/etc/localtime/", "/etc/machine-id/", "/etc/resolv.conf/", "/etc/timezone/"),
 )
@@ -155,7 +157,7 @@ def local_device(options: Mapping[str, str]) -> str:
 def _describe(mount: Mount) -> str:
     """Describe a mount that cannot be bound. Return an empty string if it keeps no data on the host."""
     if mount.kind == "bind":
-        is_system = f"{mount.source}/".startswith(_NO_DATA) or mount.source.endswith((".sock", ".socket"))
+        is_system = f"{mount.source}/".startswith(NO_DATA) or mount.source.endswith((".sock", ".socket"))
         return "" if is_system else f"bind mount {mount.source}"
     if device := local_device(mount.options):
         return f"volume {mount.source} on {device}"
@@ -185,7 +187,7 @@ def consumers_in(stack: str, normal: Mapping[str, Any]) -> Iterator[Consumer]:
                 if port.get("mode") == "host" and port.get("published")
             ),
         ).mounting(
-            (_mount(stack, normal, one) for one in service.get("volumes") or ()),
+            mounts_in(stack, normal, service),
             {**(service.get("labels") or {}), **(deploy.get("labels") or {})},
         )
 
@@ -195,6 +197,11 @@ def custom_volumes(stack: str, normal: Mapping[str, Any]) -> set[str]:
     services = (normal.get("services") or {}).values()
     mounts = (_mount(stack, normal, one) for service in services for one in service.get("volumes") or ())
     return {one.source for one in mounts if one.driver != "local" or one.options}
+
+
+def mounts_in(stack: str, normal: Mapping[str, Any], service: Mapping[str, Any]) -> list[Mount]:
+    """Return the mounts of one service of a Docker stack."""
+    return [_mount(stack, normal, given) for given in service.get("volumes") or ()]
 
 
 def _mount(stack: str, normal: Mapping[str, Any], given: Mapping[str, Any]) -> Mount:
