@@ -193,6 +193,7 @@ class Context:
         :class:`SettingsError` if the state cannot be read.
     :ivar before_erase: called with the context, a host, and its access if it may answer, before the host is installed.
         Raises :class:`PlanRefused` if that would destroy data.
+    :ivar revoked_keys: returns the SSH keys that the stack has revoked, as `FleetPlan` stores them.
     """
 
     fleet: Fleet
@@ -206,6 +207,7 @@ class Context:
     before_erase: Callable[[Context, str, Access | None], None] = field(
         default=lambda *_: None, repr=False, compare=False
     )
+    revoked_keys: Callable[[], Mapping[str, str]] = field(default=dict, repr=False, compare=False)
 
     @classmethod
     def open(

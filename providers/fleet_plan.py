@@ -40,6 +40,7 @@ from metalswarm.cluster.quorum import Judgement
 from metalswarm.compat.plan import read_plan
 from metalswarm.errors import PlanRefused
 from metalswarm.features.plan import FEATURES
+from metalswarm.features.ssh_keys.revoked import describe_skipped, with_revocations
 from metalswarm.policy import REINSTALLS
 from metalswarm.providers.resource import HostResource
 from metalswarm.rollout.disks import reinstalled_hosts
@@ -70,7 +71,10 @@ class FleetPlanProvider(HostResource):
         old = _formed(last, new, judgements)
         if old is not last:
             new, judgements = _judge(old, wanted)
+        new = with_revocations(last, new)
         process.preview.note_plan(old, new)
+        for line in describe_skipped(last, new):
+            process.preview.note_line(line)
         process.remember("plan", str(news["owner"]))
         fleets = (old.fleet, new.fleet)
         refused = [

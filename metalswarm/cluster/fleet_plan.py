@@ -58,6 +58,7 @@ class FleetPlan:
     :ivar generations: generation of each system that is newer than the settings ask for, by host.
     :ivar registered: services that release 4067d1b registered as resources, by cluster id.
     :ivar released: clusters whose services are still these resources. Only :mod:`released_plan` sets it.
+    :ivar revoked_keys: names of the SSH keys that were removed from `ssh_keys`, by a digest of the key.
     """
 
     settings: str = ""
@@ -65,6 +66,7 @@ class FleetPlan:
     generations: Mapping[str, int] = field(default_factory=dict)
     registered: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     released: tuple[str, ...] = ()
+    revoked_keys: Mapping[str, str] = field(default_factory=dict)
 
     @classmethod
     def of(cls, fleet: Fleet, stacks: Mapping[str, Mapping[str, str]] | None = None) -> FleetPlan:

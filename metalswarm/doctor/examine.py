@@ -23,7 +23,7 @@ from metalswarm.doctor.certificates import observe_expiries
 from metalswarm.doctor.exposure import find_exposed
 from metalswarm.doctor.findings import judge
 from metalswarm.doctor.hardware import version_findings
-from metalswarm.doctor.keys import find_other_keys
+from metalswarm.doctor.keys import check_keys
 from metalswarm.doctor.overlay import check_overlay
 from metalswarm.doctor.report import (
     BmcStatus,
@@ -250,7 +250,7 @@ def observe_host(ctx: Context, facts: HostFacts, *, timeout: float = LOOK_SECOND
         found = {"ip-forwarding": find_no_forwarding(ssh), "overlay": None if blocked else check_overlay(ctx, ssh)}
         found["cluster-address"] = address
         expiries = observe_expiries(ssh, wanted)
-        warnings = {"ports-public": find_exposed(ctx.fleet, ssh), "other-keys": find_other_keys(ctx, ssh)}
+        warnings = {"ports-public": find_exposed(ctx.fleet, ssh), **check_keys(ctx, ssh)}
     except (HostError, SettingsError) as error:
         return SshStatus(trouble=Trouble.of(error))
     spec, mismatch = _spec(ctx, facts), None

@@ -63,6 +63,7 @@ CODES = frozenset(
         "no-mailbox",
         "no-power",
         "other-keys",
+        "revoked-keys",
         "other-machine",
         "overlay",
         "packages-locked",

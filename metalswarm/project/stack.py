@@ -6,7 +6,7 @@ import json
 import os
 import tempfile
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
 from typing import Any
@@ -37,6 +37,7 @@ from metalswarm.status.last_update import (
     fleet_of_program,
     saved_guid,
     saved_host_keys,
+    saved_revocations,
 )
 from metalswarm.wait import Run
 
@@ -234,29 +235,33 @@ def open_context(fleet: Fleet, credentials: Credentials, run: Run, stack: Stack 
     stack = stack or Stack(fleet.owner.rpartition("/")[2])
     data = fleet.data(stack.folder)
     check_data(data, stack.folder)
-    keys = _host_keys(stack, fleet, HostRecords(data.records))
-    return Context.open(
+    records = HostRecords(data.records)
+    try:
+        state = stack.state()
+    except SettingsError as error:
+        state, keys = {}, _local_host_keys(fleet, records, error)
+    else:
+        # A host that has just been removed from its pool still has its key in the state.
+        saved = saved_host_keys(state)
+        keys = records.host_keys({*fleet.hosts, *saved}, saved)
+    ctx = Context.open(
         fleet, credentials, run, folder=stack.folder, pins=keys, known_guid=lambda host: saved_guid(stack.state(), host)
     )
+    return replace(ctx, revoked_keys=lambda: saved_revocations(state))
 
 
-def _host_keys(stack: Stack, fleet: Fleet, records: HostRecords) -> HostKeys:
-    """Return the pinned host keys. Without the state, a host without a local record cannot be contacted."""
-    try:
-        saved = saved_host_keys(stack.state())
-    except SettingsError as error:
-        keys = records.host_keys(fleet.hosts)
-        for host in {*fleet.hosts, *fleet.unmanaged} - keys.keys():
-            keys.unread[host] = HostError(
-                "its SSH host key cannot be checked, because the stack's state cannot be read; nothing was sent",
-                fault=HostFault.HOST_KEY,
-                host=host,
-                seen=error.problems[0],
-                next_step=error.next_step,
-            )
-        return keys
-    # A host that has just been removed from its pool still has its key in the state.
-    return records.host_keys({*fleet.hosts, *saved}, saved)
+def _local_host_keys(fleet: Fleet, records: HostRecords, error: SettingsError) -> HostKeys:
+    """Return the pinned host keys without the state. A host without a local record cannot be contacted."""
+    keys = records.host_keys(fleet.hosts)
+    for host in {*fleet.hosts, *fleet.unmanaged} - keys.keys():
+        keys.unread[host] = HostError(
+            "its SSH host key cannot be checked, because the stack's state cannot be read; nothing was sent",
+            fault=HostFault.HOST_KEY,
+            host=host,
+            seen=error.problems[0],
+            next_step=error.next_step,
+        )
+    return keys
 
 
 def open_secrets(stack: str | None = None) -> Credentials:

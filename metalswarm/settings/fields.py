@@ -172,8 +172,8 @@ def _mac(value: str) -> str:
 
 
 def _interface(value: str) -> str:
-    if not re.fullmatch(r"[^\s/:]{1,15}", value):
-        raise problem("is not an interface name", "at most 15 characters, like eth0 or bond0")
+    if not re.fullmatch(r"[A-Za-z0-9_.@+-]{1,15}", value):
+        raise problem("is not an interface name", "at most 15 letters, digits and `_.@+-`, like eth0 or bond0")
     return value
 
 

@@ -23,6 +23,7 @@ __all__ = [
     "resource_outputs",
     "saved_guid",
     "saved_host_keys",
+    "saved_revocations",
     "unfinished_stacks",
     "was_updated",
 ]
@@ -71,6 +72,11 @@ def saved_host_keys(state: Mapping[str, Any]) -> dict[str, str]:
     """
     ready = resource_outputs(state, "HostReady")
     return {found["host"]: found["host_key"] for found in ready if found.get("host_key")}
+
+
+def saved_revocations(state: Mapping[str, Any]) -> dict[str, str]:
+    """Return the names of the SSH keys that the stack has revoked, by digest."""
+    return next((dict(plan["inputs"].get("revoked_keys", {})) for plan in _resources(state, "FleetPlan")), {})
 
 
 def saved_guid(state: Mapping[str, Any], host: str) -> str:

@@ -1,22 +1,19 @@
-"""Reading and editing of the files with the SSH user's authorized keys."""
+"""Reading and editing of the files with authorized keys."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import dataclass, replace
 
+from metalswarm.features.ssh_keys.plan import Authorized
+from metalswarm.host.script import HostScript
 from metalswarm.ssh.key_file import KEY_FILES, LOCK
 from metalswarm.ssh.server_end import CONNECTION
 from metalswarm.ssh.session import Ssh
 
-# Argument: user. A `Match` block may give this connection other files than the usual ones.
-_LIST = f"""
-# list the authorized keys files
-{KEY_FILES}
-{CONNECTION}
-set -- "$1" $connection
-[ $# -ne 5 ] || key_files "$1" "addr=$2,host=$2,laddr=$4,lport=$5"
-key_files "$1"
-"""
+_ACCOUNTS = HostScript.load(__package__, "accounts.sh")
+_LIST = replace(_ACCOUNTS, text=f"# list the authorized keys files\n{KEY_FILES}\n{CONNECTION}\n{_ACCOUNTS.text}")
+_LIST_SECONDS = 300  # a directory service may have thousands of accounts
 
 # Arguments: user, file, lines.
 _APPEND = f"""
@@ -36,9 +33,26 @@ sync "$1"
 """
 
 
-def read_key_files(ssh: Ssh) -> dict[str, str]:
-    """Return the content of each file that sshd reads for the user, by path."""
-    paths = [*dict.fromkeys(ssh.script(_LIST, ssh.access.user).stdout.splitlines())]
+@dataclass(frozen=True)
+class _KeyFiles:
+    """Paths of the SSH user, and of other accounts. Accounts may share a file."""
+
+    own: tuple[str, ...] = ()
+    other: tuple[str, ...] = ()
+    unreadable: tuple[str, ...] = ()
+
+
+def read_key_files(ssh: Ssh) -> Authorized:
+    """Read the files in which sshd looks for the keys of each account."""
+    paths = _LIST.ask(ssh, _KeyFiles, ssh.access.user, timeout=_LIST_SECONDS)
+    return Authorized(
+        _read(ssh, [*dict.fromkeys(paths.own)]),
+        elsewhere=_read(ssh, sorted({*paths.other} - {*paths.own})),
+        unreadable=tuple(sorted({*paths.unreadable})),
+    )
+
+
+def _read(ssh: Ssh, paths: list[str]) -> dict[str, str]:
     contents = ssh.read_all(*paths) if paths else ()
     return {path: (content or b"").decode(errors="replace") for path, content in zip(paths, contents, strict=True)}
 

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 
 from metalswarm.context import Context
-from metalswarm.errors import MetalError, PlanRefused
+from metalswarm.errors import HostError, HostFault, MetalError, PlanRefused
 from metalswarm.features.contract import OnHost
 from metalswarm.features.ssh_keys.files import append_keys, delete_keys, read_key_files
-from metalswarm.features.ssh_keys.plan import Authorized, Keys, by_id, parse_line
+from metalswarm.features.ssh_keys.plan import Authorized, Keys, by_id, keys_in, parse_line
 from metalswarm.settings.access import Access
 from metalswarm.ssh.key_file import find_key_file
 from metalswarm.ssh.keys import authorized_keys, signing_keys
@@ -29,27 +29,37 @@ def log_in_again(ctx: Context, access: Access) -> None:
         pool.connect(access, deadline=ctx.run.deadline(ctx.fleet.deadlines.ssh), auth_grace=0).run(["true"])
 
 
+def _record(user: str) -> str:
+    return f"/var/lib/metalswarm/ssh-keys.{user}"
+
+
+def observe_keys(ctx: Context, ssh: Ssh) -> Authorized:
+    """Read the keys of all accounts, with the records of the host and the stack."""
+    rows = (line.partition(" ") for line in (ssh.read(_record(ssh.access.user)) or b"").decode().splitlines())
+    recorded = {id_: name for id_, _, name in rows}
+    return replace(read_key_files(ssh), recorded=recorded, remembered=ctx.revoked_keys())
+
+
 class Host(OnHost[Keys, Authorized]):
     _seen = Authorized()
 
-    @property
-    def _record(self) -> str:
-        return f"/var/lib/metalswarm/ssh-keys.{self.access.user}"
-
     def observe(self) -> Authorized:
         if self.spec:
-            ssh = self.ssh
-            rows = (line.partition(" ") for line in (ssh.read(self._record) or b"").decode().splitlines())
-            seen = Authorized(read_key_files(ssh), {id_: name for id_, _, name in rows}, by_id(self.change.old))
-            known = {*by_id(self.spec), *seen.revoked(self.spec), *profile_keys(self.ctx, self.access.key)}
-            if others := ", ".join(seen.others(known)):
-                self.warnings = [f"these SSH keys are not in `ssh_keys`, and stay valid: {others}"]
-            self._seen = seen
+            self._seen = replace(observe_keys(self.ctx, self.ssh), stored=by_id(self.change.old))
+            self.warnings = [*self._unmanaged(self.spec)]
         return self._seen
 
+    def _unmanaged(self, spec: Keys) -> Iterator[str]:
+        known = {*by_id(spec), *self._seen.revoked(spec), *profile_keys(self.ctx, self.access.key)}
+        if others := ", ".join([*self._seen.others(known), *self._seen.others_elsewhere(known)]):
+            yield f"these SSH keys are not in `ssh_keys`, and stay valid: {others}"
+        if paths := ", ".join(self._seen.unreadable):
+            yield f"root cannot read {paths}, so revoked SSH keys stay valid there"
+
     def tidy(self) -> None:
-        ours = {**self._seen.stored, **self._seen.recorded, **by_id(self.spec)}
-        self.ssh.write(self._record, "".join(f"{id_} {name}\n" for id_, name in ours.items()), mode=0o600)
+        ours = {**self._seen.stored, **self._seen.recorded, **self._seen.revoked(self.spec or {}), **by_id(self.spec)}
+        text = "".join(f"{id_} {name}\n" for id_, name in ours.items())
+        self.ssh.write(_record(self.access.user), text, mode=0o600)
 
     def prepare(self) -> None:
         if names := ", ".join(self._seen.other_kind(self.spec or {})):
@@ -76,7 +86,30 @@ class Host(OnHost[Keys, Authorized]):
             append_keys(ssh, find_key_file(ssh), [f"{spec[name]} {name}" for name in missing])
         if revoked := self._seen.revoked(spec):
             self._revoke(ssh, revoked)
+            self._revoke_elsewhere(ssh, revoked)
         return ""
+
+    def verify(self) -> None:
+        spec = self.spec or {}
+        if self._seen.revoked(spec) and (left := self.observe().describe_revoked(spec)):
+            raise HostError(
+                "a revoked SSH key is still authorized",
+                fault=HostFault.NOT_READY,
+                host=self.host,
+                seen=left,
+                next_step=f"in `metalswarm ssh {self.host}`, make that file writable, or stop the program that "
+                "restores the key",
+            )
+
+    def _revoke_elsewhere(self, ssh: Ssh, ids: Collection[str]) -> None:
+        """Go on after a file that cannot be changed, which :meth:`verify` then names."""
+        for path, text in self._seen.elsewhere.items():
+            if keys_in(text).keys().isdisjoint(ids):
+                continue
+            try:
+                delete_keys(ssh, path, ids)
+            except HostError as error:
+                self.ctx.run.progress(f"{self.host}: cannot change {path}: {error.brief}")
 
     def _revoke(self, ssh: Ssh, ids: Collection[str]) -> None:
         """Remove the keys, and put them back if a login then fails, as with an agent's certificate of a revoked CA."""
@@ -100,10 +133,8 @@ class Host(OnHost[Keys, Authorized]):
             ) from None
 
     def _profiles(self) -> set[str]:
-        """Return the profiles that log in as this user, also on the way to other hosts."""
+        """Return the profiles that log in to this host, also on the way to other hosts."""
         jumps = {way.jump for one in self.ctx.fleet.hosts.values() for way in (one.access, one.bmc) if way}
         own = {self.access.address, self.ssh.host_key}
-        here = (
-            jump for jump in jumps if jump and jump.user == self.access.user and own & {jump.address, jump.host_key}
-        )
+        here = (jump for jump in jumps if jump and own & {jump.address, jump.host_key})
         return {self.access.key, *(jump.key for jump in here)}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import hashlib
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
@@ -44,6 +45,17 @@ def by_id(keys: Keys | None) -> dict[str, str]:
     return {line.split()[-1]: name for name, line in sorted((keys or {}).items())}
 
 
+def digest(id_: str) -> str:
+    """Return the text by which the state remembers a key, which may have been a secret setting."""
+    return hashlib.sha256(id_.encode()).hexdigest()[:32]
+
+
+def keys_in(*texts: str) -> dict[str, re.Match[str]]:
+    """Return the lines with a key in the contents of files, by ID."""
+    lines = (parse_line(line) for text in texts for line in text.split("\n"))
+    return {line["id"]: line for line in lines if line}
+
+
 @dataclass(frozen=True)
 class Authorized:
     """The keys of a host.
@@ -51,16 +63,21 @@ class Authorized:
     :ivar files: content of each file that sshd reads for the user, by path.
     :ivar recorded: names of the keys that `ssh_keys` has ever listed for the host, by ID.
     :ivar stored: the same from the state.
+    :ivar elsewhere: like `files`, for all other accounts.
+    :ivar unreadable: files of other accounts that root cannot read.
+    :ivar remembered: names of the keys that the stack has revoked, by :func:`digest`.
     """
 
     files: Mapping[str, str] = field(default_factory=dict)
     recorded: Mapping[str, str] = field(default_factory=dict)
     stored: Mapping[str, str] = field(default_factory=dict)
+    elsewhere: Mapping[str, str] = field(default_factory=dict)
+    unreadable: tuple[str, ...] = ()
+    remembered: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def keys(self) -> dict[str, re.Match[str]]:
-        lines = (parse_line(line) for text in self.files.values() for line in text.split("\n"))
-        return {line["id"]: line for line in lines if line}
+        return keys_in(*self.files.values())
 
     @property
     def unlimited(self) -> set[str]:
@@ -78,17 +95,35 @@ class Authorized:
         return [name for name, found in listed if ("cert-authority" in found) != ("cert-authority" in spec[name])]
 
     def revoked(self, spec: Keys) -> dict[str, str]:
-        """Return the names of the keys to remove, by ID."""
-        surplus = self.keys.keys() - by_id(spec).keys()
-        return {id_: name for id_, name in {**self.stored, **self.recorded}.items() if id_ in surplus}
+        """Return the names of the keys to remove from any account, by ID."""
+        surplus = keys_in(*self.files.values(), *self.elsewhere.values()).keys() - by_id(spec).keys()
+        once_listed = {**self.stored, **self.recorded}
+        names = {id_: once_listed.get(id_) or self.remembered.get(digest(id_)) for id_ in sorted(surplus)}
+        return {id_: name for id_, name in names.items() if name}
+
+    def paths_of(self, id_: str) -> str:
+        """Name the files that have a key."""
+        return ", ".join(path for path, text in {**self.files, **self.elsewhere}.items() if id_ in keys_in(text))
+
+    def describe_revoked(self, spec: Keys) -> str:
+        return "; ".join(f"{name} in {self.paths_of(id_)}" for id_, name in self.revoked(spec).items())
 
     def others(self, known: Collection[str]) -> list[str]:
-        """Name the keys that are neither among the known IDs nor temporary keys of Metalswarm."""
-        return [
-            f"{line['type']} ...{id_[-8:]} {line['comment'] or ''}".strip()
-            for id_, line in self.keys.items()
-            if id_ not in known and not (line["options"] or "").startswith("restrict,expiry-time=")
-        ]
+        """Name the user's keys that are neither among the known IDs nor temporary keys of Metalswarm."""
+        return _unknown(self.keys, known)
+
+    def others_elsewhere(self, known: Collection[str]) -> list[str]:
+        """Name such keys that only other accounts have."""
+        named = {*known, *self.keys}
+        return [f"{key} in {path}" for path, text in self.elsewhere.items() for key in _unknown(keys_in(text), named)]
+
+
+def _unknown(keys: Mapping[str, re.Match[str]], known: Collection[str]) -> list[str]:
+    return [
+        f"{line['type']} ...{id_[-8:]} {line['comment'] or ''}".strip()
+        for id_, line in keys.items()
+        if id_ not in known and not (line["options"] or "").startswith("restrict,expiry-time=")
+    ]
 
 
 class SshKeys(Feature[Keys, Authorized]):
@@ -102,14 +137,18 @@ class SshKeys(Feature[Keys, Authorized]):
         added = [name for id_, name in after.items() if id_ not in before]
         if old is None:
             return Line(f"SSH keys: authorizes {', '.join(added)}; revokes any others that `ssh_keys` had listed")
-        parts = [f"{verb} {', '.join(names)}" for verb, names in (("revokes", revoked), ("authorizes", added)) if names]
+        parts = [f"revokes {', '.join(revoked)} in all accounts"] if revoked else []
+        parts += [f"authorizes {', '.join(added)}"] if added else []
         return Line(f"SSH keys: {'; '.join(parts) or 'the same keys stay valid'}")
 
     def plan(self, spec: Keys | None, seen: Authorized) -> Plan:
         if spec is None:
             return Plan()
         lines = [f"SSH key {name}: missing" for name in seen.missing(spec)]
-        lines += [f"SSH key {name}: authorized, but no longer in `ssh_keys`" for name in seen.revoked(spec).values()]
+        lines += [
+            f"SSH key {name}: authorized, but no longer in `ssh_keys` ({seen.paths_of(id_)})"
+            for id_, name in seen.revoked(spec).items()
+        ]
         lines += [f"SSH key {name}: differs in `cert-authority`" for name in seen.other_kind(spec)]
         return Plan(tuple(lines), tidies=not lines and bool(by_id(spec).keys() - seen.recorded.keys()))
 

@@ -42,6 +42,11 @@ class Preview:
         with self._lock:
             self._plan = (old, new)
 
+    def planned(self) -> FleetPlan | None:
+        """Return the plan of this update. A refresh has none, and `--target` may leave it out."""
+        with self._lock:
+            return self._plan[1] if self._plan[1].settings else None
+
     def reinstalled(self) -> list[str]:
         """Return the hosts that this update reinstalls, as far as the settings tell."""
         with self._lock:

@@ -159,7 +159,9 @@ class ProviderProcess:
                     known_guid=partial(self._known_guid, owner),
                     slots=self.slots,
                 )
-                self._ctx = replace(opened, before_erase=self._before_erase)
+                self._ctx = replace(
+                    opened, before_erase=self._before_erase, revoked_keys=partial(self._revoked_keys, owner)
+                )
                 self.session.at_exit(self._ctx.close)
                 serving = [one.name for one in fleet.hosts.values() if one.power == "on" and not (one.hold or one.lost)]
                 self.slots.trials.resume(fleet.data(Path.cwd()).records / "unchecked", serving)
@@ -279,6 +281,22 @@ class ProviderProcess:
         from metalswarm.status.last_update import saved_guid
 
         return self._guids[host] if host in self._guids else saved_guid(read_state(owner), host)
+
+    def _revoked_keys(self, owner: str) -> Mapping[str, str]:
+        from metalswarm.errors import PlanRefused, SettingsError
+        from metalswarm.runtime.command.saved_state import read_state
+        from metalswarm.status.last_update import saved_revocations
+
+        if plan := self.preview.planned():
+            return plan.revoked_keys
+        try:
+            return saved_revocations(read_state(owner))
+        except SettingsError as error:
+            raise PlanRefused(
+                "the revoked SSH keys are unknown, because the state cannot be read",
+                seen=error.problems[0],
+                next_step="run `pulumi up` without `--target`",
+            ) from None
 
     def note_replaced(self, host: str) -> None:
         """Note that this run's settings put different hardware under the host's name.

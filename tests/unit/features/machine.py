@@ -30,7 +30,7 @@ from metalswarm.settings.ssh_login import SshLogin
 from metalswarm.ssh.session import Completed
 
 SWAPPINESS, ZONE, TIMER = "/proc/sys/vm/swappiness", "/etc/timezone", "/etc/timer-runs"
-KEYS = "/etc/ssh/keys"
+KEYS, OTHER_ACCOUNT = "/etc/ssh/keys", "/var/deploy/keys"
 LOGIN = asyncssh.generate_private_key("ssh-ed25519").export_public_key().decode().strip()
 RULES, MEMBERS = "/etc/firewall-rules", "/etc/firewall-members"
 FLOATING = (f"{HOME}/settings", f"{HOME}/floating.sh", *(f"/etc/systemd/system/{name}" for name in UNITS))
@@ -38,7 +38,9 @@ _BOOT = "/proc/sys/kernel/random/boot_id"
 _PROGRAMS = f"""
 timedatectl() {{ if [ "$1" = show ]; then cat {ZONE}; else echo "$2" >{ZONE}; fi; }}
 ip() {{ echo []; }}
-sshd() {{ echo authorizedkeysfile {KEYS} {KEYS}2; }}
+getent() {{ {{ echo root:x:0:0::/var/root:; echo deploy:x:9:9::/var/deploy:; }} | grep "^${{2-}}"; }}
+id() {{ echo 0; }}
+sshd() {{ case $3 in user=root*) echo authorizedkeysfile {KEYS} {KEYS}2 ;; *) echo authorizedkeysfile keys ;; esac; }}
 systemctl() {{ [ "$1" != -q ]; }}
 """
 _REPORT = ReadyResult("ssh-ed25519 AAAA", "m1", "debian-13", "debian", "6.12", "x86_64", 2, 1024, None, None, 1, "g1")

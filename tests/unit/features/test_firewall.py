@@ -80,3 +80,10 @@ def test_rules_that_block_a_peer_are_not_kept(stack, machine, monkeypatch):
     with pytest.raises(Unfinished, match="blocks 7946"):
         stack.up({"firewall": ADMINS})
     assert verbs[-2:] == ["try", "undo"]
+
+
+@pytest.mark.parametrize("name", ['eth0"accept#', "eth*", "eth0\\", "eth0,eth1"])
+def test_the_name_of_an_interface_cannot_become_syntax(tmp_path, name):
+    pools = {"core": {"cluster": "blue", "hosts": ["n1"]}}
+    with pytest.raises(SettingsError, match=r"boot.*interface.*is not an interface name"):
+        spec(tmp_path, {"pools": pools, "boot": {"host": "n1", "interface": name}})

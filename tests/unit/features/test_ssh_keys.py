@@ -2,16 +2,22 @@
 
 from __future__ import annotations
 
+from functools import reduce
+
 import asyncssh
 import pytest
 
-from metalswarm.doctor.keys import find_other_keys
+from metalswarm.cluster.fleet_plan import FleetPlan
+from metalswarm.doctor.keys import check_keys
 from metalswarm.errors import MetalError, SettingsError
 from metalswarm.features.ssh_keys.plan import bare_key
+from metalswarm.features.ssh_keys.revoked import describe_skipped, with_revocations
 from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.server.unfinished import Unfinished
-from tests.unit.features.machine import KEYS, LOGIN
-from tests.unit.small_fleet import OWNER
+from metalswarm.settings.codec import encode
+from tests.unit.features.machine import KEYS, LOGIN, OTHER_ACCOUNT
+from tests.unit.previewing import PROVIDERS
+from tests.unit.small_fleet import OWNER, document, small_fleet
 
 
 def new_key(kind="ssh-ed25519"):
@@ -95,6 +101,64 @@ def test_a_key_with_two_names_is_refused(stack):
 def test_doctor_does_not_advise_to_list_a_key_that_has_options(stack, machine, monkeypatch, options, cure):
     monkeypatch.setattr("metalswarm.doctor.keys.profile_keys", lambda *_: [LOGIN.split()[1]])
     machine.write(KEYS, f"{LOGIN}\n{options}{PEOPLE['bobby']} laptop\n")
-    advice = find_other_keys(process.ctx(OWNER), machine).next_step
+    advice = check_keys(process.ctx(OWNER), machine)["other-keys"].next_step
     assert cure in advice
     assert ("list them under" in advice) is not bool(options)
+
+
+def test_a_key_is_revoked_in_other_accounts_whose_own_keys_are_named(stack, machine, told):
+    machine.write(OTHER_ACCOUNT, f"{PEOPLE['bobby']}\n{PEOPLE['carol']}\n")
+    stack.up(listing("login", "bobby"))
+    assert told.warnings[-1].endswith(f"stay valid: ssh-ed25519 ...{PEOPLE['carol'][-8:]} in {OTHER_ACCOUNT}")
+    stack.up(listing("login"))
+    assert machine.read(OTHER_ACCOUNT).decode() == f"{PEOPLE['carol']}\n"
+
+    machine.write(OTHER_ACCOUNT, PEOPLE["bobby"])
+    assert OTHER_ACCOUNT in stack.status().cause
+    assert check_keys(process.ctx(OWNER), machine)["revoked-keys"].what.endswith(f"bobby in {OTHER_ACCOUNT}")
+
+
+def test_an_update_fails_if_the_key_is_back_afterwards(stack, machine, monkeypatch):
+    stack.up(listing("login", "bobby"))
+    monkeypatch.setattr(
+        "metalswarm.features.ssh_keys.host.log_in_again", lambda *_: machine.write(OTHER_ACCOUNT, PEOPLE["bobby"])
+    )
+    with pytest.raises(Unfinished, match=f"bobby in {OTHER_ACCOUNT}"):
+        stack.up(listing("login"))
+
+
+def plans(root, *edits, **facts):
+    return [FleetPlan.of(small_fleet(root, document() | edit, **facts)) for edit in edits]
+
+
+def test_a_host_that_joins_later_loses_the_keys_that_the_stack_has_revoked(stack, machine, told, tmp_path, monkeypatch):
+    inputs = {}
+    for plan in plans(tmp_path, listing("login", "bobby"), listing("login"), listing("login", "alice")):
+        inputs = PROVIDERS["FleetPlan"].check(inputs, {"owner": OWNER, **encode(plan)}).inputs
+    resources = [{"type": "pulumi-python:dynamic/metalswarm:FleetPlan", "inputs": inputs}]
+    state = {"deployment": {"resources": resources}}
+    monkeypatch.setattr("metalswarm.runtime.command.saved_state.read_state", lambda _: state)
+    machine.write(f"{KEYS}2", PEOPLE["bobby"])
+    stack.state = {}
+    stack.up(listing("login", "alice"))
+    assert (admitted(machine), told.warnings) == ({"login", "alice"}, [])
+
+
+@pytest.mark.parametrize(
+    ("edits", "revoked"),
+    [([listing("alice"), {}], ["bobby"]), ([listing("alice"), listing("alice", "bobby")], []), ([{}], [])],
+)
+def test_a_revocation_lasts_until_the_key_is_listed_again(tmp_path, edits, revoked):
+    last = reduce(with_revocations, plans(tmp_path, listing("alice", "bobby"), *edits))
+    assert [*last.revoked_keys.values()] == revoked
+
+
+@pytest.mark.parametrize(
+    ("names", "said"),
+    [(["alice"], ["bobby may stay valid"]), (["alice", "bobby", "carol"], ["not changed"]), (["alice", "bobby"], [])],
+)
+def test_the_preview_names_the_hosts_that_are_skipped(tmp_path, names, said):
+    hold = {"hosts": {"n2": {"hold": "new disks"}}}
+    old, new = plans(tmp_path, listing("alice", "bobby"), listing(*names) | hold)
+    skipped = "n2 (on hold or lost); n4 (powered off); n5 (in no pool)"
+    assert [*describe_skipped(old, with_revocations(old, new))] == [f"SSH keys: {text} on {skipped}" for text in said]
