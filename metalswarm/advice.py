@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 __all__ = [
+    "UP",
     "Problem",
     "by_bmc",
     "clock_wrong",
@@ -25,6 +26,9 @@ __all__ = [
     "restart_docker",
     "unreachable_leaver",
 ]
+
+UP = "run `pulumi up --refresh`"
+"""The state does not know what happened since the last update, so an update without a refresh would change nothing."""
 
 _BETWEEN_BACKTICKS = re.compile(r"`[^`]+`")
 # At the beginning of a command, also after another one.

@@ -22,7 +22,7 @@ from metalswarm.settings.validate import known_names, natural
 from metalswarm.status.host_certificates import accepting_hosts, expiring_hosts
 from metalswarm.status.report import LAYERS, NOT_ASKED, Check, FleetStatus, unknown_health
 from metalswarm.status.stacks import StackStatus
-from metalswarm.status.volumes import VolumeState, VolumeStatus
+from metalswarm.volumes.status import VolumeState, VolumeStatus
 
 if TYPE_CHECKING:
     from metalswarm.project.stack import LastUpdate

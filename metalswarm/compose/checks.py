@@ -7,7 +7,6 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from metalswarm.compose.backup_checks import check_backup_names
 from metalswarm.compose.checked import CheckedCluster, CheckedService, CheckedStack
 from metalswarm.compose.constraints import Constraint, facts_of
 from metalswarm.compose.conversion_checks import check_conversion
@@ -60,7 +59,6 @@ def check_stacks(
     taken = ports_in_use(driver, spec.swarm.data_path_port, hosts)
     _check_ports(services, {**taken, spec.swarm.port: "the Docker API"})
     _check_makers(stacks)
-    check_backup_names(spec, normal, problems)
     _check_subnets(stacks, hosts, overlays(spec.swarm, {})["ingress"])
     _check_addresses(stacks, services)
     for feature in feature_modules("checks").values():

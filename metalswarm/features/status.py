@@ -11,6 +11,7 @@ from metalswarm.advice import Problem
 from metalswarm.context import Context
 from metalswarm.settings.features import feature_modules
 from metalswarm.settings.spec import ClusterSpec, Fleet
+from metalswarm.volumes.status import VolumeStatus
 
 
 @dataclass(frozen=True)
@@ -22,6 +23,7 @@ class ClusterView:
 
     cluster: ClusterSpec
     fleet: Fleet
+    volumes: tuple[VolumeStatus, ...] = ()
 
 
 class FeatureStatus(ABC):
@@ -43,6 +45,10 @@ class FeatureStatus(ABC):
 
     @abstractmethod
     def to_dict(self) -> dict[str, Any]: ...
+
+    def annotate(self, volumes: tuple[VolumeStatus, ...]) -> tuple[VolumeStatus, ...]:
+        """Return the cluster's rows in the table of volumes, with the findings about each."""
+        return volumes
 
     def lines(self) -> Sequence[str]:
         """Return information that `status` prints below its tables."""

@@ -16,8 +16,8 @@ from metalswarm.settings.validate import natural
 from metalswarm.status.report import LAYERS, FleetStatus, HostStatus
 from metalswarm.status.stacks import StackStatus
 from metalswarm.status.timeline import longest_path, what_took_longest
-from metalswarm.status.volumes import VolumeStatus
 from metalswarm.update_log import Operation
+from metalswarm.volumes.status import VolumeStatus
 
 __all__ = ["COLUMNS", "Health", "Page", "Tile", "page_of"]
 

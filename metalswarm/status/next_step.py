@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import Enum
 from typing import TYPE_CHECKING
 
+from metalswarm.advice import UP
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.quorum import majority
 from metalswarm.cluster.verdict import Check
@@ -19,8 +20,6 @@ if TYPE_CHECKING:
 
 __all__ = ["UP", "Presence", "choose_next_step", "lost_majority"]
 
-UP = "run `pulumi up --refresh`"
-"""The state does not know what happened since the last update, so an update without a refresh would change nothing."""
 
 _PARTS = {
     "power": "the power",

@@ -24,7 +24,6 @@ from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec
 from metalswarm.stackengine.driver import RingNode
 from metalswarm.stackengine.ring import read_nodes
 from metalswarm.status.ask_host import SILENT, Answer, HostAnswers, ask_host, presence_of, show_installation, try_ask
-from metalswarm.status.backups import observe_backups
 from metalswarm.status.hardware import QUICK_SECONDS, complete_health
 from metalswarm.status.host_certificates import accepting_check, expired_check
 from metalswarm.status.last_update import DeployedService
@@ -44,13 +43,13 @@ from metalswarm.status.report import (
 )
 from metalswarm.status.stacks import Problem, StackStatus, compare_stacks
 from metalswarm.status.strangers import fixed_settings, unknown_members, unknown_nodes
-from metalswarm.status.volumes import VolumeState, VolumeStatus, observe_volumes
 from metalswarm.swarm.advice import SwarmServices, read_swarm
 from metalswarm.swarm.managers import open_manager
 from metalswarm.swarm.plan import LocalState
 from metalswarm.swarm.services import group_tasks
 from metalswarm.swarm.state import Node, SwarmState, View
 from metalswarm.swarm.task_errors import TaskErrors
+from metalswarm.volumes.status import VolumeState, VolumeStatus, observe_volumes
 
 __all__ = ["observe_fleet"]
 
@@ -137,10 +136,11 @@ def observe_fleet(
     status = FleetStatus(found, tuple(strangers), stacks, lost=lost, updating=updating)
     for name in (name for name in clusters if name in answers):
         not_silent = _only(ctx, answering | (fleet.hosts.keys() - asked.keys()))
-        volumes, faults = observe_backups(not_silent, clusters[name], answers[name].volumes)
-        status = replace(status, volumes=status.volumes + volumes, repositories=status.repositories + faults)
-        features = observe_cluster_features(not_silent, ClusterView(clusters[name], fleet))
-        status = replace(status, features=status.features + features)
+        volumes = answers[name].volumes
+        features = observe_cluster_features(not_silent, ClusterView(clusters[name], fleet, volumes))
+        for feature in features:
+            volumes = feature.annotate(volumes)
+        status = replace(status, volumes=status.volumes + volumes, features=status.features + features)
     return status
 
 

@@ -28,6 +28,7 @@ def format_metrics(found: FleetStatus, stack: str) -> str:
         for service in each.services
     ]
     backups = [({"cluster": one.cluster, "volume": one.name}, one.backup) for one in found.volumes if one.backup]
+    repositories = [fault for feature in found.features if feature.key == "backups" for fault in feature.problems()]
 
     def gauge(name: str, meaning: str, samples: Iterable[tuple[Mapping[str, str], int]]) -> str:
         name = f"metalswarm_{name}"
@@ -80,7 +81,7 @@ def format_metrics(found: FleetStatus, stack: str) -> str:
             gauge(
                 "backup_repository_faults",
                 "Number of backup repositories that are unreachable, full or damaged.",
-                [({}, len(found.repositories))] if backups or found.repositories else [],
+                [({}, len(repositories))] if backups or repositories else [],
             ),
         )
     )

@@ -20,9 +20,9 @@ from metalswarm.pki.expiry import Expiry
 from metalswarm.settings.spec import EngineRule, HostSpec, PowerState, Purpose
 from metalswarm.status.next_step import UP, choose_next_step
 from metalswarm.status.stacks import Problem, StackStatus
-from metalswarm.status.volumes import VolumeStatus
 from metalswarm.swarm.plan import Role
 from metalswarm.swarm.state import Node
+from metalswarm.volumes.status import VolumeStatus
 
 __all__ = [
     "LAYERS",
@@ -133,7 +133,6 @@ class FleetStatus:
     :ivar unreadable: what to do about a state that cannot be read; empty if it can.
     :ivar stack: its name, if commands must name it; empty for the selected one.
     :ivar reminder: of consent to lose data that is still in the settings; empty without any.
-    :ivar repositories: faults of the repositories for volume backups.
     """
 
     hosts: dict[str, HostStatus]
@@ -149,7 +148,6 @@ class FleetStatus:
     stack: str = ""
     volumes: tuple[VolumeStatus, ...] = ()
     reminder: str = ""
-    repositories: tuple[Problem, ...] = ()
     features: tuple[FeatureStatus, ...] = ()
 
     @property
@@ -162,7 +160,7 @@ class FleetStatus:
         of_volumes = (problem for volume in self.volumes for problem in volume.problems())
         of_features = (problem for feature in self.features for problem in feature.problems())
         of_stacks = (problem for stack in self.stacks for problem in stack.problems())
-        return (*of_volumes, *of_features, *of_stacks, *self.repositories)
+        return (*of_volumes, *of_features, *of_stacks)
 
     @property
     def next_step(self) -> str:

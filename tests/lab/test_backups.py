@@ -17,7 +17,7 @@ from tests.waiting import wait_for
 from tools.seaweedfs import seaweedfs
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("metalswarm/features/backups", "metalswarm/volumes", "metalswarm/status/backups.py")
+COVERS = ("metalswarm/features/backups", "metalswarm/volumes")
 
 SETTINGS, PASSWORD = "/etc/metalswarm-backup/settings", "tests/only@4711"
 CHECK = "rm -f /var/lib/metalswarm-backup/check.passed; systemctl start metalswarm-backup-check"

@@ -392,7 +392,7 @@ def _replacements() -> list[tuple[Any, str, Any]]:
         *((Transfer, name, method) for name, method in volumes.TRANSFER.items()),
         (Context, "ssh", property(lambda ctx: SshPool(now.world))),
         (Context, "bmcs", property(lambda ctx: BmcPool(now.world))),
-        (sys.modules["metalswarm.status.backups"], "time", lambda: EPOCH + _time()),
+        (sys.modules["metalswarm.features.backups.status"], "time", lambda: EPOCH + _time()),
         (DockerApi, "pull_image", _pull_image),
         (Run, "pause", _pause),
         (Run, "clock", property(lambda run: _time, lambda run, value: None)),

@@ -6,64 +6,15 @@ import base64
 import hashlib
 import shlex
 from collections.abc import Mapping
-from importlib.resources import files
 from urllib.parse import quote, urlsplit
 
 from metalswarm.features.backups.keys import Login, keeper_certificate, keeper_password, repository_password
+from metalswarm.features.backups.scripts import SCRIPTS, UNITS
 from metalswarm.host.service import UNIT_FOLDER
 from metalswarm.settings.access import with_port
 from metalswarm.settings.volume_backups import BackupRole, VolumeBackups
 from metalswarm.ssh.session import File
-from metalswarm.volumes.repositories import FOLDER, SCRIPT
-
-_SCRIPTS = {name: (files(__package__) / name).read_text() for name in ("backup.sh", "save.sh", "repository.sh")}
-_TIMER = "[Timer]\nOnCalendar={}\nAccuracySec=5s\n\n[Install]\nWantedBy=timers.target\n"
-# A failed unit would make the system degraded, so `-` ignores errors. `metalswarm status` shows them.
-_UNITS = {
-    "metalswarm-backup.timer": _TIMER.format("minutely"),
-    "metalswarm-backup.service": f"""\
-[Unit]
-Description=Volume backups that are due
-After=docker.service
-
-[Service]
-Type=oneshot
-ExecStart=-/bin/bash {SCRIPT} due
-# Also after SIGKILL. Swarm never notices a task that stays paused.
-ExecStopPost=/bin/bash {SCRIPT} resume
-TimeoutStartSec=24h
-# Most runs have nothing to do, so systemd's own messages are left out.
-LogLevelMax=notice
-SyslogLevel=notice
-""",
-    "metalswarm-backup-check.timer": _TIMER.format("*:37:30"),
-    "metalswarm-backup-check.service": f"""\
-[Unit]
-Description=Daily check and retention of volume backups
-
-[Service]
-Type=oneshot
-ExecStart=-/bin/bash {SCRIPT} maintain
-ExecStopPost=-/bin/bash {SCRIPT} unlock
-TimeoutStartSec=12h
-TimeoutStopSec=150
-""",
-    "metalswarm-backup-keeper.service": f"""\
-[Unit]
-Description=Append-only repository for volume backups
-After=network.target
-
-[Service]
-ExecStart=/bin/bash {SCRIPT} serve
-RuntimeDirectory=metalswarm-backup-keeper
-NoNewPrivileges=yes
-Restart=always
-RestartSec=5
-
-[Install]
-WantedBy=multi-user.target
-""",
-}
+from metalswarm.volumes.backup_paths import FOLDER
 
 
 def render_files(role: BackupRole, host: str, seed: bytes, login: Login) -> list[File]:
@@ -95,7 +46,7 @@ def render_files(role: BackupRole, host: str, seed: bytes, login: Login) -> list
     # The password is random and long, so a slow hash would add nothing.
     digest = base64.b64encode(hashlib.sha1(password.encode()).digest()).decode()
     texts = {
-        **_SCRIPTS,
+        **SCRIPTS,
         "ca.pem": trusted,
         "keeper.pem": "".join(pairs.get(host, ())),
         "htpasswd": f"member:{{SHA}}{digest}\n",
@@ -105,7 +56,7 @@ def render_files(role: BackupRole, host: str, seed: bytes, login: Login) -> list
     }
     return [
         *(File(f"{FOLDER}/{name}", text, 0o600) for name, text in texts.items()),
-        *(File(f"{UNIT_FOLDER}/{name}", text, 0o644) for name, text in _UNITS.items()),
+        *(File(f"{UNIT_FOLDER}/{name}", text, 0o644) for name, text in UNITS.items()),
     ]
 
 

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from typing import Any
+from collections.abc import Collection, Iterator, Sequence
 
 from metalswarm.actions import Line
+from metalswarm.features.backups.scripts import SCRIPTS, UNITS
 from metalswarm.features.contract import Feature, Plan
-from metalswarm.settings.codec import decode
+from metalswarm.host.script import revision_of
 from metalswarm.settings.spec import Fleet
 from metalswarm.settings.volume_backups import BackupRole
 
@@ -17,10 +17,8 @@ class Backups(Feature[BackupRole, Sequence[str]]):
 
     name = "backups"
     removable = True
-
-    def stored(self, props: Mapping[str, Any]) -> BackupRole | None:
-        value = props.get(self.key, {}).get(self.name)
-        return decode(BackupRole, value) if value else None
+    spec_type = BackupRole
+    revision = revision_of(*SCRIPTS.values(), *UNITS.values())
 
     def describe(self, old: BackupRole | None, new: BackupRole | None, *, first: bool) -> Line | None:
         if new is None:

@@ -14,11 +14,11 @@ import pytest
 
 from metalswarm.features.backups.files import render_files
 from metalswarm.features.backups.keys import Login, repository_password
+from metalswarm.features.backups.status import compare_backups
 from metalswarm.settings.volume_backups import BackupRole, VolumeBackups
-from metalswarm.status.backups import compare_backups
-from metalswarm.status.volumes import BackupStatus, VolumeStatus
 from metalswarm.volumes import repositories
 from metalswarm.volumes.snapshots import Catalog, Snapshot, read_snapshots
+from metalswarm.volumes.status import BackupStatus, VolumeStatus
 
 pytestmark = pytest.mark.integration
 

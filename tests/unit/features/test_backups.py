@@ -9,17 +9,18 @@ from dataclasses import replace
 import pytest
 
 from metalswarm.compose.checks import check_stacks
+from metalswarm.compose.source import Source
 from metalswarm.errors import SettingsError
 from metalswarm.features.backups.files import render_files
 from metalswarm.features.backups.keys import Login, read_login
 from metalswarm.features.backups.plan import FEATURE
+from metalswarm.features.backups.status import compare_backups
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.problems import Problems
-from metalswarm.status.backups import compare_backups
 from metalswarm.status.prometheus import format_metrics
 from metalswarm.status.report import FleetStatus
-from metalswarm.status.volumes import BackupStatus, VolumeState, VolumeStatus
 from metalswarm.volumes.snapshots import Catalog, Snapshot
+from metalswarm.volumes.status import BackupStatus, VolumeState, VolumeStatus
 from tests.unit.docs.markdown import CHECKOUT
 from tests.unit.small_fleet import document, small_fleet
 
@@ -62,7 +63,9 @@ def test_backups_that_cannot_work_are_refused(tmp_path, volumes, words):
 def test_a_misspelt_volume_is_refused(tmp_path, key, name, refused):
     fleet = fleet_with(tmp_path, {"to": "n3", key: [name] if key == "exclude" else {f"{name}/pg": "true"}})
     problems = Problems()
-    check_stacks(fleet, "blue", (), {"shop": {"volumes": {"data": {}, "logs": {"name": "journal"}}}}, problems)
+    check_stacks(
+        fleet, "blue", [Source("shop", {})], {"shop": {"volumes": {"data": {}, "logs": {"name": "journal"}}}}, problems
+    )
     said = f"backup.volumes.{key} = {name}: is not a volume of the Docker stacks; allowed: journal, shop_data"
     assert [said in line for line in problems.lines] == [True] * refused
 

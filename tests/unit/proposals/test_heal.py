@@ -13,8 +13,8 @@ from metalswarm.proposals.draft import Draft
 from metalswarm.proposals.heal import heal
 from metalswarm.status.report import Check, FleetStatus, power_check, swarm_check
 from metalswarm.status.stacks import ServiceStatus, StackStatus
-from metalswarm.status.volumes import VolumeStatus
 from metalswarm.swarm.shortage import Shortage
+from metalswarm.volumes.status import VolumeStatus
 from tests.unit.proposals.drafts import after, draft_of, settings
 from tests.unit.report.fleets import status_of
 

@@ -11,12 +11,12 @@ from pathlib import Path
 import pytest
 import yaml
 
-from metalswarm.status.backups import compare_backups
+from metalswarm.features.backups.status import ClusterBackups, compare_backups
 from metalswarm.status.prometheus import format_metrics
 from metalswarm.status.report import FleetStatus
 from metalswarm.status.stacks import Problem, ServiceStatus, StackStatus
-from metalswarm.status.volumes import VolumeStatus
 from metalswarm.volumes.snapshots import Catalog, Snapshot
+from metalswarm.volumes.status import VolumeStatus
 from tests.unit.docs.markdown import CHECKOUT
 from tools.promtool import promtool
 
@@ -43,7 +43,12 @@ def with_backups(*hours_ago: int) -> FleetStatus:
         pytest.param(with_backups(2), "VolumeBackupOverdue", 15, id="overdue"),
         pytest.param(with_backups(), "VolumeBackupOverdue", 15, id="never saved"),
         pytest.param(with_backups(2, 1), "", 60, id="recent"),
-        pytest.param(FleetStatus({}, repositories=(Problem("full", ""),)), "BackupRepositoryFaulty", 15, id="full"),
+        pytest.param(
+            FleetStatus({}, features=(ClusterBackups("blue", {}, (Problem("full", ""),)),)),
+            "BackupRepositoryFaulty",
+            15,
+            id="full",
+        ),
     ],
 )
 def test_the_right_alert_fires_after_its_delay(tmp_path: Path, found: FleetStatus, alert: str, minutes: int) -> None:

@@ -10,7 +10,7 @@ from unittest.mock import Mock
 from metalswarm.status.prometheus import format_metrics
 from metalswarm.status.report import NOT_ASKED, Check, FleetStatus, HostStatus
 from metalswarm.status.stacks import ServiceStatus, StackStatus
-from metalswarm.status.volumes import BackupStatus, VolumeStatus
+from metalswarm.volumes.status import BackupStatus, VolumeStatus
 from tests.unit.docs.markdown import CHECKOUT
 
 N1 = HostStatus("n1", "10.0.0.1", "swarm", "blue", Check("off", False), *[NOT_ASKED] * 5, hardware=Check("unknown"))

@@ -10,12 +10,12 @@ from metalswarm.cli.status import _print
 from metalswarm.compose.volumes import Consumer, with_volumes
 from metalswarm.settings.limits import Limits
 from metalswarm.status.report import FleetStatus
-from metalswarm.status.volumes import compare_volumes
 from metalswarm.volumes.doubts import Doubt
 from metalswarm.volumes.locate import Evidence, locate
 from metalswarm.volumes.observe import Seen
 from metalswarm.volumes.review import Review
 from metalswarm.volumes.spec import Binding, Group
+from metalswarm.volumes.status import compare_volumes
 from tests.unit.volumes.census_text import census_of
 
 DB = Consumer("db", volumes=("data",), written=("data",))

@@ -2,33 +2,59 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from dataclasses import replace
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from time import time
+from typing import Any
 
-from metalswarm.advice import on_host
+from metalswarm.advice import Problem, on_host
 from metalswarm.compose.volumes import is_pin
 from metalswarm.context import Context
 from metalswarm.errors import HostError
+from metalswarm.features.status import ClusterView, FeatureStatus
 from metalswarm.settings.spec import ClusterSpec
-from metalswarm.status.stacks import Problem
-from metalswarm.status.volumes import BackupStatus, VolumeStatus
 from metalswarm.volumes.census import in_parallel
 from metalswarm.volumes.copies import off_limits
 from metalswarm.volumes.repositories import read_attempts, read_catalog
 from metalswarm.volumes.snapshots import Catalog
-
-__all__ = ["compare_backups", "observe_backups"]
+from metalswarm.volumes.status import BackupStatus, VolumeStatus
 
 _GRACE_SECONDS = 600
 
 
-def observe_backups(
-    ctx: Context, cluster: ClusterSpec, volumes: Sequence[VolumeStatus]
-) -> tuple[tuple[VolumeStatus, ...], tuple[Problem, ...]]:
-    """Return the volumes with their backups, and the faults of the repositories."""
+@dataclass(frozen=True)
+class ClusterBackups(FeatureStatus):
+    """The volume backups of a cluster.
+
+    :ivar backups: by volume. The row of each volume reports its own fault.
+    :ivar faults: of the repositories.
+    """
+
+    key = "backups"
+
+    cluster: str
+    backups: Mapping[str, BackupStatus]
+    faults: tuple[Problem, ...] = ()
+
+    @property
+    def subject(self) -> str:
+        return f"the volume backups of {self.cluster}"
+
+    def problems(self) -> Sequence[Problem]:
+        return self.faults
+
+    def annotate(self, volumes: tuple[VolumeStatus, ...]) -> tuple[VolumeStatus, ...]:
+        return tuple(replace(volume, backup=self.backups.get(volume.name)) for volume in volumes)
+
+    def to_dict(self) -> dict[str, Any]:
+        return {"cluster": self.cluster, "repository_faults": [fault.what for fault in self.faults]}
+
+
+def observe(ctx: Context, view: ClusterView) -> ClusterBackups | None:
+    """Return None for a cluster without volume backups."""
+    cluster, volumes = view.cluster, view.volumes
     if not (wanted := cluster.backup.volumes):
-        return tuple(volumes), ()
+        return None
     due = [one for one in volumes if one.home and not is_pin(one.name) and one.name not in wanted.excluded]
 
     def ask(host: str) -> dict[str, tuple[int, str]]:
@@ -42,7 +68,7 @@ def observe_backups(
         one.name: compare_backups(one, catalog, wanted.seconds, time(), *attempts[one.home].get(one.name, (0, "")))
         for one in due
     }
-    return tuple(replace(one, backup=found.get(one.name)) for one in volumes), tuple(_faults(ctx, cluster, catalog))
+    return ClusterBackups(cluster.name, found, tuple(_faults(ctx, cluster, catalog)))
 
 
 def compare_backups(

@@ -7,11 +7,10 @@ from dataclasses import asdict, dataclass, replace
 from enum import StrEnum
 from typing import Any
 
+from metalswarm.advice import UP, Problem
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.settings.spec import ClusterSpec
-from metalswarm.status.next_step import UP
-from metalswarm.status.stacks import Problem
 from metalswarm.volumes.census import measure_copies, take_census
 from metalswarm.volumes.census_spec import DATA
 from metalswarm.volumes.doubts import refusal

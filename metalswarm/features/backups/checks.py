@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from difflib import get_close_matches
 from typing import Any
 
+from metalswarm.compose.checked import CheckedCluster
 from metalswarm.compose.objects import object_name
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import ClusterSpec
 
-__all__ = ["check_backup_names"]
-
 _TYPO = 0.85
+
+
+def check_services(checked: CheckedCluster) -> Iterable[str]:
+    check_backup_names(checked.cluster, {stack.name: stack.normal for stack in checked.stacks}, checked.problems)
+    return ()
 
 
 def check_backup_names(cluster: ClusterSpec, normal: Mapping[str, Mapping[str, Any]], problems: Problems) -> None:
