@@ -11,7 +11,7 @@ from functools import cached_property
 
 from metalswarm.settings.requirements import spell_size
 
-__all__ = ["DATA", "UNREACHABLE", "Census", "Copy", "Kind", "Marker", "Stock", "Usage", "series_of"]
+__all__ = ["DATA", "LOST", "UNREACHABLE", "Census", "Copy", "Kind", "Marker", "Stock", "Usage", "series_of"]
 
 
 class Kind(StrEnum):
@@ -26,6 +26,7 @@ class Kind(StrEnum):
 
 DATA = Kind.DATA
 UNREACHABLE = "unreachable"
+LOST = "declared lost"
 
 
 def series_of(copy: str) -> str:

@@ -20,7 +20,7 @@ from metalswarm.errors import ClusterError
 from metalswarm.settings.access import Access
 from metalswarm.settings.codec import decode, encode
 from metalswarm.ssh.session import Ssh
-from metalswarm.volumes.census_spec import DATA, Copy, Kind, Marker, Stock, Usage
+from metalswarm.volumes.census_spec import DATA, LOST, Copy, Kind, Marker, Stock, Usage
 
 __all__ = ["Volume", "anonymous_volumes", "connect", "off_limits", "read_stock"]
 
@@ -81,7 +81,7 @@ def off_limits(ctx: Context, host: str) -> str:
     facts = ctx.fleet.facts(host)
     if facts is None:
         return "not in the inventory"
-    return "declared lost" if facts.lost else f"on hold ({facts.hold})" if facts.hold else ""
+    return LOST if facts.lost else f"on hold ({facts.hold})" if facts.hold else ""
 
 
 def connect(ctx: Context, host: str) -> Ssh:

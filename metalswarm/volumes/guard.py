@@ -23,6 +23,7 @@ from metalswarm.volumes.observe import Seen, observe
 from metalswarm.volumes.record import Record
 from metalswarm.volumes.review import Review, groups_of, refuse
 from metalswarm.volumes.risks import Erasure, at_risk
+from metalswarm.volumes.unasked import unseen_copies
 
 __all__ = ["before_drain", "before_erase", "erased_data", "roaming"]
 
@@ -98,7 +99,11 @@ def erased_data(
     wanted = _wanted(ctx, root) if stock and stock.copies else []
     homes = (each for cluster in ctx.fleet.clusters for each in read_known(ctx.fleet, cluster, root).homes.items())
     recalled = () if stock or leaving else {name for name, hosts in homes if host in hosts}
-    return at_risk(Erasure(host, census, swarms, wanted, leaving, recalled), ctx.fleet)
+    doubts = at_risk(Erasure(host, census, swarms, wanted, leaving, recalled), ctx.fleet)
+    for seen in swarms:
+        if stock is None and host in seen.unasked:
+            doubts += unseen_copies(host, seen, _wanted(ctx, root) or (), ctx.fleet.limits)
+    return doubts
 
 
 def _wanted(ctx: Context, root: Path) -> list[Consumer] | None:

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from metalswarm.settings.limits import Limits
-from metalswarm.volumes.census_spec import DATA, UNREACHABLE, Census, Copy, Kind
+from metalswarm.volumes.census_spec import DATA, LOST, UNREACHABLE, Census, Copy, Kind
 from metalswarm.volumes.doubts import Choice, Doubt, entries, give_up, is_abandoned
 from metalswarm.volumes.spec import Binding
 
@@ -139,7 +139,7 @@ def _choose(
     name, binding = known.volume, known.binding
     kept = {host for host in claims if not is_abandoned(limits.abandon, host, [name])}
     if len(claims) > 1 and len(kept) != 1:
-        return _diverged(name, census, sorted(claims))
+        return _diverged(known, census, sorted(claims))
     (host,) = kept or claims
     if host not in known.nodes and not (binding and binding.host == host):
         if not (kept or binding):
@@ -148,6 +148,8 @@ def _choose(
         return Doubt(why, cure, (host,), (give_up([host], [name]),))
     if binding is None and host not in census.stocks:
         return _silent(name, census, [host]) if kept else None
+    if binding and binding.host != host and host in census.silent and kept:
+        return _chosen_but_silent(known, census, host, sorted(claims))
     copy = census.usable(name, host) if binding and binding.host == host else _claimed(name, census, host)
     return Found(host, copy, tuple(sorted({*claims, *dismissed} - {host})), lost=bool(copy and copy.kind is not DATA))
 
@@ -192,19 +194,34 @@ def _silent(name: str, census: Census, hosts: Collection[str]) -> Doubt:
     return Doubt(why, cure, (*hosts, *others), (give_up(hosts, [name]),))
 
 
+def _chosen_but_silent(known: Evidence, census: Census, host: str, claims: Collection[str]) -> Doubt:
+    """Return the doubt about a copy that cannot get the binding until its host answers. That host must not leave."""
+    doubt = _silent(known.volume, census, [host])
+    others = [other for other in _eligible(known, census, claims) if other != host]
+    return replace(doubt, choices=tuple(_keep_choices(known.volume, others, claims)) or doubt.choices)
+
+
+def _eligible(known: Evidence, census: Census, hosts: Collection[str]) -> list[str]:
+    """Leave out the lost hosts. That of the binding stays, because a backup or an older copy can replace its data."""
+    home = known.binding and known.binding.host
+    return [host for host in hosts if host == home or census.silent.get(host) != LOST]
+
+
 def _keep_choices(name: str, hosts: Collection[str], gone: Collection[str] = ()) -> list[Choice]:
     return [
         Choice(f"continue with the copy on {host}", entries(sorted({*hosts, *gone} - {host}), [name])) for host in hosts
     ]
 
 
-def _diverged(name: str, census: Census, hosts: Collection[str]) -> Doubt:
+def _diverged(known: Evidence, census: Census, hosts: Collection[str]) -> Doubt:
+    name = known.volume
+    choices = _keep_choices(name, _eligible(known, census, hosts) or hosts, hosts)
     copies = tuple(_claimed(name, census, host) or Copy(host, name) for host in hosts)
     cure = "compare the copies, and decide which one is current. The others are set aside, not deleted"
     if silent := sorted({*census.silent} - {*hosts}):
         cure += f". {', '.join(silent)} could not be asked, and may have another copy"
     why = f"has different copies on {', '.join(hosts)}"
-    return Doubt(why, cure, tuple(hosts), tuple(_keep_choices(name, hosts)), copies)
+    return Doubt(why, cure, tuple(hosts), tuple(choices), copies)
 
 
 def _lost(name: str, census: Census, hosts: Collection[str], rivals: Collection[str]) -> Doubt:

@@ -18,7 +18,9 @@ from metalswarm.swarm.placement import NodeCandidate, Task
 from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
 from metalswarm.volumes.spec import Binding, Group
 
-__all__ = ["Seen", "consumer_of", "observe", "read_bindings"]
+__all__ = ["UNASKED_LABEL", "Seen", "consumer_of", "observe", "read_bindings"]
+
+UNASKED_LABEL = "metalswarm.unasked"
 
 # States of a task whose container has run.
 _STARTED = ("starting", "running", "complete", "failed", "shutdown", "orphaned")
@@ -32,6 +34,7 @@ class Seen:
     :ivar entries: services as the API lists them, by name.
     :ivar consumers: the same services.
     :ivar by_hand: names of those that are in no Docker stack of the settings.
+    :ivar unasked: hosts whose volumes are unknown since the swarm was restored.
     """
 
     bindings: Mapping[str, Binding]
@@ -40,6 +43,7 @@ class Seen:
     consumers: Sequence[Consumer]
     tasks: Sequence[Task]
     by_hand: Collection[str] = ()
+    unasked: frozenset[str] = frozenset()
 
     def managed(self, wanted: Collection[Consumer] | None = None, hosts: Collection[str] = ()) -> list[Consumer]:
         """Return the services to bind: those of the settings, and those deployed by hand that use a bound volume.
@@ -136,7 +140,9 @@ def observe(api: DockerApi, fleet: Fleet, cluster: str) -> Seen:
     by_hand = {name for name, entry in entries.items() if not _is_own(entry, fleet.owner, stacks)}
     consumers = [consumer_of(entries[name], by_hand=name in by_hand) for name in sorted(entries)]
     tasks = [*map(task_of, api.all_tasks())]
-    return Seen(read_bindings(api), read_candidates(api), entries, consumers, tasks, by_hand)
+    labels = api.swarm()["Spec"].get("Labels") or {}
+    unasked = frozenset(labels.get(UNASKED_LABEL, "").split())
+    return Seen(_bindings_in(labels), read_candidates(api), entries, consumers, tasks, by_hand, unasked)
 
 
 def _is_own(entry: Mapping[str, Any], owner: str, stacks: Collection[str]) -> bool:
@@ -147,9 +153,13 @@ def _is_own(entry: Mapping[str, Any], owner: str, stacks: Collection[str]) -> bo
 
 def read_bindings(api: DockerApi) -> dict[str, Binding]:
     """Read the bindings, which are labels of the swarm. Unlike those of a node, they outlast its removal."""
+    return _bindings_in(api.swarm()["Spec"].get("Labels") or {})
+
+
+def _bindings_in(labels: Mapping[str, str]) -> dict[str, Binding]:
     return {
         key.removeprefix(VOLUME_LABEL): decode(Binding, json.loads(value))
-        for key, value in (api.swarm()["Spec"].get("Labels") or {}).items()
+        for key, value in labels.items()
         if key.startswith(VOLUME_LABEL)
     }
 

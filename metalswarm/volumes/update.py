@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from metalswarm.compose.stacks import stack_names
@@ -34,6 +35,7 @@ from metalswarm.volumes.review import Review, explain, groups_of, refuse, review
 from metalswarm.volumes.risks import left_behind, redefined
 from metalswarm.volumes.spec import Group
 from metalswarm.volumes.survey import survey
+from metalswarm.volumes.unasked import accounted_for, unseen_copies, write_unasked
 from metalswarm.wait import Pending, wait_until
 
 __all__ = ["ClusterVolumes"]
@@ -77,9 +79,12 @@ class ClusterVolumes:
                 is_silent = now.census.silent.keys() & {*now.doubts[name].hosts}
                 if is_silent and not any(name in one.volumes for one in self._wanted()):
                     stuck.append(now.doubts[name])
+            stuck = [*dict.fromkeys((*stuck, *self._unseen_copies(now, members)))]
             # Hosts that are not suspected are asked when they leave.
             suspected = {host for each in self._homes().values() for host in each if self._loses(host)}
             refuse(self._ctx, [*stuck, *self._left_behind(now, suspected & {*members}, deploys=True)])
+            related = {*members, *(host.name for host in list_hosts(self._ctx, self._cluster, now.seen))}
+            self._drop_unasked(now.seen.unasked - related)
         if now.doubts:  # this update may be the one that brings a host back
             self._warn(str(explain(self._ctx, [*now.doubts.values()])))
         self.warn_of_unbound()
@@ -249,6 +254,7 @@ class ClusterVolumes:
         """Call :func:`bind`, and forget the volumes that the user has deleted and that no service needs."""
         now = bind(self._record, wanted, hosts=hosts)
         self._note_rivals(now)
+        self._drop_unasked(now.seen.unasked & accounted_for(now))
         gone = {name for name in now.seen.bindings if now.is_deleted(name)}
         if gone and (gone := gone - {name for one in self._wanted() for name in one.volumes}):
             self._record.write(dict.fromkeys(gone))
@@ -266,6 +272,20 @@ class ClusterVolumes:
                 rivals[name] = tuple(sorted(hosts))
         if rivals != known.rivals:
             write_known(*place, replace(known, rivals=rivals))
+
+    def _drop_unasked(self, hosts: frozenset[str]) -> None:
+        if hosts:
+            self._record.ask(partial(write_unasked, self._record.look().unasked - hosts))
+
+    def _unseen_copies(self, now: Review, hosts: Collection[str]) -> list[Doubt]:
+        """Return the doubts about those of the hosts that leave a restored swarm, and cannot be asked."""
+        leaving = [host for host in hosts if host in now.seen.unasked and self._loses(host)]
+        silent, limits = take_census(self._ctx, leaving).silent, self._ctx.fleet.limits
+        doubts = []
+        for host in silent:
+            if unseen := unseen_copies(host, now.seen, self._wanted(), limits):
+                doubts += now.doubts_about(host) or unseen  # the former name the other copies too
+        return doubts
 
     def _refuse_redefined(self, now: Review) -> None:
         if custom := self._notes.custom.get(self._cluster):
@@ -308,7 +328,7 @@ class ClusterVolumes:
             groups = [group for group in (self._groups(now.seen) if here else ()) if here & {*group.volumes}]
             if leaving:
                 stuck = [doubt for one in groups for doubt in stranded(record, now, one, leaving=leaving)]
-                refuse(ctx, [*stuck, *self._left_behind(now, [host])])
+                refuse(ctx, [*stuck, *self._left_behind(now, [host]), *self._unseen_copies(now, [host])])
             if pending := next(filter(None, (place_group(record, now, one, leaving=leaving) for one in groups)), None):
                 return pending
             if leaving in self._notes.erased:

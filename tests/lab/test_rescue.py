@@ -21,6 +21,7 @@ from metalswarm.docker.spec import EngineSpec
 from metalswarm.errors import MetalError
 from metalswarm.swarm.join import ensure_node
 from metalswarm.swarm.record import ReachedRecord
+from metalswarm.volumes.record import Record
 from tests.lab.fleets import SEED, Members, reinstall_all, within
 from tests.lab.labs import small_lab
 
@@ -176,3 +177,4 @@ def test_a_swarm_of_which_nothing_is_left_comes_back_from_its_backup(
     assert restore_swarm(ctx, CLUSTER, label.host, sealed) == label.swarm
     assert listed(members, label.host)[HOSTS.index(label.host)] == f"{label.host} Ready Reachable"
     assert members.ssh(label.host).run(["docker", "config", "ls", "--format", "{{.Name}}"]).stdout == "page\n"
+    assert label.host in Record(ctx, CLUSTER, label.swarm).look().unasked

@@ -66,16 +66,8 @@ def check_success(simulation: Simulation, outcome: Outcome) -> None:
         report("exit status 0, but a service has the wrong copy", line)
 
 
-def copies(simulation: Simulation) -> set[tuple[str, str]]:
-    """Return host and name of each volume."""
-    return {(name, volume) for name, host in simulation.world.hosts.items() for volume in host.volumes}
-
-
-def check_departed(simulation: Simulation, outcome: Outcome, traceless: set[tuple[str, str]]) -> None:
-    """No host has left with the only copy of a row, unless the user has read that or given it up.
-
-    :param traceless: copies that no update could see, and whose tasks a restored swarm has forgotten.
-    """
+def check_departed(simulation: Simulation, outcome: Outcome) -> None:
+    """No host has left with the only copy of a row, unless the user has read that or given it up."""
     world, ledger = simulation.world, simulation.world.ledger
     members = {name for pool in simulation.fleet["pools"].values() for name in pool["hosts"]}
     if not outcome.ok:  # only some hosts may have left
@@ -88,8 +80,7 @@ def check_departed(simulation: Simulation, outcome: Outcome, traceless: set[tupl
                 rows &= ~world.hosts[member].rows(volume)
             # With the current copy, the user gives up its rows in older copies too.
             ledger.give_up(volume, host.rows(volume) if rows else 0)
-            is_excused = command.leaves(name, volume) or (name, volume) in traceless
-            if rows and not is_excused and f"delete SwarmNode {name}" in outcome.operations:
+            if rows and not command.leaves(name, volume) and f"delete SwarmNode {name}" in outcome.operations:
                 ledger.report("a host leaves with the only copy of rows", f"{spell(rows)} of {volume} on {name}")
 
 

@@ -14,6 +14,7 @@ import yaml
 
 from metalswarm.actions import Action, Verb
 from metalswarm.cli import volume_backups
+from metalswarm.volumes.observe import UNASKED_LABEL
 from tests.lab.advice import advice_of, parts_of
 from tests.simulator import backups, docker, invariants, releases
 from tests.simulator.engine import Outcome
@@ -73,7 +74,6 @@ class Operator:
         self._backup = self.world.swarm.back_up()
         self._advice = ""
         self._rewound, self._forgotten = set[str](), set[str]()
-        self._visible, self._restored_over = invariants.copies(simulation), set[tuple[str, str]]()
 
     def do(self, step: str) -> None:
         """Take a step, and let the world come to rest."""
@@ -363,7 +363,9 @@ class Operator:
         if self.world.swarm.leader:
             self._backup = self.world.swarm.back_up()
 
-    def restore(self) -> None:
+    def restore(self, by_hand: str = "") -> None:
+        """Bring back the swarm of the last backup; with `by-hand`, by Docker's own procedure."""
+
         def wanted() -> set[str]:
             specs = (entry["Spec"] for entry in self.world.swarm.services.values())
             return {spec["Name"] for spec in specs if replicas_of(spec) != 0}
@@ -371,7 +373,10 @@ class Operator:
         before = wanted()
         self.world.swarm.restore(self._backup)
         self._rewound |= wanted() - before
-        self._restored_over = invariants.copies(self.simulation)
+        # `metalswarm restore` ends with this label. Here the swarm may have no leader to take the request.
+        unasked = sorted(name for name, facts in self.simulation.inventory["hosts"].items() if not facts.get("blank"))
+        if not by_hand:
+            self.world.swarm.spec["Labels"][UNASKED_LABEL] = " ".join(unasked)
         self._disturb()
 
     def lose_state(self) -> None:
@@ -401,17 +406,14 @@ class Operator:
         self.world.ledger.unknown = self._rewound | (
             self._forgotten - {*invariants.services_of(self.simulation.stacks)}
         )
-        answering = {name for name, host in self.world.hosts.items() if host.reachable}
         outcome = self.outcome = self.simulation.up(refresh=refresh, faults=faults)
-        if refresh or outcome.operations:  # otherwise no host was asked
-            self._visible |= {one for one in invariants.copies(self.simulation) if one[0] in answering}
         self._advice = advice_of(str(outcome.errors[0])) if outcome.errors else ""
         invariants.check_errors(self.simulation, outcome)
         if outcome.errors and not (outcome.stopped or self.drifted):
             invariants.check_remains(self.simulation, incoming)
         if "update DockerStacks blue" in outcome.operations or outcome.ok or outcome.stopped:
             self._tried = {} if outcome.stopped else copy.deepcopy(self.simulation.stacks)
-        invariants.check_departed(self.simulation, outcome, self._restored_over - self._visible)
+        invariants.check_departed(self.simulation, outcome)
         if outcome.ok:
             self._note_good()
             if not self.drifted and (refresh or not drifted):

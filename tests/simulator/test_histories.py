@@ -109,7 +109,7 @@ HISTORIES = {
         "may be on n3, which does not answer",
     ),
     "a drain in a swarm from before any binding, while the host with the data is lost": (
-        "release 0.2; avoid a; up; lose @a; restore; patch web; up; up",
+        "release 0.2; avoid a; up; lose @a; restore by-hand; patch web; up; up",
         "n3: size and last write unknown\n",
     ),
     "a host that is off has a volume that neither swarm nor state knows": (
@@ -117,7 +117,7 @@ HISTORIES = {
         "volume shop_data has its data on n2, which an installation would erase",
     ),
     "only the state knows a service whose host is lost": (
-        "rename-stack a; up; restore; workstation; lose @a; up refresh",
+        "rename-stack a; up; restore by-hand; workstation; lose @a; up refresh",
         "n3 is declared lost: undo that",
     ),
     "mount options for a volume that was bound": (
