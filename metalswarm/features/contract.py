@@ -39,12 +39,14 @@ class Plan:
     :ivar tidies: the host is as wanted, but an earlier update has left something to tidy up.
     :ivar after_hooks: why the host reboots again if hooks run; empty if it does not.
     :ivar trial: one host gets the edit first, although it needs no drain. A failure must leave that host as it was.
+    :ivar next_step: for `status`, if an update alone cannot cure the differences.
     """
 
     differences: tuple[str, ...] = ()
     tidies: bool = False
     after_hooks: str = ""
     trial: bool = False
+    next_step: str = ""
 
 
 class Feature(ABC, Generic[Spec, Seen]):

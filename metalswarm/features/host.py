@@ -28,10 +28,12 @@ class Findings:
 
     :ivar drifted: their differences.
     :ivar unread: why they could not be read.
+    :ivar next_step: see :attr:`Plan.next_step`.
     """
 
     drifted: dict[str, str] = field(default_factory=dict)
     unread: dict[str, str] = field(default_factory=dict)
+    next_step: str = ""
 
 
 def observe_features(ctx: Context, access: Access, changes: Changes) -> Findings:
@@ -40,8 +42,9 @@ def observe_features(ctx: Context, access: Access, changes: Changes) -> Findings
     for change in changes:
         name = change.feature.name
         try:
-            if change.new is not None and (lines := _plan(_HOSTS[name](ctx, access, change)).differences):
-                found.drifted[name] = "; ".join(lines)
+            if change.new is not None and (plan := _plan(_HOSTS[name](ctx, access, change))).differences:
+                found.drifted[name] = "; ".join(plan.differences)
+                found.next_step = found.next_step or plan.next_step
         except (BmcError, HostError, PlanRefused) as error:
             found.unread[name] = error.brief
     return found

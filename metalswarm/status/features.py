@@ -23,4 +23,5 @@ def with_features(ctx: Context, access: Access, ready: ReadyStatus, *, bmc_answe
     if not lines:
         return ready
     condition = "other settings" if ready.ready else ready.condition
-    return replace(ready, condition=condition, cause="; ".join(filter(None, (ready.cause, *lines))))
+    cause = "; ".join(filter(None, (ready.cause, *lines)))
+    return replace(ready, condition=condition, cause=cause, next_step=ready.next_step or found.next_step)

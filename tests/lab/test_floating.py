@@ -20,7 +20,7 @@ from tests.lab.test_firewall import says
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("metalswarm/features/floating", "metalswarm/features/service.py", "metalswarm/status/floating.py")
+COVERS = ("metalswarm/features/floating", "metalswarm/features/service.py")
 
 HOSTS, API = ("n1", "n2", "n3"), 2475
 # The request arrives when dockerd accepts no more, like that of a check that has just seen it active.
@@ -108,6 +108,23 @@ def test_two_holders_are_a_fault(stack, address):
     assert f"is on {' and '.join(holders(stack, *HOSTS))} at once next: let VRRP" in said
     stack.ssh(deaf, rules.format("D"))
     await_holders(stack, 1)
+
+
+@pytest.mark.job("faults")
+def test_an_update_fails_instead_of_leaving_a_second_holder(stack, address):
+    (holder,) = holders(stack, *HOSTS)
+    for host in {*HOSTS} - {holder}:
+        stack.ssh(host, "systemctl stop metalswarm-floating")
+    for host in HOSTS:
+        stack.ssh(host, "iptables -I INPUT -p 112 -j DROP")
+    said = " ".join(stack.project.up("--refresh").expect(ok=False).output.split())
+    assert f"a second machine holds the floating address {address}" in said
+    assert "next: let VRRP" in said
+    assert holders(stack, *HOSTS) == [holder]
+    for host in HOSTS:
+        stack.ssh(host, "iptables -D INPUT -p 112 -j DROP")
+    stack.up().expect()
+    says(stack, "status")
 
 
 @pytest.mark.job("faults")

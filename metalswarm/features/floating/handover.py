@@ -8,7 +8,8 @@ from metalswarm.errors import HostError, HostFault
 from metalswarm.features.floating.answers import Candidate, Connections
 from metalswarm.features.floating.files import AWAY, SCRIPT, UNIT
 from metalswarm.features.floating.peers import ask_hosts, connect
-from metalswarm.features.floating.spec import ADMIT_VRRP, NAME
+from metalswarm.features.floating.plan import advise_on_rival
+from metalswarm.features.floating.spec import NAME
 from metalswarm.host.service import ensure_active
 from metalswarm.locks import cluster_lock
 from metalswarm.rollout.state.disrupt import DRAINED_NOTE
@@ -122,7 +123,7 @@ def _refuse_second_holder(ctx: Context, ssh: Ssh, before: Candidate) -> None:
         fault=HostFault.NOT_READY,
         host=host,
         seen=f"the MAC {now.other[0].lower()} answers too",
-        next_step=f"{ADMIT_VRRP} the cluster's hosts. If that machine is not one of them, remove {address} from it",
+        next_step=advise_on_rival(now),
     )
 
 

@@ -10,7 +10,7 @@ from metalswarm.compose.changes import StacksUpdate
 from metalswarm.features.contract import Feature, Plan
 from metalswarm.features.floating.answers import Candidate, Survey
 from metalswarm.features.floating.files import SCRIPT, UNITS, digest
-from metalswarm.features.floating.spec import NAME, FloatingSpec, candidates, is_usable
+from metalswarm.features.floating.spec import ADMIT_VRRP, NAME, FloatingSpec, candidates, is_usable
 from metalswarm.host.script import revision_of
 from metalswarm.settings.spec import Fleet
 
@@ -44,7 +44,15 @@ class Floating(Feature[FloatingSpec, Candidate]):
                         yield Line(f"{name}: {closed} may fail for a few seconds while service {service} is updated")
 
     def plan(self, spec: FloatingSpec | None, seen: Candidate) -> Plan:
-        return Plan(tuple(f"floating address: {line}" for line in _differences(spec, seen)))
+        differences = tuple(f"floating address: {line}" for line in _differences(spec, seen))
+        return Plan(differences, next_step=advise_on_rival(seen) if seen.has_rival else "")
+
+
+def advise_on_rival(holder: Candidate) -> str:
+    return (
+        f"{ADMIT_VRRP} the cluster's hosts. If the machine with the MAC {holder.other[0].lower()} is not one of them, "
+        f"remove {holder.address} from it"
+    )
 
 
 def _differences(spec: FloatingSpec | None, host: Candidate) -> Iterator[str]:

@@ -1,5 +1,6 @@
 """Configuration and decisions of the floating address. `tests/lab/test_floating*.py` have real packets."""
 
+import subprocess
 from collections import defaultdict
 from types import SimpleNamespace
 
@@ -7,16 +8,19 @@ import pytest
 from pulumi.output import Unknown
 
 from metalswarm.compose.changes import StacksUpdate
+from metalswarm.compose.normal_form import normalise_here
+from metalswarm.compose.prepare import prepare_stacks
 from metalswarm.docker.spec import EngineSpec
 from metalswarm.errors import SettingsError
 from metalswarm.features.firewall.plan import FEATURE as FIREWALL
 from metalswarm.features.firewall.rules import render_rules
 from metalswarm.features.floating import handover
 from metalswarm.features.floating.answers import Candidate, Connections, Survey
+from metalswarm.features.floating.files import SCRIPT
 from metalswarm.features.floating.plan import FEATURE, objection
 from metalswarm.features.floating.spec import FloatingSpec, candidates
 from metalswarm.features.floating.status import count_holders
-from metalswarm.host.script import HostScript
+from metalswarm.host.script import HostScript, parse_result
 from metalswarm.netboot.server.dnsmasq import find_address
 from metalswarm.runtime.provider.process import process
 from tests.lab.scenario import patched
@@ -155,3 +159,41 @@ def test_a_handover_names_the_next_holder_so_that_no_host_on_hold_takes_over(beg
         monkeypatch.setattr(f"metalswarm.features.floating.{module}.connect", connect)
     handover.hand_over(process.ctx(OWNER), connect(None, "n1"))
     assert calls == [("n2", "expect", "10.0.0.1"), ("n1", "suspend", "10.0.0.2")]
+
+
+@pytest.mark.root
+@pytest.mark.parametrize(
+    ("address", "network"),
+    [("10.99.0.100", "10.99.0.11/25"), ("10.99.0.200", "10.99.7.11/16"), ("192.168.1.9", "192.168.0.1/23"),
+     ("192.168.2.9", ""), ("172.17.0.9", "")],
+)  # fmt: skip
+def test_a_host_finds_the_network_also_if_dhcpcd_has_set_its_route(address, network):
+    host = """
+        ip link add lan0 type veth peer name docker0; ip link set lan0 up; ip link set docker0 up
+        ip address add 172.17.0.1/16 dev docker0
+        for own in 10.99.7.11/16 10.99.0.11/25 192.168.0.1/23; do ip address add $own dev lan0 noprefixroute; done
+        ip route add 10.99.0.0/25 dev lan0 proto dhcp scope link src 10.99.0.11 metric 1002
+        arping() { :; }
+    """
+    output = subprocess.check_output(["unshare", "-n", "sh", "-ec", host + SCRIPT.text, "sh", "survey", address])
+    assert parse_result(Survey, output.decode()).network == network
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize(
+    ("mode", "pools", "warns"), [("host", [], True), ("ingress", [], False), ("host", ["core"], False)]
+)
+def test_a_port_that_no_possible_holder_serves_is_named_with_the_edit(tmp_path, mode, pools, warns):
+    (tmp_path / "site.yml").write_text(f"""
+        services:
+          proxy:
+            image: proxy:1
+            ports: [{{target: 443, published: 443, mode: {mode}}}]
+            deploy: {{placement: {{constraints: [node.role == worker]}}}}
+    """)
+    wanted = fleet(tmp_path, {"clusters": {"blue": {"stacks": {"site": "site.yml"}}}}, ports=[443], pools=pools)
+    prepared = prepare_stacks(wanted, "blue", tmp_path, {}, normalise=normalise_here)
+    notes = [note for note in prepared.notes if "port 443" in note and "floating.pools: [core]`" in note]
+    assert len(notes) == warns
+    unchanged = prepared.plan(b"seed")
+    assert [*StacksUpdate(unchanged, unchanged, notes=tuple(notes)).additions()] == notes
