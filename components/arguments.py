@@ -70,6 +70,7 @@ class ClusterArgs(TypedDict, total=False):
     override: Input[
         Sequence[Literal["address", "birth", "identity", "last", "needed", "networks", "quorum", "tolerance", "voters"]]
     ]
+    safe_updates: Input[bool | None]
     ssh_keys: Input[Mapping[str, str] | None]
     stacks: Input[Mapping[str, str | Sequence[str] | DockerStackArgs]]
     swarm: Input[SwarmArgs]
@@ -319,6 +320,7 @@ class SwarmClusterArgs(TypedDict, total=False):
     ]
     port: Input[int]
     rebalance: Input[bool]
+    safe_updates: Input[bool | None]
     ssh_keys: Input[Mapping[str, str] | None]
     stacks: Input[Mapping[str, str | Sequence[str] | DockerStackArgs]]
     subnet_size: Input[int]

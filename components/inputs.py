@@ -117,7 +117,8 @@ class StackSecrets(dict[str, tuple[str, str]]):
         # A machine without the command leaves the check of the files to a manager.
         normalise = normalise_here if has_docker() else None
         prepared = prepare_stacks(fleet, cluster.id, Path.cwd(), values, normalise=normalise)
-        found.stacks, found.plan, found.notes = prepared.digests(seed), prepared.plan(seed), prepared.notes
+        found.stacks, found.plan = prepared.digests(seed), prepared.plan(seed)
+        found.notes = (*prepared.notes, *prepared.unguarded)
         found.logins = digest_logins(fleet.registries, credentials)
         return found
 

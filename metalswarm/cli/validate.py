@@ -48,7 +48,7 @@ def validate(
         error, prepared = (file.error, {}) if file.fleet is None else _check_compose_files(file.fleet, file.root)
         failed = failed or error is not None
         typer.echo(f"{file.path}: {error or file.says}", err=show or error is not None)
-        for note in (note for stacks in prepared.values() for note in stacks.notes):
+        for note in (note for stacks in prepared.values() for note in (*stacks.notes, *stacks.unguarded)):
             typer.echo(f"  {note}", err=show)
         for cluster, stacks in prepared.items() if show else ():
             for source in stacks.sources:

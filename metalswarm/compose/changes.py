@@ -9,7 +9,8 @@ from typing import Any
 
 from metalswarm.actions import Line, Verb, named
 from metalswarm.cluster.preview import names_in_short
-from metalswarm.compose.names import DIFFERENTLY, WORKLOADS
+from metalswarm.compose.names import WORKLOADS
+from metalswarm.compose.safe_updates import UNGUARDED
 
 __all__ = ["Plans", "StacksUpdate"]
 
@@ -30,7 +31,7 @@ class StacksUpdate:
     """Docker stacks of a cluster before and after an update.
 
     :ivar last: plans of the last update.
-    :ivar notes: of the prepared stacks. Of unchanged stacks, only warnings about Compose's reading are shown.
+    :ivar notes: of the prepared stacks. Of unchanged stacks, only warnings are shown.
     :ivar registered: services that release 4067d1b created, if no stack was deployed since then.
     :ivar drifted: services that were changed or removed by hand.
     :ivar tried: services of deployments that did not finish; None if the last one did.
@@ -98,8 +99,13 @@ class StacksUpdate:
                 yield Line(f"stack {name} is new{hint}", named([f"{name}_*"], Verb.CREATE_SERVICE))
             elif not self._is_known(name):
                 yield Line(f"the files of stack {name} have changed{hint}", may=named([f"{name}_*"], *_SERVICE_VERBS))
-        unchanged = self.now.keys() - self.changed
-        yield from (Line(note) for note in self.notes if note.partition(":")[0] not in unchanged or DIFFERENTLY in note)
+        yield from (Line(note) for note in self.notes if self._shows(note))
+
+    def _shows(self, note: str) -> bool:
+        stack = note.partition(":")[0]
+        if UNGUARDED in note:  # only a release of a running stack has this risk
+            return stack in self.changed and stack in self.last
+        return stack in self.changed or stack not in self.now or ": warning: " in note
 
     def _upgrade(self) -> Iterator[Line]:
         """Describe what happens to the services of release 4067d1b."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -11,6 +11,7 @@ from metalswarm.compose.checks import check_stacks
 from metalswarm.compose.differences import find_differences
 from metalswarm.compose.notes import find_notes
 from metalswarm.compose.plan import plan_stack
+from metalswarm.compose.safe_updates import warn_of_unguarded, with_safe_updates
 from metalswarm.compose.source import Source
 from metalswarm.compose.stacks import read_sources
 from metalswarm.errors import SettingsError
@@ -26,11 +27,13 @@ class Prepared:
 
     :ivar normal: result of `docker stack config` by stack; empty if it was not asked.
     :ivar notes: lines about what Swarm ignores. Each begins with the name of its stack.
+    :ivar unguarded: such lines about services that need the key `safe_updates`.
     """
 
     sources: tuple[Source, ...] = ()
     normal: Mapping[str, Mapping[str, Any]] = field(default_factory=dict, repr=False)
     notes: tuple[str, ...] = ()
+    unguarded: tuple[str, ...] = ()
 
     def digests(self, seed: bytes) -> dict[str, str]:
         """Return a text for each stack that differs if anything of the stack does. It is the same on every machine."""
@@ -75,7 +78,19 @@ def prepare_stacks(
     for source in sources:
         found = [*source.notes, *(find_notes(source, normal[source.name]) if source.name in normal else ())]
         notes += [*find_differences(source, normal.get(source.name) or {}), *found]
-    return Prepared(sources, normal, tuple(_masked(note, sources) for note in (*notes, *unplaced)))
+    shown = tuple(_masked(note, sources) for note in (*notes, *unplaced))
+    return _guarded(Prepared(sources, normal, shown), fleet.clusters[cluster].name)
+
+
+def _guarded(prepared: Prepared, cluster: str) -> Prepared:
+    """Apply the key `safe_updates`, or warn that it is not set."""
+    normal, warnings = dict(prepared.normal), list[str]()
+    for source in prepared.sources:
+        if source.name in normal and source.safe_updates:
+            normal[source.name] = with_safe_updates(source.name, normal[source.name])
+        elif source.name in normal and source.safe_updates is None:
+            warnings += warn_of_unguarded(cluster, source.name, normal[source.name])
+    return replace(prepared, normal=normal, unguarded=tuple(warnings))
 
 
 def _masked(note: str, sources: Sequence[Source]) -> str:

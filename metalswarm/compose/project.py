@@ -63,7 +63,9 @@ def read_project(
         result.refuse((), what, "a value in that file, or in `environment` or `secrets` of the stack")
     source = project.source(result)
     notes = [*project.notes(reading), *result.notes]
-    return replace(source, notes=tuple(f"{name}: {note}" for note in dict.fromkeys(notes)))
+    services = reading.document.get("services") or {}
+    depends = {key: tuple(service.get("depends_on") or ()) for key, service in services.items()}
+    return replace(source, depends=depends, notes=tuple(f"{name}: {note}" for note in dict.fromkeys(notes)))
 
 
 class _Project:

@@ -54,6 +54,8 @@ class Source:
     :ivar notes, faults: of the translation.
     :ivar dotenv: variables in a `.env` that is not read; None if `compose` is set, or the files are not the user's.
     :ivar awaited: services whose end another one waits for, which `files` no longer tell.
+    :ivar depends: with `compose: true`, the names in `depends_on` of each service, which the translation drops.
+    :ivar safe_updates: that key of its cluster.
     """
 
     name: str
@@ -71,6 +73,8 @@ class Source:
     faults: tuple[Fault, ...] = field(default=(), repr=False)
     dotenv: frozenset[str] | None = None
     awaited: frozenset[str] = frozenset()
+    depends: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    safe_updates: bool | None = False
 
     def digest(self, seed: bytes) -> str:
         """Return a text that differs if anything of the stack does."""
@@ -81,6 +85,7 @@ class Source:
             "environment": dict(self.environment),
             "secrets": dict(self.secrets),
             **({"mtu": self.mtu} if self.mtu else {}),
+            **({"safe_updates": True} if self.safe_updates else {}),
         }
         return digest_with(seed, whole)
 

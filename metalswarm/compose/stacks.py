@@ -47,4 +47,9 @@ def read_sources(fleet: Fleet, cluster: str, root: Path, values: Mapping[str, st
     if spec.workloads:
         found.append(translate_workloads(spec, root, values, problems))
     problems.raise_if_any()
-    return tuple(replace(source, mtu=spec.swarm.mtu or 0) for source in found if source is not None)
+    return tuple(_in_cluster(source, spec) for source in found if source is not None)
+
+
+def _in_cluster(source: Source, cluster: ClusterSpec) -> Source:
+    is_generated = source.name == PORTAINER and source.name not in cluster.stacks
+    return replace(source, mtu=cluster.swarm.mtu or 0, safe_updates=False if is_generated else cluster.safe_updates)

@@ -51,6 +51,7 @@ def first_fleet(
         "managers": managers,
         "consul": {"datacenter": cluster},
         "swarm": {"address_pool": free_address_pool(filter(None, addresses))},
+        "safe_updates": True,
     }
     # By default, Docker keeps all logs and images until the disk is full.
     docker = {"daemon": {"log-driver": "local"}, "keep_images": 3}

@@ -264,6 +264,7 @@ class ClusterSpec:
     backup: BackupSpec = field(default=BackupSpec())
     workloads: Mapping[str, Any] = field(default_factory=dict, metadata=LOCAL)
     stacks: Mapping[str, DockerStackSpec] = field(default_factory=dict, metadata=LOCAL)
+    safe_updates: bool | None = field(default=None, kw_only=True, metadata=LOCAL)
 
     @property
     def hosts(self) -> tuple[str, ...]:

@@ -403,6 +403,9 @@ class ClusterModel(ClusterFeatures):
     backup: BackupSpec = BackupSpec()
     stacks: dict[StackName, DockerStack] = Field(default_factory=dict, description="Docker stacks, by name")
     workloads: WorkloadsModel = WorkloadsModel()
+    safe_updates: bool | None = Field(
+        default=None, description="true gives services a delay, a rollback and start-first, unless their files differ"
+    )
 
 
 class PoolModel(PoolFeatures):
