@@ -147,7 +147,7 @@ def _relevant(plan: FleetPlan) -> tuple[Any, ...]:
     fleet = plan.fleet
     hosts = {
         name: (
-            *(host.assignment, last_resource(fleet, host), host.on_leave, host.generation),
+            *(host.assignment, last_resource(fleet, host), host.on_leave, host.generation, host.fence),
             host.install.system if host.install else "",
             {hook: (bool(spec.last), bool(spec.delete), spec.here) for hook, spec in host.hooks.items()},
         )

@@ -169,6 +169,10 @@ def _check_evict(name: str, intent: Intent, inventory: Inventory, problems: Prob
         problems.add(("hosts", name), "is both on hold and, in the inventory, lost", "one of the two")
     if own and own.evict and not (own.hold or (facts and facts.hold)):
         problems.add(("hosts", name, "evict"), "needs a hold", "hold: <reason> in the same entry", value=True)
+    if own and own.fence and not (own.evict or (facts and facts.evict)):
+        problems.add(
+            ("hosts", name, "fence"), "needs an eviction", "evict: true in the same entry", value=own.fence.value
+        )
 
 
 def _check_hooks(intent: Intent, problems: Problems) -> None:

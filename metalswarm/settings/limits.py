@@ -33,7 +33,7 @@ def _abandoned(value: str) -> str:
 
 
 def _restored(value: str) -> str:
-    if not re.fullmatch(r"[\w.-]+/[\w.-]+@\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ", value):
+    if not re.fullmatch(r"[\w.-]+/[\w.-]+@\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ!?", value):
         raise problem("is no backup of a volume", "host, volume and time, like n4/shop_data@2026-12-27T20:00:04Z")
     return value
 
@@ -52,7 +52,7 @@ class Limits(Setting):
         or differs from another copy.
     :ivar fall_back: `HOST/VOLUME` for each older copy that replaces data which is given up.
     :ivar restore: `HOST/VOLUME@TIME` for each backup that replaces a volume which must leave a host that does not
-        answer.
+        answer. It must be the newest one, unless `!` follows the time.
     :ivar drop_backups: hosts whose volume backups are given up if they cannot be copied to another repository.
     """
 
@@ -68,7 +68,8 @@ class Limits(Setting):
 
     def restore_time(self, host: str, volume: str) -> str:
         """Return the time of the backup that may replace a volume of a host; empty without consent."""
-        return max((one.partition("@")[2] for one in self.restore if one.startswith(f"{host}/{volume}@")), default="")
+        entries = (entry for entry in self.restore if entry.startswith(f"{host}/{volume}@"))
+        return max((entry.partition("@")[2].removesuffix("!") for entry in entries), default="")
 
 
 @dataclass(frozen=True)

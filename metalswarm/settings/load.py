@@ -180,7 +180,12 @@ def _hosts(
 
 def _stack_settings(facts: HostFacts, own: HostIntent) -> dict[str, Any]:
     """Return the settings of a host that the stack can add to its inventory entry."""
-    return {"hold": own.hold or facts.hold, "evict": own.evict or facts.evict, "on_stuck": own.on_stuck}
+    return {
+        "hold": own.hold or facts.hold,
+        "evict": own.evict or facts.evict,
+        "fence": own.fence,
+        "on_stuck": own.on_stuck,
+    }
 
 
 def _intent(host: str, intent: Intent) -> HostIntent:

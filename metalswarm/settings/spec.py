@@ -13,6 +13,7 @@ from metalswarm.settings.artifact import Artifact
 from metalswarm.settings.codec import LOCAL
 from metalswarm.settings.data_folder import USUAL_FOLDER, DataFolder
 from metalswarm.settings.docker import DATA_ROOT, DockerSpec, DockerStackSpec
+from metalswarm.settings.fencing import Fence
 from metalswarm.settings.installation import BootSpec, InstallSpec, System
 from metalswarm.settings.layout import NetworkSpec
 from metalswarm.settings.limits import Deadlines, DestroyRule, Limits
@@ -301,6 +302,7 @@ class HostFacts:
     :ivar protected: the host must not be removed or reinstalled.
     :ivar blank: the disks hold no data, so the first installation does not look for any.
     :ivar evict: the cluster removes the host during its hold; only with `hold`.
+    :ivar fence: how the host is powered off; only with `evict`.
     :ivar on_stuck: overrides the pool's value; None keeps that.
     """
 
@@ -316,6 +318,7 @@ class HostFacts:
     protected: bool
     blank: bool
     evict: bool = field(default=False, kw_only=True)
+    fence: Fence | None = field(default=None, kw_only=True)
     on_stuck: OnStuck | None = field(default=None, kw_only=True)
 
     @property

@@ -15,6 +15,7 @@ from metalswarm.settings.boot_model import BootModel, SystemModel
 from metalswarm.settings.data_folder import USUAL_FOLDER
 from metalswarm.settings.docker import DockerStack, StackName
 from metalswarm.settings.features import ClusterFeatures, PoolFeatures, StackFeatures
+from metalswarm.settings.fencing import Fence
 from metalswarm.settings.fields import (
     Address,
     Cidr,
@@ -346,6 +347,7 @@ class HostIntent(Model):
     hold: Reason | None = None
     labels: Labels = Field(default_factory=dict)
     evict: Flag = False
+    fence: Fence | None = None
     on_stuck: OnStuck | None = None
     power_restore: Annotated[PowerRestore, Rules(before=word_of_switch)] | None = None
     boot_device: LastingBoot | None = None

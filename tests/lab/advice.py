@@ -32,7 +32,9 @@ MOST = 3
 FOLLOWED: list[str] = []
 """One line for each cured fault: test, steps, seconds, advice. The end of the test run shows them."""
 
-_EDIT = re.compile(r"(set|remove) `([^`]+)` (?:again )?(?:in|from) (the inventory|the stack file|[\w/-]+\.yaml)")
+_EDIT = re.compile(
+    r"(set|remove) (`[^`]+`(?: and `[^`]+`)*) (?:again )?(?:in|from) (the inventory|the stack file|[\w/-]+\.yaml)"
+)
 _COMMAND = re.compile(r"`((?:pulumi|metalswarm|docker|rm|cp|make|\.venv/bin/python) [^`]*|pulumi)`")
 _AGAIN = "run the same command again"
 _OWN_WORDS = re.compile(r"`(pulumi (?:cancel|refresh|up)[^`]*)`")
@@ -52,7 +54,10 @@ def parts_of(advice: str) -> list[tuple[str, ...]]:
     quiet = re.sub(r"`[^`]*`", lambda match: "x" * len(match[0]), advice)
     ends = [place for mark in (". ", "; or ") if (place := quiet.find(mark)) >= 0]
     sentence = advice[: min(ends, default=len(advice))]
-    found = [(match.start(), match.groups()) for pattern in (_EDIT, _COMMAND) for match in pattern.finditer(sentence)]
+    found = [(match.start(), match.groups()) for match in _COMMAND.finditer(sentence)]
+    for match in _EDIT.finditer(sentence):
+        verb, settings, file = match.groups()
+        found += [(match.start(), (verb, setting, file)) for setting in settings.split("`")[1::2]]
     return [groups for _, groups in sorted(found)]
 
 

@@ -1,0 +1,10 @@
+"""The setting `fence` of an evicted host."""
+
+from enum import StrEnum
+
+
+class Fence(StrEnum):
+    """How an evicted host is powered off. bmc: the update cuts its power. confirmed: you have done that yourself."""
+
+    BMC = "bmc"
+    CONFIRMED = "confirmed"
