@@ -5,11 +5,13 @@ Each folder of tests/released is a release: the demo's stack as `pulumi stack ex
 
 from __future__ import annotations
 
+import re
 import shutil
 from pathlib import Path
 
 import pytest
 
+from metalswarm.features.plan import FEATURES
 from tests.engine.project import CHECKOUT
 
 RELEASES = sorted((CHECKOUT / "tests" / "released").iterdir())
@@ -48,10 +50,22 @@ def stack(project, release: Path):
     return project
 
 
-def test_a_preview_of_a_released_state_shows_no_change_with_its_program_and_with_todays(stack) -> None:
+def assert_only_new_scripts(shown) -> None:
+    """Check that a preview has no change but the revisions of host features, each with its line."""
+    lines = [
+        line for event in shown.diagnostics("info") for line in re.sub("<{%.*?%}>", "", event["message"]).split("\n")
+    ]
+    revisions = [line for line in lines if "is updated to revision" in line]
+    assert all(re.search("^$|not touched|is updated to revision", line) for line in lines), shown.output
+    assert set(shown.changes) == ({"same", "update"} if revisions else {"same"}), shown.output
+    updated = {urn.split("::")[-2].rpartition(":")[2] for operation, urn in shown.steps() if operation == "update"}
+    assert updated <= {feature.resource for feature in FEATURES if f"`{feature.name}`" in "".join(revisions)}
+
+
+def test_a_preview_of_a_released_state_shows_only_new_scripts_with_its_program_and_with_todays(stack) -> None:
     shown = stack.preview().expect()
-    assert set(shown.changes) == {"same"}, shown.output
-    assert shown.changes["same"] >= 58
+    assert_only_new_scripts(shown)
+    assert sum(shown.changes.values()) >= 58
 
     stack.write((CHECKOUT / "__main__.py").read_text())
-    assert set(stack.preview().expect().changes) == {"same"}
+    assert stack.preview().expect().changes == shown.changes

@@ -12,7 +12,7 @@ import pytest
 from metalswarm.machine.unsaved import read_unsaved
 from metalswarm.settings.data_folder import DataFolder
 from tests.engine.project import CHECKOUT, Project
-from tests.engine.test_released import secrets_of
+from tests.engine.test_released import assert_only_new_scripts, secrets_of
 
 pytestmark = [pytest.mark.engine, pytest.mark.quick]
 
@@ -33,13 +33,14 @@ def test_the_project_shows_no_change_but_that_of_a_killed_update(data, pulumi_bi
     team.state.mkdir()
     team.run("stack", "init", "prod").expect()
     team.run("stack", "import", "--file", str(RELEASE / "prod.json")).expect()
-    shown = team.preview().expect()
-    assert set(shown.changes) == {"same"}, shown.output
+    assert_only_new_scripts(team.preview().expect())
 
     data.journal.parent.mkdir(exist_ok=True)
     shutil.copy(RELEASE / "unsaved-team.prod.jsonl", data.journal)
     assert [(one.host, one.kind, one.ended) for one in read_unsaved(data).values()] == [("n1", "DockerEngine", False)]
-    steps = team.preview().expect().steps()
+    shown = team.preview().expect()
+    assert "killed" in shown.output
+    steps = shown.steps()
     assert [operation for operation, urn in steps if urn.endswith("DockerEngine::n1")] == ["update"]
 
 
