@@ -16,7 +16,7 @@ from tools.jobs import Job, run_jobs
 from tools.prepare import LOGS, PYTHON, preparation, tool
 from tools.testing.checkout import changed_files, commit_day, fingerprint
 from tools.testing.plan import PRODUCTION, Group, groups_of, in_order
-from tools.testing.results import Result, is_success, summary
+from tools.testing.results import Result, counting_flaky, is_success, summary
 from tools.testing.run import Check, Run, read_results
 
 __all__ = ["SUITES", "run_tests", "summarize"]
@@ -74,7 +74,7 @@ def run_tests(suites: Sequence[str], *, folder: str | None = None, minutes: floa
         file.unlink()
     if any(result.left_out for result in run.results.values()):
         say(f"{file} names the jobs that were left out")
-    return _conclude(run.results)
+    return _conclude(run.results if minutes else counting_flaky(run.results))
 
 
 def summarize() -> int:

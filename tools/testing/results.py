@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 
 from tools.testing.plan import is_too_long
 
-__all__ = ["Result", "is_success", "summary"]
+__all__ = ["Result", "counting_flaky", "is_success", "summary"]
 
 
 @dataclass(frozen=True)
@@ -62,6 +62,16 @@ class Result:
 def _outcomes(rows: Iterable[Sequence[str]]) -> dict[str, tuple[str, str]]:
     """Return the last outcome and reason of each test. A failed teardown follows the row of its test."""
     return {test: (outcome, reason) for test, outcome, reason in rows}
+
+
+def counting_flaky(results: Mapping[str, Result]) -> dict[str, Result]:
+    """Count the tests that passed only at a second attempt as failed. Most of them show a race in the product."""
+    counted = dict(results)
+    for name, result in results.items():
+        if result.complete and result.flaky:
+            failed = [f"{test} (flaky: passed at a second attempt)" for test in result.flaky]
+            counted[name] = replace(result, passed=max(0, result.passed - len(failed)), failed=failed)
+    return counted
 
 
 def is_success(results: Mapping[str, Result]) -> bool:

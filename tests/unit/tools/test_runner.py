@@ -14,7 +14,7 @@ from tools.cache import ROOT, ToolError
 from tools.testing import commands
 from tools.testing.checkout import fingerprint
 from tools.testing.plan import Group, groups_of
-from tools.testing.results import is_success, summary
+from tools.testing.results import counting_flaky, is_success, summary
 from tools.testing.run import Check, Run, read_results
 
 PYTEST = [sys.executable, "-m", "pytest", "-p", "tests.suites"]
@@ -70,6 +70,18 @@ def test_a_second_run_tells_flaky_tests_from_broken_ones(run):
         "flaky: test_a.py::test_a",
         "failed: broken (exit code 1)",
         "1 flaky, 0 left out",
+        "1 passed, 1 failed, 0 skipped",
+    ]
+
+
+def test_a_flaky_test_fails_a_run_without_a_time_budget(run):
+    checks = [module("def test_a(): assert os.path.exists('ran') or os.mkdir('ran')\ndef test_b(): ...")]
+    run.check(checks, lanes=1)
+    run.retry(checks)
+    counted = counting_flaky(run.results)
+    assert not is_success(counted)
+    assert summary(counted)[::2] == [
+        "failed: test_a.py::test_a (flaky: passed at a second attempt)",
         "1 passed, 1 failed, 0 skipped",
     ]
 
