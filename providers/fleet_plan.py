@@ -114,6 +114,7 @@ class FleetPlanProvider(HostResource):
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
         from metalswarm.backup.backup import back_up_at_risk
         from metalswarm.deployment.deploy import check_stacks, remove_stacks
+        from metalswarm.features.service import used_features
         from metalswarm.settings.credentials import secret_names
         from metalswarm.swarm.contents import observe_contents
         from metalswarm.volumes.update import ClusterVolumes
@@ -132,6 +133,8 @@ class FleetPlanProvider(HostResource):
             ClusterVolumes(ctx, cluster, Path.cwd(), process.warn).check(
                 old.fleet.clusters[cluster].hosts, reinstalled_hosts(old, new), old.stacks.get(cluster, ())
             )
+        for feature in used_features(ctx.fleet.hosts.values()).values():
+            feature.before_update(ctx, old.fleet, reinstalled_hosts(old, new))
         for line in back_up_at_risk(ctx, old, new, root=Path.cwd()):
             process.warn(line)
         for cluster in without_services(old, new):

@@ -236,6 +236,18 @@ class OnHost(Step, Generic[Spec, Seen]):
         """Undo :meth:`before_drain`. Also called after a join, and whenever a killed update may have skipped it."""
 
     @classmethod
+    def before_update(cls, ctx: Context, old: Fleet, erased: Collection[str]) -> None:
+        """Save data that an edit would destroy, or refuse it. Unlike :meth:`Feature.refusals`, this can ask hosts.
+
+        :param old: the configuration of the last update. No host has been changed yet.
+        :param erased: the hosts that the update reinstalls.
+        """
+
+    @classmethod
+    def before_erase(cls, ctx: Context, access: Access) -> None:
+        """Do the same for a running host, right before its installation. Called if any host has the feature."""
+
+    @classmethod
     def before_join(cls, ctx: Context, change: MemberChange) -> None:
         """Prepare the other members, before a new or changed host is contacted. Called if any host has the feature."""
 
