@@ -60,6 +60,7 @@ MOVED = {
     "providers.stall": "runtime.provider.stall",
     "providers.unsaved": "runtime.provider.unsaved",
     "run_state": "rollout.state.slots",
+    "settings.backup_roles": "features.backups.roles",
     "status.backups": "features.backups.status",
     "status.floating": "features.floating.status",
     "status.volumes": "volumes.status",

@@ -4,6 +4,8 @@
 "cluster" and "pool". The key is the feature's name. The most specific value counts. An optional function
 `derive(fleet, hosts)` returns more entries for the value of each host, which follow from other keys, or None
 for a host that does not get the feature.
+
+A feature whose key is elsewhere, or names hosts outside its cluster, has `assign_roles(fleet, problems)` in `roles.py`.
 """
 
 from __future__ import annotations
@@ -42,6 +44,8 @@ def _model(level: str) -> type[Model]:
 
 
 if TYPE_CHECKING:
+    from metalswarm.settings.problems import Problems
+
     StackFeatures = Model
     ClusterFeatures = Model
     PoolFeatures = Model
@@ -59,6 +63,13 @@ def with_derived(fleet: Fleet) -> Fleet:
                 given = values.pop(name)
                 hosts[host] = replace(hosts[host], features=values if more is None else {**values, name: given | more})
     return replace(fleet, hosts=hosts)
+
+
+def with_roles(fleet: Fleet, problems: Problems) -> Fleet:
+    """Give the features that have `roles.py` to their hosts."""
+    for module in feature_modules("roles").values():
+        fleet = module.assign_roles(fleet, problems)
+    return fleet
 
 
 def feature_values(model: Model | None) -> dict[str, Any]:

@@ -9,10 +9,9 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from metalswarm.errors import SettingsError
-from metalswarm.settings.backup_roles import with_backups
 from metalswarm.settings.boot import resolve_boot, resolve_install, resolve_systems, with_boot_files
 from metalswarm.settings.checks import check, purpose_of
-from metalswarm.settings.features import feature_values, with_derived
+from metalswarm.settings.features import feature_values, with_derived, with_roles
 from metalswarm.settings.hooks import resolve_hooks
 from metalswarm.settings.inventory import Inventory, read_inventory
 from metalswarm.settings.link_warnings import network_warnings
@@ -247,7 +246,7 @@ def load_fleet(
     if inventory.complete and inventory.files:
         check(intent, inventory, problems)
     problems.raise_if_any()
-    fleet = with_backups(resolve(intent, inventory, owner), problems)
+    fleet = with_roles(resolve(intent, inventory, owner), problems)
     if warnings is not None:
         warnings += network_warnings(intent, fleet)
     return fleet

@@ -4,20 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
-from ipaddress import ip_address, ip_network
 
+from metalswarm.features.firewall.spec import FirewallSpec
 from metalswarm.settings.access import is_loopback
-from metalswarm.settings.codec import encode
+from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec, PowerState, Purpose
 from metalswarm.settings.volume_backups import BackupRole, VolumeBackups
 
-__all__ = ["with_backups"]
-
 _TAKEN = (22, 2376, 2377, 7946, 8300, 8301, 8501)
 
 
-def with_backups(fleet: Fleet, problems: Problems) -> Fleet:
+def assign_roles(fleet: Fleet, problems: Problems) -> Fleet:
     """Give the feature `backups` to the members and keepers of the clusters with `backup.volumes`.
 
     :raises SettingsError: the backups cannot work.
@@ -41,13 +39,18 @@ def with_backups(fleet: Fleet, problems: Problems) -> Fleet:
     return replace(fleet, hosts=hosts)
 
 
+def is_in_service(fleet: Fleet, name: str) -> bool:
+    host = fleet.hosts.get(name)
+    return host is not None and host.purpose is not Purpose.FREE and host.power is PowerState.ON
+
+
 def _problems(fleet: Fleet, cluster: ClusterSpec, wanted: VolumeBackups) -> Iterator[tuple[str, str]]:
     if len(wanted.to) == 1 and wanted.to[0] in cluster.hosts:
         yield "would have the only backup of its own volumes", "two hosts or more, or one outside the cluster"
     others = [(one, one.backup.volumes) for one in fleet.clusters.values() if one is not cluster]
     for name in wanted.keepers:
         host = fleet.hosts.get(name)
-        if host is None or host.purpose is Purpose.FREE or host.power is PowerState.OFF:
+        if host is None or not is_in_service(fleet, name):
             yield f"has {name}, which is not in service", "hosts of a cluster, or with the purpose ready or docker"
         elif taken := [one.name for one, theirs in others if theirs and name in (*one.hosts, *theirs.keepers)]:
             yield f"has {name}, which takes part in the backups of {taken[0]}", "hosts that serve one cluster's backups"
@@ -60,9 +63,7 @@ def _blocks(keeper: HostSpec, member: HostSpec, port: int) -> bool:
     rules = keeper.features.get("firewall")
     if not rules or keeper.cluster == member.cluster:
         return False
-    groups = {"all": ("0.0.0.0/0", "::/0"), "admins": rules["admins"], "members": ()}
-    sources = (each for one in rules["ports"].get(f"{port}/tcp", ()) for each in groups.get(one, (one,)))
-    return not any(ip_address(member.access.address) in ip_network(one) for one in (*rules["members"], *sources))
+    return not decode(FirewallSpec, rules).admits(member.access.address, f"{port}/tcp")
 
 
 def _url_problems(fleet: Fleet, cluster: ClusterSpec, wanted: VolumeBackups) -> Iterator[tuple[str, str]]:
