@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import select
-import sys
 from collections.abc import Mapping
 from enum import StrEnum
 from typing import TYPE_CHECKING, Annotated, Any
@@ -15,11 +13,9 @@ from metalswarm.errors import InputError, PlanRefused, SettingsError
 if TYPE_CHECKING:
     from metalswarm.context import Context
     from metalswarm.settings.access import BmcAddress
-    from metalswarm.wait import Run
 
 __all__ = ["app"]
 
-_SLICE = 0.2  # seconds between two checks for a cancelled run
 
 app = typer.Typer()
 
@@ -56,6 +52,7 @@ def power(
     the server of another stack.
     """
     from metalswarm.cli.one_bmc import bmc_of
+    from metalswarm.cli.question import confirm
     from metalswarm.power.guard import find_outages
 
     for option, given, needed in (("--hard", hard, Action.OFF), ("--clear", clear, Action.IDENTIFY)):
@@ -78,7 +75,7 @@ def power(
             for line in find_outages(ctx, host, state):
                 typer.echo(f"{host}: {line}", err=True)
         if not yes:
-            _confirm((_HARD_QUESTION if hard else _QUESTIONS[action]).format(host=host), ctx.run)
+            confirm((_HARD_QUESTION if hard else _QUESTIONS[action]).format(host=host), ctx.run)
         _switch(ctx, address, action, hard=hard)
     typer.echo(f"{host}: power is {'off' if action is Action.OFF else 'on'}")
 
@@ -104,15 +101,6 @@ def _refuse_harm(ctx: Context, address: BmcAddress, action: Action, state: Mappi
             host=address.host,
             next_step=f"check that this is the right server, and what depends on it. To switch it anyway: `{forced}`",
         )
-
-
-def _confirm(question: str, run: Run) -> None:
-    """Ask the operator. Unlike `typer.confirm`, this ends when a signal cancels the run."""
-    typer.echo(f"{question} [y/N]: ", nl=False, err=True)
-    while not (run.cancel.is_set() or select.select([sys.stdin], [], [], _SLICE)[0]):
-        continue
-    if run.cancel.is_set() or sys.stdin.readline().strip().lower() not in ("y", "yes"):
-        raise typer.Abort
 
 
 def _switch(ctx: Context, address: BmcAddress, action: Action, *, hard: bool) -> None:

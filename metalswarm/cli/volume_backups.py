@@ -2,18 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+import os
+import sys
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from metalswarm.cli.interrupt import begin_run
+from metalswarm.cli.question import confirm
 from metalswarm.errors import HostError, InputError, PlanRefused
 
 if TYPE_CHECKING:
+    from metalswarm.context import Context
     from metalswarm.settings.spec import ClusterSpec, Fleet
+    from metalswarm.volumes.observe import Seen
     from metalswarm.volumes.record import Record
+    from metalswarm.volumes.restore_plan import FromBackup, Source
+    from metalswarm.volumes.review import Review
 
 __all__ = ["app"]
 
@@ -26,33 +33,44 @@ _Stack = Annotated[str | None, typer.Option(help="Stack; default: the selected o
 
 @app.command()
 def backup(volumes: _Volumes = None, cluster: _Cluster = None, stack: _Stack = None) -> None:
-    """Back up bound volumes now. Their containers pause briefly.
+    """Back up bound volumes and pinned directories now. Their containers pause briefly.
 
     Exit code 1: a volume was not saved in every repository.
     """
-    from metalswarm.compose.volumes import is_pin
+    from metalswarm.volumes.census import in_parallel
+    from metalswarm.volumes.coverage import needs_backup
+    from metalswarm.volumes.gaps import observe_gaps
+    from metalswarm.volumes.restore import by_host
+
+    with _opened(stack, cluster) as record:
+        ctx, seen = record.ctx, record.look()
+        known = [name for name in sorted(seen.bindings) if needs_backup(name, seen.writers_of(name), _excluded(record))]
+        names = _expand(record, seen, volumes) if volumes else known
+        _check_names(names, known, "is no bound volume with backups")
+        hosts = by_host(seen, names)
+        errors = in_parallel(lambda host: _back_up_host(ctx, host, hosts[host]), hosts)
+        services = {service for name in names for service in seen.writers_of(name)}
+        for gap in observe_gaps(ctx, record.cluster, seen):
+            if not volumes or gap.service in services:
+                typer.echo(f"warning: {gap}", err=True)
+    if not known:
+        typer.echo("no bound volume needs a backup")
+    _end([error for error in errors.values() if error])
+
+
+def _back_up_host(ctx: Context, host: str, volumes: Collection[str]) -> str:
+    """Return the error, or an empty string."""
     from metalswarm.volumes.copies import off_limits
     from metalswarm.volumes.repositories import back_up
 
-    failures = []
-    with _opened(stack, cluster) as record:
-        ctx, bindings = record.ctx, record.look().bindings
-        wanted = ctx.fleet.clusters[record.cluster].backup.volumes
-        known = [name for name in sorted(bindings) if wanted and name not in wanted.excluded and not is_pin(name)]
-        _check_names(volumes or (), known, "is no bound volume with backups")
-        for host in sorted({bindings[name].host for name in volumes or known}):
-            names = [name for name in volumes or known if bindings[name].host == host]
-            if why := off_limits(ctx, host):
-                failures.append(f"{host}: is {why}, so {', '.join(names)} is not backed up")
-                continue
-            try:
-                back_up(ctx, host, names)
-                typer.echo(f"{host}: backed up {', '.join(names)}")
-            except HostError as error:
-                failures.append(str(error))
-    if not known:
-        typer.echo("no bound volume needs a backup")
-    _end(failures)
+    if why := off_limits(ctx, host):
+        return f"{host}: is {why}, so {', '.join(volumes)} is not backed up"
+    try:
+        back_up(ctx, host, volumes)
+    except HostError as error:
+        return str(error)
+    typer.echo(f"{host}: backed up {', '.join(volumes)}")
+    return ""
 
 
 @app.command()
@@ -81,16 +99,23 @@ def snapshots(volumes: _Volumes = None, cluster: _Cluster = None, stack: _Stack 
 
 @app.command()
 def restore(
-    volumes: Annotated[list[str], typer.Argument(metavar="VOLUME", help="Bound volumes of one host.")],
-    time: Annotated[str, typer.Option(help="A time from `metalswarm volume snapshots`, or latest.")],
+    volumes: Annotated[list[str], typer.Argument(metavar="VOLUME", help="Bound volumes, or a Docker stack.")],
+    time: Annotated[str | None, typer.Option(help="Use the newest backup at or before this time, or latest.")] = None,
+    beside: Annotated[bool, typer.Option("--beside", help="Restore into new volumes, and stop nothing.")] = False,
+    undo: Annotated[bool, typer.Option("--undo", help="Put back the data that the last restore replaced.")] = False,
+    copy: Annotated[list[str] | None, typer.Option(help="Put back HOST/DIRECTORY of `metalswarm volume ls`.")] = None,
+    yes: Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation in a terminal.")] = False,
     cluster: _Cluster = None,
     stack: _Stack = None,
 ) -> None:
-    """Replace the data of volumes by a backup, and restart their services. The host keeps the replaced data."""
+    """Replace the data of volumes by a backup, and restart their services. The hosts keep the replaced data."""
     from metalswarm.local_files import is_locked
-    from metalswarm.volumes.restore import restore_in_place
+    from metalswarm.volumes.restore import check_replaceable
+    from metalswarm.volumes.restore_plan import before_restore, named_copies, read_time
     from metalswarm.volumes.review import review
 
+    _check_choice({"--time": bool(time), "--undo": undo, "--copy": bool(copy)}, beside=beside)
+    moment = read_time(time or "latest")
     with _opened(stack, cluster) as record:
         ctx, seen = record.ctx, record.look()
 
@@ -103,9 +128,77 @@ def restore(
         check()
         now = review(ctx, record.cluster, seen, seen.managed())
         bound = [name for group in now.groups for name in group.volumes if name in seen.bindings]
-        _check_names(volumes, bound, "is not bound; deploy its service first, with `replicas: 0`")
-        host = restore_in_place(record, now, sorted({*volumes}), time, check)
-    typer.echo(f"{host}: restored {', '.join(volumes)}. `metalswarm volume ls` lists the replaced data as kept-*")
+        names = _expand(record, seen, volumes)
+        _check_names(names, bound, "is not bound; deploy its service first, with `replicas: 0`")
+        if beside:
+            _restore_beside(record, now, _backups(record, seen, names, moment))
+            return
+        check_replaceable(record, now, names)
+        sources: Mapping[str, Source]
+        if undo:
+            sources = {name: before_restore(now.census, name, seen.bindings[name].host) for name in names}
+        elif copy:
+            sources = named_copies(now.census, names, copy)
+        else:
+            sources = _backups(record, seen, names, moment)
+        _replace(record, now, sources, check, yes=yes)
+    way_back = "`--copy` puts it back" if undo else "`--undo` puts it back"
+    typer.echo(f"`metalswarm volume ls` lists the replaced data as kept-*; {way_back}")
+
+
+def _check_choice(options: Mapping[str, bool], *, beside: bool) -> None:
+    given = [name for name, is_given in options.items() if is_given]
+    if len(given) != 1:
+        what = f"{', '.join(given)}: exclude each other" if given else "--time: is missing"
+        raise InputError([f"{what}; allowed: one of {', '.join(options)}"])
+    if beside and given != ["--time"]:
+        raise InputError([f"--beside: does not work with {given[0]}; allowed: --time"])
+
+
+def _backups(record: Record, seen: Seen, volumes: Collection[str], moment: int | None) -> dict[str, FromBackup]:
+    from metalswarm.volumes.repositories import read_catalog
+    from metalswarm.volumes.restore_plan import backup_at
+
+    catalog = read_catalog(record.ctx, record.cluster)
+    return {name: backup_at(catalog, name, seen.bindings[name].copy, moment) for name in volumes}
+
+
+def _restore_beside(record: Record, now: Review, backups: Mapping[str, FromBackup]) -> None:
+    from metalswarm.volumes.restore import restore_beside
+
+    for name, new_name in restore_beside(record, now, backups).items():
+        typer.echo(f"{now.seen.bindings[name].host}: the new volume {new_name} has {backups[name]}")
+
+
+def _replace(
+    record: Record, now: Review, sources: Mapping[str, Source], check: Callable[[], None], *, yes: bool
+) -> None:
+    from metalswarm.volumes.restore import by_host, restore_in_place
+    from metalswarm.volumes.restore_plan import describe_effects
+
+    for name, source in sources.items():
+        typer.echo(f"{now.seen.bindings[name].host}: {name} will be replaced by {source}")
+    for line in describe_effects(now.seen, sources, _excluded(record)):
+        typer.echo(line)
+    # A script that captures the output may still have the terminal as its input.
+    if not yes and sys.stdout.isatty() and os.isatty(0):
+        confirm("Continue? The present data is kept", record.ctx.run)
+    restore_in_place(record, now, sources, check)
+    for host, names in by_host(now.seen, sources).items():
+        typer.echo(f"{host}: restored {', '.join(names)}")
+
+
+def _expand(record: Record, seen: Seen, names: Collection[str]) -> list[str]:
+    """Replace the name of a Docker stack by its volumes, unless a volume has that name."""
+    from metalswarm.volumes.restore_plan import volumes_by_stack
+
+    meanings = volumes_by_stack(seen, _excluded(record)) | {name: [name] for name in seen.bindings}
+    return sorted({volume for name in names for volume in meanings.get(name, [name])})
+
+
+def _excluded(record: Record) -> tuple[str, ...]:
+    backups = record.ctx.fleet.clusters[record.cluster].backup.volumes
+    return backups.excluded if backups else ()
 
 
 @app.command()

@@ -35,9 +35,10 @@ def _schedule(value: str) -> str:
     return value
 
 
-def _volume(value: str) -> str:
-    if not re.fullmatch(_NAME, value):
-        raise problem("is not a volume", "its name in Docker, like shop_data")
+def _excluded(value: str) -> str:
+    if not re.fullmatch(rf"{_NAME}|({_NAME}:)?(/[^/\n]+)+/?", value):
+        allowed = "a name in Docker like shop_data, a host's path like /srv/cache, or a mount like shop_db:/tmp"
+        raise problem("is not a volume or a path", allowed)
     return value
 
 
@@ -71,7 +72,7 @@ class VolumeBackups(Setting):
     prune: Flag = True
     max_pause: Duration = 30
     dump: Annotated[Mapping[str, Line], Rules(_dumps)] = field(default_factory=dict)
-    exclude: tuple[Annotated[str, Rules(_volume)], ...] = ()
+    exclude: tuple[Annotated[str, Rules(_excluded)], ...] = ()
     reserve: Size = 2 * 2**30
     port: Port = 8477
     credentials: Profile | None = None

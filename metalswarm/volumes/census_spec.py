@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from enum import StrEnum
 from functools import cached_property
@@ -21,7 +21,7 @@ class Kind(StrEnum):
     INCOMING = "incoming"  # a move or a restore writes it
     STALE = "stale"  # a move has left it behind
     ABANDONED = "abandoned"  # given up by `limits.abandon`
-    KEPT = "kept"  # of unknown origin, and was in the way
+    KEPT = "kept"  # a restore has replaced it, or it was in the way of a move
 
 
 DATA = Kind.DATA
@@ -40,10 +40,14 @@ class Marker:
 
     :ivar lineage: IDs of the copies that it came from, then its own. The first one identifies the data.
     :ivar origin: host from which the last move brought it.
+    :ivar replaced: ID of the copy whose place this data took in a restore.
+    :ivar replaced_empty: that copy had no files, so none was kept.
     """
 
     lineage: tuple[str, ...] = ()
     origin: str = ""
+    replaced: str = ""
+    replaced_empty: bool = False
 
     @property
     def id(self) -> str:
@@ -52,7 +56,7 @@ class Marker:
     def successor(self, origin: str = "") -> Marker:
         """Return the marker of a copy that starts with all data of this one. That of `Marker()` is new data."""
         series = f"{series_of(self.id)}." if self.lineage else ""
-        return Marker((*self.lineage, series + secrets.token_hex(6)), origin or self.origin)
+        return replace(self, lineage=(*self.lineage, series + secrets.token_hex(6)), origin=origin or self.origin)
 
     def fork(self) -> Marker:
         """Return the marker of an older copy that is used again. Backups of the later copies are not its own."""

@@ -68,6 +68,7 @@ _SET_ASIDE = """
 enter; [ -d "$1" ] || exit 0
 if rmdir "$1" 2>/dev/null; then rm -f "$1.marker"; else rename "$1" "$(mktemp -d "$2-$(date +%F)-XXXX")"; fi
 """
+_SPLIT_OFF = 'enter; docker volume create "$2" >/dev/null; mv -T "$1" "../$2/_data"; sync "../$2"'
 # The remains of an interrupted deletion must not be taken for a complete copy.
 _DELETE = """
 enter; [ -d "$1" ] || exit 0
@@ -197,6 +198,10 @@ class Volume:
     def set_aside(self, directory: str, kind: Kind) -> None:
         """Give a copy an unused name of a kind, if it exists. An empty one is removed."""
         self._run("set aside", _SET_ASIDE, directory, kind)
+
+    def split_off(self, directory: str, name: str) -> None:
+        """Make a copy the data of another volume, which must be new or empty."""
+        self._run("split", _SPLIT_OFF, directory, name)
 
     def delete(self, directory: str) -> None:
         """Delete a copy, if it exists. After the last one, the volume is empty."""

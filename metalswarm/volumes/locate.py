@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass, replace
 
+from metalswarm.compose.volumes import is_pin
 from metalswarm.settings.limits import Limits
 from metalswarm.volumes.census_spec import DATA, LOST, UNREACHABLE, Census, Copy, Kind
 from metalswarm.volumes.doubts import Choice, Doubt, entries, give_up, is_abandoned
@@ -58,6 +59,8 @@ class Found:
 
 def older_copies(census: Census, volume: str) -> list[Copy]:
     """Return the latest complete copy on each host that no container can mount."""
+    if is_pin(volume):  # only `volume restore` can put its directories back
+        return []
     found = [one for one in census.copies(volume, Kind.STALE, Kind.KEPT) if one.filled]
     # A move marks its copy when that is complete.
     found += [one for one in census.copies(volume, Kind.INCOMING) if one.filled and one.marker]

@@ -14,7 +14,7 @@ from operator import lt
 
 from metalswarm.actions import Action, Verb
 from metalswarm.advice import restart_docker
-from metalswarm.compose.volumes import BY_HAND
+from metalswarm.compose.volumes import BY_HAND, is_pin
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import Cancelled, HostError, MetalError
@@ -25,6 +25,7 @@ from metalswarm.volumes.census import take_census
 from metalswarm.volumes.census_spec import DATA, Census, Copy, Kind, Marker
 from metalswarm.volumes.copies import Volume, connect, off_limits
 from metalswarm.volumes.observe import Seen
+from metalswarm.volumes.pins import exchange_directories
 from metalswarm.volumes.record import Record
 from metalswarm.volumes.spec import Binding, Group
 from metalswarm.volumes.transfer import Paths, Transfer, end_transfer
@@ -167,7 +168,9 @@ def stop_services(record: Record, seen: Seen, volumes: Sequence[Volume]) -> None
     specs = (entry["Spec"]["TaskTemplate"]["ContainerSpec"] for entry in entries.values())
     grace = max((int(spec.get("StopGracePeriod") or _GRACE) // 10**9 for spec in specs), default=0)
     deadline = ctx.run.deadline(ctx.fleet.deadlines.drain + grace)
-    record.label(without=names)
+    # A restore stops the services of several hosts, one host after the other.
+    restored = [name for name, other in seen.bindings.items() if other.stopped and not other.target]
+    record.label(without=[*names, *restored])
     node = record.ask(lambda api: api.node(binding.node))
     if node and node["Spec"]["Availability"] == "pause":
         # Swarm enforces constraints on active nodes only. Source: swarmkit, constraintenforcer.
@@ -202,6 +205,8 @@ def finish_moves(record: Record, *, discard: bool = False) -> None:
     hosts = {host for one in moving.values() for host in (one.host, one.source, one.target) if host}
     census = take_census(ctx, [host for host in sorted(hosts) if _end_transfer(ctx, host)])
     moving = {name: one for name, one in moving.items() if census.is_running(one.host)}
+    pins = (_next_copy(census, name, binding) for name, binding in moving.items() if binding.source and is_pin(name))
+    exchange_directories(ctx, [copy for copy in pins if copy])
     for name, one in moving.items():
         if one.source:
             _roll_forward(ctx, census, name, one)
@@ -224,12 +229,18 @@ def _roll_forward(ctx: Context, census: Census, name: str, binding: Binding) -> 
         old = Volume(ctx, binding.source, name)  # release 0.3 renamed the source after the switch
         old.set_aside(Kind.STALE, Kind.STALE)
         old.rename(DATA, Kind.STALE)
-    incoming = (one for one in census.copies(name, Kind.INCOMING) if (one.host, one.id) == (binding.host, binding.copy))
-    if copy := next((one for one in incoming if one.id or one.directory == Kind.INCOMING), None):
+    if copy := _next_copy(census, name, binding):
         new = Volume(ctx, binding.host, name)
-        if census.usable(name, binding.host):
+        if is_pin(name) or census.usable(name, binding.host):
             new.set_aside(DATA, Kind.KEPT)
         new.rename(copy.directory, DATA)
+
+
+def _next_copy(census: Census, name: str, binding: Binding) -> Copy | None:
+    """Return the copy to which a binding has switched, until it is renamed. A restore may put an old one back."""
+    kinds = {*Kind} - {DATA} if binding.source == binding.host else {Kind.INCOMING}
+    copies = (copy for copy in census.copies(name, *kinds) if (copy.host, copy.id) == (binding.host, binding.copy))
+    return next((copy for copy in copies if copy.id or copy.directory == Kind.INCOMING), None)
 
 
 def _roll_back(ctx: Context, census: Census, name: str, binding: Binding, *, discard: bool) -> None:

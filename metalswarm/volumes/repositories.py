@@ -13,7 +13,17 @@ from metalswarm.volumes.census import in_parallel
 from metalswarm.volumes.copies import connect, off_limits
 from metalswarm.volumes.snapshots import Catalog, Snapshot, read_snapshots
 
-__all__ = ["FOLDER", "SCRIPT", "back_up", "fetch", "parse_attempts", "read_attempts", "read_catalog", "run_script"]
+__all__ = [
+    "FOLDER",
+    "SCRIPT",
+    "back_up",
+    "fetch",
+    "parse_attempts",
+    "read_attempts",
+    "read_catalog",
+    "run_job",
+    "run_script",
+]
 
 FOLDER = "/etc/metalswarm-backup"
 SCRIPT = f"{FOLDER}/backup.sh"
@@ -77,15 +87,18 @@ def parse_attempts(text: str) -> dict[str, tuple[int, str]]:
 
 def back_up(ctx: Context, host: str, volumes: Collection[str]) -> None:
     """Back up volumes of a host to all places now."""
-    _run_job(ctx, host, "now", *volumes, what=f"the backup of {', '.join(volumes)} failed")
+    run_job(ctx, host, "now", *volumes, what=f"the backup of {', '.join(volumes)} failed")
 
 
 def fetch(ctx: Context, host: str, snapshot: Snapshot, directory: str) -> None:
     """Replace a directory of an existing volume by the verified files of a backup. A failure leaves nothing."""
     what = f"cannot restore volume {snapshot.volume} from {snapshot.place}"
-    _run_job(ctx, host, "fetch", snapshot.volume, snapshot.place, snapshot.id, directory, what=what)
+    run_job(ctx, host, "fetch", snapshot.volume, snapshot.place, snapshot.id, directory, what=what)
 
 
-def _run_job(ctx: Context, host: str, *words: str, what: str) -> None:
+def run_job(ctx: Context, host: str, *words: str, what: str, unit: str = "") -> None:
+    """Run a command in a unit, which ends an earlier one of the same name; default: the first two words."""
     seconds = ctx.fleet.deadlines.move
-    run_script(connect(ctx, host), "job", "-".join(words[:2]), f"{seconds:.0f}", *words, what=what, timeout=seconds)
+    run_script(
+        connect(ctx, host), "job", unit or "-".join(words[:2]), f"{seconds:.0f}", *words, what=what, timeout=seconds
+    )

@@ -75,6 +75,8 @@ def run(ssh: Ssh, words: list[str]) -> Completed:
                     return Completed(1, "", "less than 2GiB are free")
                 host.volumes[volume][name] = directory
                 world.ledger.note_restore(volume, entry["time"], directory)
+        case ("plan_exchange", *_) | ("job", _, _, "exchange", *_):
+            pass  # bind mounts have no rows here
         case _:
             raise NotImplementedError(f"the simulator has no backup command {words}")
     return Completed(0, output, "")

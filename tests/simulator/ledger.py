@@ -260,7 +260,7 @@ class Ledger:
         """Look for outages that the preview has not named."""
         command, world = self.command, self._world
         for volume, directory in [*self._restored]:
-            if f'"{self._binding(volume).get("copy")}"' in directory.marker:
+            if f'"{self._binding(volume).get("copy")}"]' in directory.marker:
                 self.owed[volume] = directory.rows
                 self._restored.remove((volume, directory))
         if command is None or command.disturbed or not world.swarms:

@@ -72,6 +72,8 @@ def _change(ssh: Ssh, verb: str, volume: str, args: tuple[str, ...], stdin: str 
         case "set aside", name, kind:
             if (directory := found.pop(name)).rows:
                 found[world.new_id(kind)] = directory
+        case "split", name, new_volume:
+            host.volumes[new_volume] = {DATA: found.pop(name)}
         case "delete", name:
             world.ledger.check_destroyed(host, volume, found.pop(name).rows, "a deletion")
             if not found:

@@ -18,7 +18,7 @@ brief() { sed -E 's|//[^/@ ]*:[^/@ ]*@|//|g; /^\s*$/d' | tail -n 4 | cut -c -300
 # guarded SECONDS COMMAND...: runs a command of this script. It is killed after that time, or before it fills the disk.
 guarded() {
     timeout -s KILL "$1" bash "$0" "${@:2}" &
-    local job=$!
+    local job=$! status=0
     while kill -0 $job 2>/dev/null; do
         if (($(free_bytes .) < reserve)); then
             kill -KILL -- -$job $job 2>/dev/null || :
@@ -27,7 +27,10 @@ guarded() {
         fi
         sleep 0.1
     done
-    wait $job 2>/dev/null
+    wait $job 2>/dev/null || status=$?
+    # The timeout of uutils kills only its own child.
+    ((status == 0)) || kill -KILL -- -$job 2>/dev/null || :
+    return $status
 }
 
 units() { echo ${member:+$name.timer} ${maintains:+$name-check.timer} ${listen:+$name-keeper.service}; }
@@ -67,5 +70,5 @@ do_job() {
 }
 
 # A removal must also work after an installation that was interrupted.
-[ "$1" = remove ] || for part in settings repository.sh save.sh; do . "$here/$part"; done
+[ "$1" = remove ] || for part in settings repository.sh save.sh pins.sh; do . "$here/$part"; done
 "do_$1" "${@:2}"

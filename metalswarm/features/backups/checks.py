@@ -1,22 +1,33 @@
-"""Volumes that `backup.volumes` names, compared with those of the Docker stacks."""
+"""`backup.volumes`, compared with the volumes and mounts of the Docker stacks."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from difflib import get_close_matches
 from typing import Any
 
-from metalswarm.compose.checked import CheckedCluster
+from metalswarm.compose.checked import CheckedCluster, CheckedStack
 from metalswarm.compose.objects import object_name
+from metalswarm.compose.volumes import consumers_in, is_pin, mounts_in
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import ClusterSpec
+from metalswarm.volumes.coverage import Gap, find_gaps
 
 _TYPO = 0.85
 
 
 def check_services(checked: CheckedCluster) -> Iterable[str]:
     check_backup_names(checked.cluster, {stack.name: stack.normal for stack in checked.stacks}, checked.problems)
-    return ()
+    backups = checked.cluster.backup.volumes
+    if backups is None:
+        return ()
+    return [stack.source.masked(gap.note) for stack in checked.stacks for gap in _gaps(stack, backups.excluded)]
+
+
+def _gaps(stack: CheckedStack, exclude: Collection[str]) -> Iterator[Gap]:
+    for settings, service in zip(stack.services.values(), consumers_in(stack.name, stack.normal), strict=True):
+        bound = () if service.obstacle else service.written
+        yield from find_gaps(service, mounts_in(stack.name, stack.normal, settings), bound, exclude)
 
 
 def check_backup_names(cluster: ClusterSpec, normal: Mapping[str, Mapping[str, Any]], problems: Problems) -> None:
@@ -32,7 +43,8 @@ def check_backup_names(cluster: ClusterSpec, normal: Mapping[str, Mapping[str, A
     known = {object_name(stack, "volumes", key, normal[stack]) for stack, key in declared}
     spellings = {*known, *(name for stack, key in declared for name in (key, f"{stack}_{key}"))}
     allowed = f"{', '.join(sorted(known))}, or another volume that a Compose file declares as `external`"
-    for key, names in (("exclude", wanted.exclude), ("dump", [one.partition("/")[0] for one in wanted.dump])):
+    excluded = [entry for entry in wanted.exclude if "/" not in entry and not is_pin(entry)]
+    for key, names in (("exclude", excluded), ("dump", [one.partition("/")[0] for one in wanted.dump])):
         for name in names:
             if name not in known and get_close_matches(name, spellings, cutoff=_TYPO):
                 path = ("clusters", cluster.name, "backup", "volumes", key)

@@ -8,6 +8,7 @@ import shlex
 from collections.abc import Mapping
 from urllib.parse import quote, urlsplit
 
+from metalswarm.compose.volumes import NO_DATA
 from metalswarm.features.backups.keys import Login, keeper_certificate, keeper_password, repository_password
 from metalswarm.features.backups.scripts import SCRIPTS, UNITS
 from metalswarm.host.service import UNIT_FOLDER
@@ -34,11 +35,12 @@ def render_files(role: BackupRole, host: str, seed: bytes, login: Login) -> list
         "keep": wanted.keep if wanted.prune else "",
         "max_pause": f"{wanted.max_pause:g}",
         "reserve": wanted.reserve,
-        "excluded": " ".join(wanted.excluded),
+        "excluded": " ".join(entry for entry in wanted.excluded if "/" not in entry),
     }
     settings = [
         *(f"{name}={shlex.quote(str(value))}" for name, value in values.items()),
         f"options=({shlex.join([*([f'--cacert={FOLDER}/ca.pem'] if trusted else []), *_sftp_options(wanted)])})",
+        f"skipped_paths=({shlex.join(_skipped_paths(wanted))})",
         _table("urls", urls or {wanted.server: _with_login(wanted.url, login)}),
         _table("dumps", {key.partition("/")[0]: command for key, command in wanted.dump.items()}),
         _table("dump_paths", dict(key.partition("/")[::2] for key in wanted.dump)),
@@ -58,6 +60,11 @@ def render_files(role: BackupRole, host: str, seed: bytes, login: Login) -> list
         *(File(f"{FOLDER}/{name}", text, 0o600) for name, text in texts.items()),
         *(File(f"{UNIT_FOLDER}/{name}", text, 0o644) for name, text in UNITS.items()),
     ]
+
+
+def _skipped_paths(wanted: VolumeBackups) -> list[str]:
+    paths = (entry.rstrip("/") for entry in (*NO_DATA, *wanted.exclude) if entry.startswith("/"))
+    return [path for path in paths if path]
 
 
 def _table(name: str, values: Mapping[str, str]) -> str:

@@ -3,18 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from time import time
 from typing import Any
 
 from metalswarm.advice import Problem, on_host
-from metalswarm.compose.volumes import is_pin
 from metalswarm.context import Context
-from metalswarm.errors import HostError
+from metalswarm.errors import ClusterError, HostError
 from metalswarm.features.status import ClusterView, FeatureStatus
 from metalswarm.settings.spec import ClusterSpec
+from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.volumes.census import in_parallel
 from metalswarm.volumes.copies import off_limits
+from metalswarm.volumes.coverage import Gap, needs_backup
+from metalswarm.volumes.gaps import observe_gaps
+from metalswarm.volumes.observe import observe as observe_swarm
 from metalswarm.volumes.repositories import read_attempts, read_catalog
 from metalswarm.volumes.snapshots import Catalog
 from metalswarm.volumes.status import BackupStatus, VolumeStatus
@@ -28,6 +31,7 @@ class ClusterBackups(FeatureStatus):
 
     :ivar backups: by volume. The row of each volume reports its own fault.
     :ivar faults: of the repositories.
+    :ivar gaps: mounts without a backup; None if no manager has answered.
     """
 
     key = "backups"
@@ -35,19 +39,37 @@ class ClusterBackups(FeatureStatus):
     cluster: str
     backups: Mapping[str, BackupStatus]
     faults: tuple[Problem, ...] = ()
+    gaps: Sequence[Gap] | None = ()
 
     @property
     def subject(self) -> str:
         return f"the volume backups of {self.cluster}"
 
     def problems(self) -> Sequence[Problem]:
-        return self.faults
+        return (*self.faults, *(self._hidden_data(gap) for gap in self.gaps or () if gap.inside))
+
+    def lines(self) -> Sequence[str]:
+        if self.gaps is None:
+            return [f"{self.cluster}: no manager answers, so the mounts without a backup are unknown"]
+        return [f"warning: {gap.note}" for gap in self.gaps if not gap.inside]
+
+    def _hidden_data(self, gap: Gap) -> Problem:
+        return Problem(
+            str(gap),
+            f"copy the files in {gap.target} out of the running container of {gap.service}, mount a named volume at "
+            f"that path, and put them back. If they need no backup, add `{gap.exclude}` to "
+            f"`clusters.{self.cluster}.backup.volumes.exclude` in the stack file",
+        )
 
     def annotate(self, volumes: tuple[VolumeStatus, ...]) -> tuple[VolumeStatus, ...]:
         return tuple(replace(volume, backup=self.backups.get(volume.name)) for volume in volumes)
 
     def to_dict(self) -> dict[str, Any]:
-        return {"cluster": self.cluster, "repository_faults": [fault.what for fault in self.faults]}
+        return {
+            "cluster": self.cluster,
+            "repository_faults": [fault.what for fault in self.faults],
+            "no_backup": self.gaps and [asdict(gap) for gap in self.gaps],
+        }
 
 
 def observe(ctx: Context, view: ClusterView) -> ClusterBackups | None:
@@ -55,7 +77,7 @@ def observe(ctx: Context, view: ClusterView) -> ClusterBackups | None:
     cluster, volumes = view.cluster, view.volumes
     if not (wanted := cluster.backup.volumes):
         return None
-    due = [one for one in volumes if one.home and not is_pin(one.name) and one.name not in wanted.excluded]
+    due = [one for one in volumes if one.home and needs_backup(one.name, one.services, wanted.excluded)]
 
     def ask(host: str) -> dict[str, tuple[int, str]]:
         try:
@@ -68,7 +90,16 @@ def observe(ctx: Context, view: ClusterView) -> ClusterBackups | None:
         one.name: compare_backups(one, catalog, wanted.seconds, time(), *attempts[one.home].get(one.name, (0, "")))
         for one in due
     }
-    return ClusterBackups(cluster.name, found, tuple(_faults(ctx, cluster, catalog)))
+    return ClusterBackups(cluster.name, found, tuple(_faults(ctx, cluster, catalog)), _gaps(ctx, cluster))
+
+
+def _gaps(ctx: Context, cluster: ClusterSpec) -> list[Gap] | None:
+    try:
+        with ReachableManagers(ctx, cluster.id).open(None) as manager:
+            swarm = observe_swarm(manager[0], ctx.fleet, cluster.id) if manager else None
+    except (ClusterError, HostError):
+        return None
+    return observe_gaps(ctx, cluster.id, swarm) if swarm else None
 
 
 def compare_backups(
