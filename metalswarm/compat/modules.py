@@ -35,6 +35,7 @@ MOVED = {
     "components.sdk": "runtime.program.sdk",
     "components.settle": "runtime.program.settle",
     "components.turns": "runtime.program.turns",
+    "features.firewall.control": "features.firewall.files",
     "features.floating.control": "features.floating.peers",
     "compose.backup_checks": "features.backups.checks",
     "host.network": "features.network.trial",

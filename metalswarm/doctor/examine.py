@@ -36,6 +36,7 @@ from metalswarm.doctor.report import (
     SshStatus,
     Trouble,
 )
+from metalswarm.doctor.vrrp import check_vrrp
 from metalswarm.errors import BmcError, BmcFault, Cancelled, HostError, MetalError, SettingsError
 from metalswarm.host import plan
 from metalswarm.host.address import find_wrong_address
@@ -246,7 +247,7 @@ def observe_host(ctx: Context, facts: HostFacts, *, timeout: float = LOOK_SECOND
         key_file = None if seen.read_only else _key_file(ctx, ssh, wanted)
         lost_rules = find_lost_rules(ssh, kept=bool(wanted and wanted.engine is EngineRule.KEEP))
         address = find_wrong_address(ctx, ssh)
-        blocked = None if address else next(iter(check_ports(ctx, ssh)), None)
+        blocked = None if address else next(iter(check_ports(ctx, ssh)), None) or check_vrrp(ctx, ssh)
         found = {"ip-forwarding": find_no_forwarding(ssh), "overlay": None if blocked else check_overlay(ctx, ssh)}
         found["cluster-address"] = address
         expiries = observe_expiries(ssh, wanted)

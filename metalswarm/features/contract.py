@@ -107,6 +107,10 @@ class Feature(ABC, Generic[Spec, Seen]):
         """
         return ()
 
+    def describe_services(self, old: Fleet, new: Fleet, updates: Mapping[str, StacksUpdate]) -> Iterable[Line]:
+        """Return lines of the preview about the feature's effect on services. They follow those of the deployments."""
+        return ()
+
     def refusals(self, old: Fleet, new: Fleet, erased: Collection[str]) -> Iterable[str]:
         """Return the reasons against a whole update, each with its `next:` line. No host is touched then.
 

@@ -13,6 +13,8 @@ from metalswarm.advice import on_host
 from metalswarm.context import Context
 from metalswarm.errors import HostError, SettingsError
 from metalswarm.host.plan import Shortfall
+from metalswarm.settings.feature_ports import VRRP, FeaturePort, feature_ports
+from metalswarm.settings.layout import addresses_of
 from metalswarm.settings.spec import EngineRule, Fleet, HostSpec, PowerState
 from metalswarm.ssh.session import Ssh
 
@@ -22,6 +24,7 @@ __all__ = [
     "blocked",
     "blocked_by_peer",
     "check_ports",
+    "client_addresses",
     "find_peer",
     "member_addresses",
     "needed_ports",
@@ -38,7 +41,16 @@ _MANAGER = ("8000/tcp", "8001/tcp", "8443/tcp")
 
 
 def needed_ports(fleet: Fleet, host: HostSpec) -> tuple[str, ...]:
-    """List the ports of a host that the other hosts of its cluster connect to, as in "7946/udp"."""
+    """List the ports of a host that other hosts connect to, as in "7946/udp". Those of features include VRRP."""
+    return (*_cluster_ports(fleet, host), *(need.port for need in feature_ports(fleet, host.name)))
+
+
+def client_addresses(fleet: Fleet, need: FeaturePort) -> set[str]:
+    clients = (fleet.hosts[name] for name in need.clients)
+    return {address for host in clients for address in addresses_of(host.access.address, host.network)}
+
+
+def _cluster_ports(fleet: Fleet, host: HostSpec) -> tuple[str, ...]:
     if host.cluster is None:
         return ()
     cluster = fleet.clusters[host.cluster]
@@ -190,7 +202,8 @@ def _is_blocked(port: str, answer: Answer, seen: Filter) -> bool:
 def open_command(seen: Filter, ports: Sequence[str], members: Collection[str]) -> str:
     """Return the commands that open ports on the host to some addresses. Empty if its packet filter refuses nothing.
 
-    They also allow IP protocol 50 (ESP), which carries encrypted overlay networks.
+    With UDP ports, which only a cluster needs, they allow IP protocol 50 (ESP),
+    which carries encrypted overlay networks.
     """
     loops = []
     for six in ("", "6"):
@@ -200,35 +213,50 @@ def open_command(seen: Filter, ports: Sequence[str], members: Collection[str]) -
     return "; ".join(loops)
 
 
+def _protocols(ports: Sequence[str]) -> dict[str, int]:
+    """Return the IP protocols without ports that go with a list, by their names in /etc/protocols."""
+    protocols = {"esp": 50} if any(port.endswith("/udp") for port in ports) else {}
+    return protocols | ({VRRP: 112} if VRRP in ports else {})
+
+
 def _open_rules(seen: Filter, ports: Sequence[str], six: str) -> list[str]:
     """Return the commands for the address in `$member`.
 
     :param six: "6" for IPv6, else empty.
     """
     if seen.kind == "firewalld":
-        parts = [*("port port={} protocol={}".format(*port.split("/")) for port in ports), "protocol value=esp"]
+        parts = ["port port={} protocol={}".format(*port.split("/")) for port in ports if port != VRRP]
+        parts += [f"protocol value={name}" for name in _protocols(ports)]
         rule = f'--add-rich-rule="rule family=ipv{six or 4} source address=$member $part accept"'
         quoted, command = " ".join(f'"{part}"' for part in parts), f"firewall-cmd --zone={seen.where} {rule}"
         # Without a reload, which removes the rules of other programs.
         return [f"for part in {quoted}; do {command} --permanent && {command} || exit; done"]
     if seen.kind not in _OPEN:
         return []
-    rule, esp = _OPEN[seen.kind]
+    rule, esp, vrrp = _OPEN[seen.kind]
     numbers = {kind: ",".join(one.partition("/")[0] for one in ports if one.endswith(kind)) for kind in ("tcp", "udp")}
     rules = [rule.format(kind, found, where=seen.where, six=six) for kind, found in numbers.items() if found]
-    return [*rules, esp.format(where=seen.where, six=six)]
+    without_ports = {"esp": esp, VRRP: "" if six else vrrp}  # the floating address has only IPv4
+    rules += [without_ports[name].format(where=seen.where, six=six) for name in _protocols(ports)]
+    return [*filter(None, rules)]
 
 
-# For a protocol with its ports, and for ESP.
+# For a protocol with its ports, for ESP, and for VRRP, whose name older versions of ufw do not know.
 _OPEN = {
-    "ufw": ("ufw allow proto {} from $member to any port {}", "ufw allow proto esp from $member to any"),
+    "ufw": (
+        "ufw allow proto {} from $member to any port {}",
+        "ufw allow proto esp from $member to any",
+        "ufw allow from $member to 224.0.0.0/24",
+    ),
     "nft": (
         'nft insert rule {where} ip{six} saddr $member {} dport "{{ {} }}" accept',
         "nft insert rule {where} ip{six} saddr $member meta l4proto esp accept",
+        "nft insert rule {where} ip saddr $member meta l4proto 112 accept",
     ),
     "iptables": (
         "ip{six}tables -I INPUT -p {} -s $member -m multiport --dports {} -j ACCEPT",
         "ip{six}tables -I INPUT -p esp -s $member -j ACCEPT",
+        "iptables -I INPUT -p 112 -s $member -j ACCEPT",
     ),
 }
 
@@ -238,7 +266,9 @@ def open_advice(seen: Filter, ports: Sequence[str], members: Collection[str], *,
     if command := open_command(seen, ports, members):
         at_boot = ", and add these rules to those that the host loads at boot"
         return f"run {on_host(host, command)}{'' if seen.kind in ('firewalld', 'ufw') else at_boot}"
-    between = f"open {', '.join(ports)} and IP protocol 50 in the network between {peer} and {host}, for members only"
+    numbered = ", ".join(port for port in ports if port != VRRP)
+    traffic = " and ".join(filter(None, (numbered, *(f"IP protocol {id_}" for id_ in _protocols(ports).values()))))
+    between = f"open {traffic} in the network between {peer} and {host}, for members only"
     if seen.managed:
         return (
             f"run `pulumi up --refresh`, which repairs the firewall of {host}. If {peer} connects from an address that "
@@ -278,11 +308,18 @@ def member_addresses(ctx: Context, cluster: str) -> set[str]:
 
 
 def blocked_by_peer(
-    peer: Ssh, ssh: Ssh, ports: Sequence[str], members: Callable[[], Collection[str]] = tuple, *, interface: str = ""
+    peer: Ssh,
+    ssh: Ssh,
+    ports: Sequence[str],
+    members: Callable[[], Collection[str]] = tuple,
+    *,
+    interface: str = "",
+    untested: Sequence[str] = (),
 ) -> Shortfall | None:
     """Connect from another host of the cluster to the ports of a host. Return those that a firewall closes.
 
-    :param ports: result of :func:`needed_ports`.
+    :param ports: as in "7946/udp".
+    :param untested: more ports for the advice, so that one command opens all that the host needs.
     :param members: returns the addresses for which the advice opens them, besides that of the peer.
     :param interface: of the swarm, if the settings have one.
     """
@@ -299,7 +336,7 @@ def blocked_by_peer(
     sources = {*members(), observe_filter(peer, interface).address} - {""}
     return Shortfall(
         f"a firewall blocks {', '.join(closed)} from {peer.access.host} to {ssh.access.host}",
-        open_advice(seen, ports, sources, host=ssh.access.host, peer=peer.access.host),
+        open_advice(seen, [*ports, *untested], sources, host=ssh.access.host, peer=peer.access.host),
         tolerated=True,
     )
 
@@ -322,7 +359,11 @@ def find_peer(ctx: Context, host: HostSpec) -> Ssh | None:
         return None
     members = list(ctx.fleet.members(host.cluster))
     place = members.index(host)
-    peers = [peer for peer in (*members[place + 1 :], *members[:place]) if was_ready(ctx, peer)]
+    return _first_answering(ctx, [*members[place + 1 :], *members[:place]])
+
+
+def _first_answering(ctx: Context, hosts: Sequence[HostSpec]) -> Ssh | None:
+    peers = [peer for peer in hosts if was_ready(ctx, peer)]
     for peer in peers[:_PEERS]:
         try:
             return ctx.ssh.connect(ctx.access(peer.name), deadline=ctx.run.deadline(_PEER_SECONDS), auth_grace=0)
@@ -337,25 +378,39 @@ def was_ready(ctx: Context, host: HostSpec) -> bool:
 
 
 def check_ports(ctx: Context, ssh: Ssh, *, both_ways: bool = False) -> tuple[Shortfall, ...]:
-    """Test the ports of a host from another host of its cluster.
+    """Test the ports of a host from another host of its cluster, and those of its features from a client.
 
     :param both_ways: also test that host from this one.
     """
     host = ctx.fleet.hosts.get(ssh.access.host)
-    peer = find_peer(ctx, host) if host else None
-    if host is None or host.cluster is None or peer is None:
+    if host is None:
         return ()
-    interface = ctx.fleet.clusters[host.cluster].swarm.interface or ""
-    members = partial(member_addresses, ctx, host.cluster)
-    pairs = [(peer, ssh), (ssh, peer)] if both_ways else [(peer, ssh)]
     try:
-        found = [
-            blocked_by_peer(
-                source, to, needed_ports(ctx.fleet, ctx.fleet.hosts[to.access.host]), members, interface=interface
-            )
-            for source, to in pairs
-        ]
+        return _check_cluster(ctx, host, ssh, both_ways=both_ways) or _check_features(ctx, ssh)
     except HostError as error:
         ctx.run.progress(f"{host.name}: the ports of its cluster were not tested: {error.brief}")
         return ()
-    return tuple(filter(None, found))
+
+
+def _check_cluster(ctx: Context, host: HostSpec, ssh: Ssh, *, both_ways: bool) -> tuple[Shortfall, ...]:
+    fleet, peer = ctx.fleet, find_peer(ctx, host)
+    if host.cluster is None or peer is None:
+        return ()
+    interface = fleet.clusters[host.cluster].swarm.interface or ""
+    members = partial(member_addresses, ctx, host.cluster)
+    faults = []
+    for client, server in [(peer, ssh), (ssh, peer)] if both_ways else [(peer, ssh)]:
+        ports = _cluster_ports(fleet, fleet.hosts[server.access.host])
+        needs = feature_ports(fleet, server.access.host)
+        untested = [need.port for need in needs if not {*need.clients}.isdisjoint(fleet.clusters[host.cluster].hosts)]
+        faults.append(blocked_by_peer(client, server, ports, members, interface=interface, untested=untested))
+    return tuple(filter(None, faults))
+
+
+def _check_features(ctx: Context, ssh: Ssh) -> tuple[Shortfall, ...]:
+    """Features use the address in the inventory, whatever `swarm.interface` is. VRRP cannot be probed."""
+    faults = []
+    for need in feature_ports(ctx.fleet, ssh.access.host):
+        if need.port != VRRP and (client := _first_answering(ctx, [ctx.fleet.hosts[name] for name in need.clients])):
+            faults.append(blocked_by_peer(client, ssh, [need.port], partial(client_addresses, ctx.fleet, need)))
+    return tuple(filter(None, faults))

@@ -140,6 +140,8 @@ class _Summary:
         yield from self._taken_engines()
         yield from self._power()
         yield from describe_additions(self._plans[1], self._stacks)
+        for feature in FEATURES:
+            yield from feature.describe_services(self._old, self._new, self._stacks)
         was, will = ({f"{boot.place} ({boot.interface})": None for boot in of.boot} for of in (self._old, self._new))
         yield from (Line(f"the boot service is removed from {place}") for place in was if place not in will)
         yield from self._rest()

@@ -22,14 +22,17 @@ from tests.waiting import wait_for
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
 COVERS = ("metalswarm/features/firewall", "metalswarm/host/firewall.py", "metalswarm/doctor", "providers/members.py")
 
-PUBLIC, RESTRICTED, EXPORTER = 8088, 5432, 9100
+PUBLIC, RESTRICTED, EXPORTER = 8088, 15432, 9100
 ADMIN = {22, 2376, 2475, 8501, PUBLIC, RESTRICTED}
 ALL = ADMIN | {2377, 7946, 8300, 8301, EXPORTER}
 TABLE = "nft list table inet metalswarm"
 OUTSIDE = {"purpose": "ready", "hosts": ["n3"], "generation": 1, "on_leave": "keep"}
 WEB = IDLE | {
-    "command": "sh -c 'busybox httpd -p 81 -h /etc && exec busybox httpd -f -p 80 -h /etc'",
-    "ports": [{"target": 80 + at, "published": port, "mode": "host"} for at, port in enumerate((PUBLIC, RESTRICTED))],
+    "command": "sh -c 'busybox httpd -p 5432 -h /etc && exec busybox httpd -f -p 80 -h /etc'",
+    "ports": [
+        {"target": 80, "published": PUBLIC, "mode": "host"},
+        {"target": 5432, "published": RESTRICTED, "mode": "host"},
+    ],
     "deploy": {"endpoint_mode": "dnsrr", "placement": {"constraints": ["node.role == manager"]}},
 }
 
@@ -106,6 +109,15 @@ def test_without_it_all_is_open_and_doctor_warns_of_a_public_address(stack):
     assert (reached(stack, "n3"), overlay_senders(stack)) == (ALL, {"n2", "n3"})
 
 
+def test_a_rule_for_the_port_of_the_container_is_named_with_the_edit_that_closes_it(stack, firewall):
+    firewall["ports"] = {5432: "admins"}
+    preview = " ".join(stack.preview().expect().output.split())
+    assert f"service app_web publishes {PUBLIC}/tcp, {RESTRICTED}/tcp (IPv4 and IPv6) to everyone on n1" in preview
+    validated = stack.metalswarm("validate", "Pulumi.dev.yaml")
+    for said in (preview, " ".join((validated.stdout + validated.stderr).split())):
+        assert f"names the container's port instead of the published one. Add `{RESTRICTED}: [admins]`" in said
+
+
 def test_it_is_enabled_without_a_failed_request(stack, firewall):
     with polling(stack):
         outcome = stack.up().expect()
@@ -120,13 +132,26 @@ def test_outsiders_admins_and_members_reach_their_ports_only(stack):
     assert overlay_senders(stack) == {"n2"}
     for host, address in {"n1": "fd00:8::1", "n2": "fd00:9::2", "n3": "fd00:8::3"}.items():
         stack.ssh(host, f"ip address replace {address}/16 dev eth0 nodad")
-    assert [reached(stack, source, "fd00:8::1", {22, 2377}) for source in ("n3", "n2")] == [set(), {22}]
+    by_ipv6 = [reached(stack, source, "fd00:8::1", {22, 2377, EXPORTER, PUBLIC, RESTRICTED}) for source in ("n3", "n2")]
+    assert by_ipv6 == [{PUBLIC}, {22, PUBLIC, RESTRICTED}]
     inside = "docker exec $(docker ps -qf name=app_web)"
     stack.ssh("n1", f"{inside} busybox wget -qO /dev/null {stack.lab.spec.mirror_url}/{stack.lab.spec.system}/Release")
     container = stack.ssh("n1", f"{inside} busybox ip route get {stack.address('n3')}").split("src")[1].split()[0]
     for host in ("n2", "n3"):
         stack.ssh(host, f"ip route replace {container} via {stack.address('n1')}")
     assert [reached(stack, source, container, {80}) for source in ("n3", "n2")] == [set(), {80}]
+
+
+def test_a_port_is_open_by_ipv6_while_docker_publishes_it(stack):
+    def is_listed():
+        return "8099" in stack.ssh("n2", "nft list set inet metalswarm published")
+
+    stack.ssh("n2", "systemctl restart docker")
+    stack.ssh("n2", f"docker run -d --name manual -p 8099:80 {IDLE['image']} /bin/busybox httpd -f -p 80")
+    wait_for("the port is listed", is_listed, seconds=60)
+    assert reached(stack, "n3", "fd00:9::2", {8099}) == {8099}
+    stack.ssh("n2", "docker rm -f manual")
+    wait_for("the port is closed", lambda: not is_listed(), seconds=60)
 
 
 def test_a_host_joins(stack, firewall):

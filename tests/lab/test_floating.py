@@ -106,6 +106,9 @@ def test_two_holders_are_a_fault(stack, address):
     await_holders(stack, 2)
     said = says(stack, "status", 1)
     assert f"is on {' and '.join(holders(stack, *HOSTS))} at once next: let VRRP" in said
+    said = says(stack, "doctor", 1)
+    assert "VRRP seems blocked" in said
+    assert "iptables -I INPUT -p 112 -s $member -j ACCEPT" in said
     stack.ssh(deaf, rules.format("D"))
     await_holders(stack, 1)
 

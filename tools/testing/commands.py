@@ -132,7 +132,10 @@ def _quick(run: Run) -> None:
 
 
 def _integration(run: Run) -> None:
-    say("Missing Debian packages are installed and stay: the lab's, Chromium, dnsmasq-base, rsync and openssh-server.")
+    say(
+        "Missing Debian packages are installed and stay: the lab's, Chromium, dnsmasq-base, nftables, "
+        "rsync and openssh-server."
+    )
     if _prepared(run, preparation(for_tests=True)):
         # The flags of other builds, so that the standard library is compiled once.
         flags = {"CGO_ENABLED": "0", "GOFLAGS": f"-trimpath '{COMPILER_FLAGS}'"}

@@ -5,40 +5,23 @@ from __future__ import annotations
 from metalswarm.context import Context
 from metalswarm.errors import SILENT, HostError, HostFault
 from metalswarm.features.contract import MemberChange, OnHost
-from metalswarm.features.firewall.control import SCRIPT, control
+from metalswarm.features.firewall.files import PATH, SCRIPT, UNITS, Confirmation, Installed, Survey
 from metalswarm.features.firewall.members import Members, check_interface
-from metalswarm.features.firewall.plan import FEATURE, Seen, closed_listeners, objections
+from metalswarm.features.firewall.plan import FEATURE, closed_listeners, objections
 from metalswarm.features.firewall.rules import render_rules
 from metalswarm.features.firewall.spec import FirewallSpec
-from metalswarm.host.firewall import check_ports
+from metalswarm.host.firewall import check_ports, needed_ports
 from metalswarm.host.package_managers import packages_of
 from metalswarm.host.service import ensure_units, remove_unit
 from metalswarm.ssh.session import File
 
-_PATH, _UNIT = "/etc/metalswarm-firewall/firewall.sh", "metalswarm-firewall.service"
-_SERVICE = f"""\
-[Unit]
-Description=Metalswarm firewall
-DefaultDependencies=no
-Wants=network-pre.target
-Before=network-pre.target sysinit.target
-After=local-fs.target nftables.service
 
-[Service]
-Type=oneshot
-RemainAfterExit=yes
-ExecStart=/bin/sh {_PATH} boot
+class Host(OnHost[FirewallSpec, Installed]):
+    _seen = Installed()
 
-[Install]
-WantedBy=sysinit.target
-"""
-
-
-class Host(OnHost[FirewallSpec, Seen]):
-    _seen: Seen
-
-    def observe(self) -> Seen:
-        self._seen = control(self.ssh, "observe") if self.spec or self.change.expected else {}
+    def observe(self) -> Installed:
+        if self.spec or self.change.expected:
+            self._seen = SCRIPT.ask(self.ssh, Installed, "observe")
         return self._seen
 
     @property
@@ -49,25 +32,26 @@ class Host(OnHost[FirewallSpec, Seen]):
         if not (self.spec and self._needs_rules):
             return
         ctx, ssh = self.ctx, self.ssh
-        survey = control(ssh, "survey")
+        survey = SCRIPT.ask(ssh, Survey, "survey")
         if found := dict(objections(self.host, self.spec, survey)):
             raise self._error("its firewall is not changed", "; ".join(found), "; ".join(found.values()))
         check_interface(ctx, ssh)
-        if not self._seen["rules"] and (ports := ", ".join(closed_listeners(self.spec, survey))):
+        ours = needed_ports(ctx.fleet, ctx.fleet.hosts[self.host])
+        if not self._seen.rules and (ports := ", ".join(closed_listeners(self.spec, survey, ours))):
             closes = f"the firewall closes {ports} to all but members, although programs listen there"
             ctx.run.progress(f"{self.host}: {closes}")
             self.warnings = [f"{closes}\n  next: if others need a port, add it to `firewall.ports` in the stack file"]
-        if not survey["program"]:
+        if not survey.has_nft:
             packages_of(ssh).ensure("nftables", "*", ctx.run.deadline(ctx.fleet.deadlines.packages), pin=False)
 
     def apply(self) -> str:
         ctx, ssh = self.ctx, self.ssh
         if self.spec is None:
-            remove_unit(ssh, _UNIT, deadline=ctx.run.deadline(ctx.fleet.deadlines.ready))
-            control(ssh, "remove")
+            remove_unit(ssh, *UNITS, deadline=ctx.run.deadline(ctx.fleet.deadlines.ready))
+            SCRIPT.run(ssh, "remove")
             return ""
         if self._needs_rules:
-            ensure_units(ssh, {_UNIT: _SERVICE}, [File(_PATH, SCRIPT, 0o600)])
+            ensure_units(ssh, UNITS, [File(PATH, SCRIPT.text, 0o600)])
         ctx.shared(Members).send(ctx, ssh)
         if self._needs_rules:
             self._try(render_rules(self.spec))
@@ -87,7 +71,7 @@ class Host(OnHost[FirewallSpec, Seen]):
         seconds = f"{limits.network:.0f}"
         ctx.run.progress(f"{self.host}: trying new firewall rules; they roll back after {seconds} s unless confirmed")
         try:
-            control(self.ssh, "try", seconds, stdin=rules, timeout=limits.network)
+            SCRIPT.run(self.ssh, "try", seconds, stdin=rules, timeout=limits.network)
         except HostError as error:
             if error.fault not in SILENT:  # a lock-out also cuts this connection
                 raise
@@ -95,10 +79,10 @@ class Host(OnHost[FirewallSpec, Seen]):
         ssh = ctx.ssh.connect(self.access, deadline=ctx.run.deadline(limits.network + limits.ssh))
         what = "the new firewall rules did not work, and the host has rolled them back"
         if not was_blocked and (blocked := check_ports(ctx, ssh)):
-            control(ssh, "undo")
+            SCRIPT.run(ssh, "undo")
             step = "add the address from which that host connects to `firewall.members` in the stack file"
             raise self._error(what, blocked[0].seen, step)
-        if not control(ssh, "keep")["kept"]:
+        if not SCRIPT.ask(ssh, Confirmation, "keep").kept:
             step = "add all addresses from which this workstation connects to `firewall.admins` in the stack file"
             raise self._error(
                 what, f"no new SSH connection confirmed them within {seconds} s (deadlines.network)", step

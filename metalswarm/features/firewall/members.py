@@ -15,7 +15,7 @@ from dataclasses import replace
 from metalswarm.context import Context
 from metalswarm.errors import HostError, MetalError
 from metalswarm.features.contract import Member
-from metalswarm.features.firewall.control import control
+from metalswarm.features.firewall.files import SCRIPT
 from metalswarm.features.firewall.spec import NAME, cluster_addresses, within
 from metalswarm.host.firewall import observe_filter
 from metalswarm.locks import cluster_lock
@@ -84,7 +84,7 @@ class Members:
                 clusters = {one.cluster for one in (fleet.hosts.get(host), self._leaving.get(host)) if one}
                 found = {each for one in self._leaving.values() if one.cluster in clusters for each in one.addresses}
             found.update(*(cluster_addresses(fleet, name) for name in fleet.clusters if name in clusters))
-            control(ssh, "members", stdin="".join(f"{address}\n" for address in sorted(found)))
+            SCRIPT.run(ssh, "members", stdin="".join(f"{address}\n" for address in sorted(found)))
 
     def _send_all(self, ctx: Context, cluster: str, warn: Callable[[str], None], *, check: bool) -> None:
         fleet = ctx.fleet

@@ -6,30 +6,29 @@ import hashlib
 import re
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
-from typing import Any
 
 from metalswarm.actions import Line
 from metalswarm.advice import on_host
+from metalswarm.compose.changes import StacksUpdate
 from metalswarm.features.contract import Feature, Plan
+from metalswarm.features.firewall.files import FILES_DIGEST, Installed, Survey
+from metalswarm.features.firewall.published import describe_ports, firewalls_of
 from metalswarm.features.firewall.rules import render_rules
 from metalswarm.features.firewall.spec import BOOT_PORTS, NAME, FirewallSpec, covers, digest
-from metalswarm.settings.codec import decode
+from metalswarm.host.script import revision_of
 from metalswarm.settings.spec import Fleet
-
-Seen = Mapping[str, list[str]]
-"""The lines that `firewall.sh` prints, by their first word. Any other word has an empty list."""
 
 _DOCKER_BRIDGE = re.compile(r"docker0|docker_gwbridge|br-[0-9a-f]{12}")
 _DHCP = ("68/udp", "546/udp")
+# It gets each kind of rule, so any change of their text gives a new revision.
+_SAMPLE = FirewallSpec(("::1",), ("127.0.0.1",), {"1/udp": ("all",)}, apis=(22,), overlay=4789, boot=("lo",), vrrp=True)
 
 
-class Firewall(Feature[FirewallSpec, Seen]):
+class Firewall(Feature[FirewallSpec, Installed]):
     name = NAME
     removable = True
-
-    def stored(self, props: Mapping[str, Any]) -> FirewallSpec | None:
-        value = props.get(self.key, {}).get(NAME)
-        return decode(FirewallSpec, value) if value else None
+    spec_type = FirewallSpec
+    revision = revision_of(FILES_DIGEST, render_rules(_SAMPLE))
 
     def describe(self, old: FirewallSpec | None, new: FirewallSpec | None, *, first: bool) -> Line | None:
         if new is None:
@@ -44,6 +43,16 @@ class Firewall(Feature[FirewallSpec, Seen]):
         how = "" if old else "nftables is installed, its service is masked, and "
         return Line(f"{how}the firewall admits only ({'; '.join(parts)}), tried on one host first")
 
+    def describe_services(self, old: Fleet, new: Fleet, updates: Mapping[str, StacksUpdate]) -> Iterator[Line]:
+        """List all published ports of a cluster if the update changes one of them, or the rules."""
+        for cluster, update in updates.items():
+            old_rules, new_rules = _written_rules(old, cluster), _written_rules(new, cluster)
+            if not (old_rules or new_rules):
+                continue
+            ports = describe_ports(new, cluster, update.now)
+            if old_rules != new_rules or ports != describe_ports(old, cluster, update.last):
+                yield from (Line(f"{new.clusters[cluster].name}: {text}") for text in ports)
+
     def refusals(self, old: Fleet, new: Fleet, erased: Collection[str]) -> Iterator[str]:
         """Refuse a join in the update that removes a cluster's firewall, because no step would admit that host."""
         for id_ in old.clusters.keys() & new.clusters.keys():
@@ -54,46 +63,62 @@ class Firewall(Feature[FirewallSpec, Seen]):
                     "  next: remove `firewall` in one update, and add the hosts in the next"
                 )
 
-    def plan(self, spec: FirewallSpec | None, seen: Seen) -> Plan:
+    def plan(self, spec: FirewallSpec | None, seen: Installed) -> Plan:
         if spec is None:
-            return Plan(("firewall: installed; wanted: none",) if seen.get("installed") else ())
-        if not seen["rules"]:
+            return Plan(("firewall: installed; wanted: none",) if seen.installed else ())
+        if not seen.rules:
             return Plan(("firewall: none; wanted: installed",), trial=True)
-        same = seen["rules"] == [hashlib.sha256(render_rules(spec).encode()).hexdigest()]
-        rules = [*seen["fault"], *([] if same else ["its rules differ from the configuration"])]
-        members = [] if digest(seen["member"]) == spec.peers else ["its members differ from the cluster's hosts"]
+        rules = [*seen.fault]
+        if seen.rules != hashlib.sha256(render_rules(spec).encode()).hexdigest():
+            rules.append("its rules differ from the configuration")
+        if seen.files != FILES_DIGEST:
+            rules.append("its script or units differ from those of this release")
+        members = [] if digest(seen.member) == spec.peers else ["its members differ from the cluster's hosts"]
         return Plan(tuple(f"firewall: {line}" for line in (*rules, *members)), trial=bool(rules))
 
 
-def objections(host: str, spec: FirewallSpec, survey: Seen) -> Iterator[tuple[str, str]]:
+def _written_rules(fleet: Fleet, cluster: str) -> set[tuple[object, ...]]:
+    """Return the different values that the key `firewall` has in a cluster."""
+    return {(spec.admins, spec.members, *sorted(spec.ports.items())) for spec in firewalls_of(fleet, cluster).values()}
+
+
+def objections(host: str, spec: FirewallSpec, survey: Survey) -> Iterator[tuple[str, str]]:
     """Yield the reasons against new rules on a host, each with its cure."""
-    for rival in survey["rival"]:
+    for rival in survey.rival:
         command = "ufw disable" if rival == "ufw" else f"systemctl disable --now {rival}"
         yield (
             f"{rival} also manages its packet filter",
             f"run {on_host(host, command)}, then `pulumi up --refresh`, which restores Docker's rules if they are lost",
         )
-    for name in survey["link"]:
-        if name.startswith("br-") and not _DOCKER_BRIDGE.fullmatch(name) and name not in survey["bridge"]:
+    for name in survey.link:
+        if name.startswith("br-") and not _DOCKER_BRIDGE.fullmatch(name) and name not in survey.bridge:
             yield f"its interface {name} would be trusted like a Docker bridge", "give it a name without `br-`"
-    for name in survey["bridge"]:
+    for name in survey.bridge:
         if not (name.startswith("br-") or _DOCKER_BRIDGE.fullmatch(name)):
             yield f"the containers on the bridge {name} would be cut off", "give it a name that begins with `br-`"
-    if not survey["ssh"]:
+    yield from _lock_out(spec, survey.ssh)
+
+
+def _lock_out(spec: FirewallSpec, connection: str) -> Iterator[tuple[str, str]]:
+    if not connection:
         yield "the address of this SSH client is unknown", "let the login shell keep the variable SSH_CONNECTION"
-    for client, _, _, number in map(str.split, survey["ssh"]):
-        if not spec.admits(client, port := f"{number}/tcp"):
-            usual = int(number) in spec.apis and not any(covers(entry, port) for entry in spec.ports)
-            yield (
-                f"it would lock out this SSH connection, which comes from {client} to port {number}",
-                f"add {client} to `firewall.{'admins' if usual else f'ports.{number}'}` in the stack file",
-            )
+        return
+    client, _, _, number = connection.split()
+    if not spec.admits(client, port := f"{number}/tcp"):
+        usual = int(number) in spec.apis and not any(covers(entry, port) for entry in spec.ports)
+        yield (
+            f"it would lock out this SSH connection, which comes from {client} to port {number}",
+            f"add {client} to `firewall.{'admins' if usual else f'ports.{number}'}` in the stack file",
+        )
 
 
-def closed_listeners(spec: FirewallSpec, survey: Seen) -> list[str]:
-    """Return the ports of other programs that only members will reach."""
+def closed_listeners(spec: FirewallSpec, survey: Survey, ours: Collection[str] = ()) -> list[str]:
+    """Return the ports of other programs that only members will reach.
+
+    :param ours: the ports of the host's features.
+    """
     known = (*spec.sources, *spec.cluster_ports, *_DHCP, *(BOOT_PORTS if spec.boot else ()))
-    return sorted({port for port in survey["listens"] if not any(covers(entry, port) for entry in known)})
+    return sorted(port for port in {*survey.listens} - {*ours} if not any(covers(entry, port) for entry in known))
 
 
 FEATURE = Firewall()

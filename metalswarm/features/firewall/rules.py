@@ -9,12 +9,14 @@ from metalswarm.features.firewall.spec import BOOT_PORTS, FirewallSpec
 # Both hooks come after connection tracking (-200). Docker rewrites the destination of published ports between them
 # (-100), so `restrict` sees the published number, and `admit` sees whether Docker has published it.
 # Only replies pass by their state, so an address that is removed loses its open connections too.
+# For a container without an IPv6 address, Docker rewrites nothing, and its proxy listens on the `published` port.
 _TABLE = """\
 table inet metalswarm
 delete table inet metalswarm
 table inet metalswarm {{
     set members4 {{ type ipv4_addr; }}
     set members6 {{ type ipv6_addr; }}
+    set published {{ type inet_proto . inet_service; }}
     chain trusted {{
         iifname {{ "lo", "docker0", "docker_gwbridge" }} accept
         iifname "br-*" accept
@@ -40,6 +42,7 @@ table inet metalswarm {{
         {boot}
         fib daddr type != local drop
         meta l4proto 1 accept comment "ICMP"
+        meta nfproto ipv6 meta l4proto . th dport @published accept
         {listed}
     }}
 {chains}}}

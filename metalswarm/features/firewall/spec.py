@@ -45,10 +45,23 @@ class FirewallSpec:
         return (*CLUSTER_PORTS, f"{self.overlay}/udp") if self.overlay else ()
 
     @property
+    def listed(self) -> dict[str, tuple[str, ...]]:
+        """`ports`, with the entries for `apis`."""
+        return {**{f"{port}/tcp": ("admins",) for port in self.apis}, **self.ports}
+
+    def entries(self, port: str) -> list[tuple[str, ...]]:
+        """Return the sources of each entry that covers a port."""
+        return [sources for entry, sources in self.listed.items() if covers(entry, port)]
+
+    def limits(self, port: str) -> list[tuple[str, ...]]:
+        """Return the :meth:`entries` that restrict it. A client must match all of them."""
+        return [sources for sources in self.entries(port) if "all" not in sources]
+
+    @property
     def sources(self) -> dict[str, list[str]]:
         """The networks that reach each listed port, besides the members."""
         groups = {"all": ("0.0.0.0/0", "::/0"), "admins": self.admins, "members": ()}
-        ports = {**{f"{port}/tcp": ("admins",) for port in self.apis}, **self.ports}
+        ports = self.listed
         return {port: [each for one in ports[port] for each in groups.get(one, (one,))] for port in sorted(ports)}
 
     def admits(self, address: str, port: str) -> bool:
@@ -81,6 +94,12 @@ def digest(addresses: Iterable[str]) -> str:
 
 def derive(fleet: Fleet, hosts: Iterable[str]) -> dict[str, dict[str, Any]]:
     """Return the fields of each host's spec that follow from other keys."""
+    from metalswarm.settings.feature_ports import VRRP, feature_ports  # it loads the `config.py` that imports this
+
+    hosts = list(hosts)
+    # The hosts of a pool have the same features, and each answer lists a whole cluster.
+    samples = {fleet.hosts[name].pool: name for name in hosts}
+    vrrp = {pool for pool, name in samples.items() if any(need.port == VRRP for need in feature_ports(fleet, name))}
     peers = {name: digest(cluster_addresses(fleet, name)) for name in fleet.clusters}
     found: dict[str, dict[str, Any]] = {}
     for name in hosts:
@@ -92,7 +111,7 @@ def derive(fleet: Fleet, hosts: Iterable[str]) -> dict[str, dict[str, Any]]:
             apis |= {_CONSUL, swarm.port, *(_STACKENGINE if manager.driver.on_hosts else ())}
             apis |= {_PORTAINER} if manager.portainer else set()
             found[name].update(peers=peers[cluster.id], overlay=swarm.data_path_port, interface=swarm.interface or "")
-        if "floating" in host.features:
+        if host.pool in vrrp:
             found[name]["vrrp"] = True
         found[name]["apis"] = sorted(apis)
     return found

@@ -36,4 +36,8 @@ def test_the_kickstart_example_opens_the_ports_of_a_cluster(tmp_path: Path) -> N
 
 def test_the_table_of_ports_is_complete(tmp_path: Path) -> None:
     table = (DOCS / "servers.md").read_text().partition("## Network")[2].partition("##")[0]
-    assert set(re.findall(r"\d+/(?:tcp|udp)", table)) >= ports_of_a_manager(tmp_path)
+    wanted = document()
+    wanted["clusters"]["blue"] |= {"floating": {"address": "10.0.0.100"}, "backup": {"volumes": {"to": ["n1", "n2"]}}}
+    fleet = small_fleet(tmp_path, wanted)
+    needed = set(needed_ports(fleet, fleet.hosts["n1"]))
+    assert set(re.findall(r"\d+/(?:tcp|udp)|vrrp", table.lower())) >= needed > {"8477/tcp", "vrrp"}

@@ -10,7 +10,6 @@ import hashlib
 import json
 import re
 import subprocess
-from collections import defaultdict
 from contextlib import nullcontext
 from functools import partial
 from types import SimpleNamespace
@@ -21,6 +20,7 @@ from metalswarm.actions import Action, Verb
 from metalswarm.context import Context
 from metalswarm.docker.spec import EngineStatus
 from metalswarm.errors import HostError, HostFault
+from metalswarm.features.firewall import files as firewall
 from metalswarm.features.floating.files import HOME, UNITS
 from metalswarm.features.network.plan import FILE
 from metalswarm.host.script import HostScript
@@ -33,6 +33,7 @@ SWAPPINESS, ZONE, TIMER = "/proc/sys/vm/swappiness", "/etc/timezone", "/etc/time
 KEYS, OTHER_ACCOUNT = "/etc/ssh/keys", "/var/deploy/keys"
 LOGIN = asyncssh.generate_private_key("ssh-ed25519").export_public_key().decode().strip()
 RULES, MEMBERS = "/etc/firewall-rules", "/etc/firewall-members"
+FIREWALL = (firewall.PATH, *(f"/etc/systemd/system/{name}" for name in firewall.UNITS))
 FLOATING = (f"{HOME}/settings", f"{HOME}/floating.sh", *(f"/etc/systemd/system/{name}" for name in UNITS))
 _BOOT = "/proc/sys/kernel/random/boot_id"
 _PROGRAMS = f"""
@@ -127,16 +128,20 @@ class Machine:
         ctx.run.record(Action(Verb.CHANGE_NETWORK, access.host))
         self.write(FILE, json.dumps({"network": change.new}))
 
-    def _firewall(self, ssh, verb, *_, stdin="", **__):
+    def _firewall(self, verb, *_, stdin="", **__):
+        if verb == "survey":
+            return "has_nft yes\nssh 127.0.0.1 40000 127.0.0.1 22"
         if verb in ("try", "members"):
             self.write(RULES if verb == "try" else MEMBERS, stdin)
-        elif verb == "remove":
-            self.remove(RULES, MEMBERS)
-        seen = defaultdict(list, program=["nft"], ssh=["127.0.0.1 40000 127.0.0.1 22"], kept=["yes"])
-        if rules := self.read(RULES):
-            members = self.read(MEMBERS).decode().split()
-            seen.update(installed=["yes"], rules=[hashlib.sha256(rules).hexdigest()], member=members)
-        return seen
+        elif verb in ("undo", "remove"):
+            self.remove(RULES, MEMBERS, *FIREWALL)
+        if not (rules := self.read(RULES)):
+            return ""
+        if verb == "keep":
+            return "kept yes"
+        files = hashlib.sha256(b"".join(self.read_all(*FIREWALL))).hexdigest()
+        members = "".join(f"member {address}\n" for address in self.read(MEMBERS).decode().split())
+        return f"{members}installed yes\nrules {hashlib.sha256(rules).hexdigest()}\nfiles {files}"
 
     def _backups(self, ssh, verb, **_):
         if verb == "remove":
@@ -164,7 +169,7 @@ class Machine:
             return SimpleNamespace()
 
         engine = SimpleNamespace(version="20.10.24", endpoint="", certificate="", not_after="", accepts_hosts=False)
-        imitated, run = {"floating.sh": self._floating}, HostScript.run
+        imitated, run = {"firewall.sh": self._firewall, "floating.sh": self._floating}, HostScript.run
 
         def run_script(script, ssh, *arguments, **named):
             return imitated.get(script.name, partial(run, script, ssh))(*arguments, **named)
@@ -175,8 +180,6 @@ class Machine:
             "features.backups.host.run_script": self._backups,
             "features.bios.host.read_bios": lambda ctx, bmc, wanted: {name: self.bios[name] for name in wanted},
             "features.bios.host.stage_bios": self._stage,
-            "features.firewall.host.control": self._firewall,
-            "features.firewall.members.control": self._firewall,
             "features.images.host.ensure_active": lambda *_, **__: self.write(TIMER, "yes"),
             "features.images.host.observe_unit": lambda *_: SimpleNamespace(up=self.read(TIMER), enabled=True),
             "features.images.host.remove_unit": lambda ssh, *units, **_: self.remove(
@@ -202,7 +205,6 @@ class Machine:
             "docker.engine.remove_engine": None,
             "features.backups.host.install_programs": None,
             "features.firewall.host.check_ports": (),
-            "features.firewall.host.ensure_units": None,
             "features.firewall.host.remove_unit": None,
             "features.firewall.members.observe_filter": SimpleNamespace(address="10.0.0.2"),
             "features.floating.host.hand_over": None,

@@ -1,11 +1,10 @@
-"""Configuration and guards of the firewall. `tests/lab/test_firewall.py` has real packets."""
-
-from collections import defaultdict
+"""Configuration and guards of the firewall. `test_firewall_packets.py` has real packets."""
 
 import pytest
 
 from metalswarm.errors import SettingsError
 from metalswarm.features.firewall import host
+from metalswarm.features.firewall.files import Survey
 from metalswarm.features.firewall.plan import FEATURE, objections
 from metalswarm.features.firewall.rules import render_rules
 from metalswarm.host.plan import Shortfall
@@ -43,14 +42,14 @@ def test_bad_values_are_refused(tmp_path, keys, said):
      ({"rival": ["nftables"]}, {}, "systemctl disable --now nftables"),
      ({"link": ["br-wan"]}, {}, "br-wan would be trusted"),
      ({"bridge": ["app0"]}, {}, "app0 would be cut off"),
-     ({"ssh": []}, {}, "is unknown"),
-     ({"ssh": ["10.5.0.1 4 10.0.0.1 22"]}, {}, "add 10.5.0.1 to `firewall.admins`"),
-     ({"ssh": ["fd00::5 4 fd00::1 22"]}, {"ports": {22: "all"}}, ""),
-     ({"ssh": ["10.77.9.5 4 10.0.0.1 2222"]}, {}, "`firewall.ports.2222`"),
+     ({"ssh": ""}, {}, "is unknown"),
+     ({"ssh": "10.5.0.1 4 10.0.0.1 22"}, {}, "add 10.5.0.1 to `firewall.admins`"),
+     ({"ssh": "fd00::5 4 fd00::1 22"}, {"ports": {22: "all"}}, ""),
+     ({"ssh": "10.77.9.5 4 10.0.0.1 2222"}, {}, "`firewall.ports.2222`"),
      ({}, {"ports": {"20-30": "members"}}, "lock out")],
 )  # fmt: skip
 def test_rules_that_would_harm_a_host_are_refused(tmp_path, survey, keys, said):
-    seen = defaultdict(list, {"ssh": ["10.77.9.5 4 10.0.0.1 22"]} | survey)
+    seen = Survey(**{"ssh": "10.77.9.5 4 10.0.0.1 22"} | survey)
     found = [said in " ".join(one) for one in objections("n1", spec(tmp_path, **keys), seen)]
     assert found == ([True] if said else [])
 
@@ -63,7 +62,7 @@ def test_a_boot_host_keeps_its_service(tmp_path):
 
 
 def test_a_stack_without_the_key_has_no_input_and_no_call(stack, monkeypatch):
-    for path in ("features.firewall.host.control", "runtime.command.saved_state.read_state"):
+    for path in ("features.firewall.host.SCRIPT", "runtime.command.saved_state.read_state"):
         monkeypatch.setattr(f"metalswarm.{path}", None)
     stack.state = {}
     stack.up({})
@@ -74,12 +73,10 @@ def test_a_stack_without_the_key_has_no_input_and_no_call(stack, monkeypatch):
 
 
 def test_rules_that_block_a_peer_are_not_kept(stack, machine, monkeypatch):
-    verbs, control = [], host.control
-    monkeypatch.setattr(host, "control", lambda ssh, verb, *_, **more: verbs.append(verb) or control(ssh, verb, **more))
     monkeypatch.setattr(host, "check_ports", lambda *_: [Shortfall("blocks 7946", "")] if machine.read(RULES) else [])
     with pytest.raises(Unfinished, match="blocks 7946"):
         stack.up({"firewall": ADMINS})
-    assert verbs[-2:] == ["try", "undo"]
+    assert machine.read(RULES) is None
 
 
 @pytest.mark.parametrize("name", ['eth0"accept#', "eth*", "eth0\\", "eth0,eth1"])
@@ -87,3 +84,15 @@ def test_the_name_of_an_interface_cannot_become_syntax(tmp_path, name):
     pools = {"core": {"cluster": "blue", "hosts": ["n1"]}}
     with pytest.raises(SettingsError, match=r"boot.*interface.*is not an interface name"):
         spec(tmp_path, {"pools": pools, "boot": {"host": "n1", "interface": name}})
+
+
+def test_rules_that_let_only_the_open_connection_pass_are_not_kept(stack, machine, monkeypatch):
+    # A new connection gets through only after the timer has ended the trial.
+    monkeypatch.setattr(machine, "forget", lambda _: host.SCRIPT.run(machine, "undo"))
+    with pytest.raises(Unfinished, match="no new SSH connection confirmed them"):
+        stack.up({"firewall": ADMINS})
+
+
+def test_a_packet_that_no_rule_accepts_is_dropped(tmp_path):
+    hooks = [line.strip() for line in render_rules(spec(tmp_path)).splitlines() if " hook " in line]
+    assert hooks[-1].endswith("policy drop;")

@@ -46,7 +46,7 @@ def update(tmp_path, monkeypatch):
             return firewall.Filter(address=swarm + ssh.access.host[1:])
 
         monkeypatch.setattr(Context, "ssh", SimpleNamespace(connect=connect))
-        monkeypatch.setattr(members, "control", control)
+        monkeypatch.setattr(members, "SCRIPT", SimpleNamespace(run=control))
         for module in (members, firewall):
             monkeypatch.setattr(module, "observe_filter", observe)
         former = {f"n{at}": members.Member("blue", f"10.0.0.{at}", {f"10.0.0.{at}"}, "key") for at in old}

@@ -6,10 +6,14 @@ import shlex
 import subprocess
 from collections.abc import Iterator, Sequence
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
-from metalswarm.host.firewall import Filter, blocked_by_peer, needed_ports, open_advice, open_command
+from metalswarm.context import Context
+from metalswarm.host.firewall import Filter, blocked_by_peer, check_ports, needed_ports, open_advice, open_command
+from metalswarm.settings.credentials import Credentials
+from metalswarm.wait import Run
 from tests.unit.host.namespaces import Host, two_hosts
 from tests.unit.small_fleet import document, small_fleet
 
@@ -118,3 +122,36 @@ def test_ports_follow_the_role_of_a_host(tmp_path: Path) -> None:
     assert set(needed_ports(fleet, fleet.hosts["n2"])) == everywhere
     assert set(needed_ports(fleet, fleet.hosts["n1"])) >= everywhere | {"2377/tcp", "8300/tcp"}
     assert needed_ports(fleet, fleet.hosts["n3"]) == ()
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("is_member", [True, False], ids=["a member with all ports closed", "a keeper outside"])
+def test_the_ports_of_features_are_tested_and_opened(hosts, tmp_path, monkeypatch, is_member) -> None:
+    wanted = document()
+    wanted["clusters"]["blue"]["backup"] = {"volumes": {"to": ["n1", "n2"]}}
+    if is_member:
+        wanted["clusters"]["blue"]["floating"] = {"address": "10.75.0.100", "pools": ["core"]}
+    else:
+        wanted["pools"]["core"]["hosts"], wanted["pools"]["engines"]["hosts"] = ["n1"], ["n2"]
+    by_name = {host.access.host: host for host in hosts}
+    fleet = small_fleet(tmp_path, wanted, **{name: {"address": host.access.address} for name, host in by_name.items()})
+    monkeypatch.setattr(Context, "ssh", SimpleNamespace(connect=lambda access, **_: by_name[access.host]))
+    ctx = Context.open(fleet, Credentials.from_config({}, {}), Run(), pins=dict.fromkeys(by_name, "key"))
+    hosts[1].run("iptables", "-A", "INPUT", "-j", "REJECT", "--reject-with", "icmp-host-prohibited")
+
+    (fault,) = check_ports(ctx, hosts[1])
+    hosts[1].run("sh", "-c", shlex.split(fault.next_step.split("`")[1])[-1])
+    assert check_ports(ctx, hosts[1]) == ()
+    rules = hosts[1].run("iptables", "-S", "INPUT").replace("-p 112", "-p vrrp")
+    assert "8477" in rules
+    assert ("-s 10.75.0.1/32 -p vrrp -j ACCEPT" in rules) is is_member
+
+
+@pytest.mark.parametrize(
+    ("kind", "rule"),
+    [("firewalld", "protocol value=vrrp"), ("ufw", "to 224.0.0.0/24"), ("nft", "l4proto 112"), ("", "IP protocol 112")],
+)
+def test_each_firewall_has_advice_for_vrrp(kind: str, rule: str) -> None:
+    advice = open_advice(Filter(kind), ["vrrp"], ["10.0.0.1"], host="n2", peer="n1")
+    assert rule in advice
+    assert "esp" not in advice
