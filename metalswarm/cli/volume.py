@@ -14,7 +14,7 @@ from rich.table import Table
 
 from metalswarm.cli import volume_backups
 from metalswarm.cli.interrupt import begin_run
-from metalswarm.errors import InputError, PlanRefused
+from metalswarm.errors import InputError
 from metalswarm.settings.requirements import spell_size
 
 if TYPE_CHECKING:
@@ -65,22 +65,26 @@ def prune(
 
     Exit code 1: a host or a cluster was not asked or has not answered, so more copies may be outdated.
     """
-    from metalswarm.local_files import is_locked
-    from metalswarm.project.stack import project_folder
     from metalswarm.volumes.census_spec import DATA
     from metalswarm.volumes.listing import prune as delete
+    from metalswarm.volumes.lock import answering_clusters, locked_for_command
 
-    with _listed(stack, volumes or ()) as (ctx, listing):
-        if is_locked(ctx.fleet.data(project_folder()).lock):
-            raise PlanRefused("no copy is deleted while an update runs", next_step="run `metalswarm status --watch`")
-        outdated = [one for one in listing.copies if one.prunable]
-        for one in outdated if dry_run else delete(ctx, outdated):
-            what = f"{one.copy.volume}/{one.copy.directory} ({one.usage or one.state})"
-            typer.echo(f"{one.copy.host}: {'would delete' if dry_run else 'deleted'} {what}")
+    with _opened(stack) as ctx:
+        records = answering_clusters(ctx)
+        unlocked = ctx.fleet.clusters.keys() - {record.cluster for record in records}
+        spared = {host.name for cluster in unlocked for host in ctx.fleet.members(cluster)}
+        with locked_for_command(ctx, () if dry_run else records, "metalswarm volume prune") as check:
+            listing = _list(ctx, volumes or ())
+            outdated = [one for one in listing.copies if one.prunable and one.copy.host not in spared]
+            check()
+            for one in outdated if dry_run else delete(ctx, outdated):
+                what = f"{one.copy.volume}/{one.copy.directory} ({one.usage or one.state})"
+                typer.echo(f"{one.copy.host}: {'would delete' if dry_run else 'deleted'} {what}")
+                check()
     if not outdated:
         typer.echo("no copy is proved to be outdated")
     for one in listing.copies:
-        if one.copy.kind is not DATA and not one.prunable:
+        if one.copy.kind is not DATA and one not in outdated:
             typer.echo(
                 f"{one.copy.host}: kept {one.copy.volume}/{one.copy.directory}, which is not proved to be outdated"
             )
@@ -89,23 +93,34 @@ def prune(
 
 @contextmanager
 def _listed(stack: str | None, volumes: Collection[str]) -> Iterator[tuple[Context, Listing]]:
-    """Ask the hosts.
+    with _opened(stack) as ctx:
+        yield ctx, _list(ctx, volumes)
 
-    :raises InputError: all have answered, and none has one of the volumes.
-    """
+
+@contextmanager
+def _opened(stack: str | None) -> Iterator[Context]:
     from metalswarm.project.stack import Stack, open_context, open_stack
-    from metalswarm.volumes.listing import list_copies
 
     run = begin_run()
     fleet, credentials = open_stack(stack)
     with open_context(fleet, credentials, run, Stack(stack)) as ctx:
-        listing = list_copies(ctx, volumes)
-        unknown = sorted({*volumes} - {one.copy.volume for one in listing.copies})
-        if unknown and not listing.gaps:
-            raise InputError(
-                [f"VOLUME = {one}: is on no host; allowed: a name in `metalswarm volume ls`" for one in unknown]
-            )
-        yield ctx, listing
+        yield ctx
+
+
+def _list(ctx: Context, volumes: Collection[str]) -> Listing:
+    """Ask the hosts.
+
+    :raises InputError: all have answered, and none has one of the volumes.
+    """
+    from metalswarm.volumes.listing import list_copies
+
+    listing = list_copies(ctx, volumes)
+    unknown = sorted({*volumes} - {one.copy.volume for one in listing.copies})
+    if unknown and not listing.gaps:
+        raise InputError(
+            [f"VOLUME = {one}: is on no host; allowed: a name in `metalswarm volume ls`" for one in unknown]
+        )
+    return listing
 
 
 def _end(listing: Listing) -> None:

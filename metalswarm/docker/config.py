@@ -326,8 +326,14 @@ def observe_engine(ctx: Context, access: Access) -> EngineStatus:
     unit = observe_unit(ssh, paths.UNIT)
     if unit.load == "not-found":
         return EngineStatus(installed=False, active=False)
-    pem, note, written, found, started, authorities = ssh.read_all(
-        f"{TLS_DIRECTORY}/cert.pem", DRAINED_NOTE, paths.WRITTEN, paths.DAEMON_JSON, paths.STARTED, AUTHORITIES
+    pem, note, written, found, started, authorities, changed = ssh.read_all(
+        f"{TLS_DIRECTORY}/cert.pem",
+        DRAINED_NOTE,
+        paths.WRITTEN,
+        paths.DAEMON_JSON,
+        paths.STARTED,
+        AUTHORITIES,
+        paths.RECONFIGURED,
     )
     certificate, not_after = _certificate_seen(ssh, pem, started)
     seen = EngineStatus(
@@ -340,7 +346,7 @@ def observe_engine(ctx: Context, access: Access) -> EngineStatus:
         edited=written is not None and written != found,
         accepts_hosts=accepts_hosts(as_text(started), as_text(authorities)),
         runtime_exposed=is_runtime_exposed(ssh),
-        reconfigured=is_ahead(as_text(started)),
+        reconfigured=changed is not None or is_ahead(as_text(started)),
     )
     if not unit.up:
         return seen

@@ -264,6 +264,8 @@ def _configured(
     version = _answering(ssh, deadline)
     check_tls(ssh, TLS_PORT, authority=authority, deadline=deadline, refuses_hosts=now.refuses_hosts)
     ssh.write(paths.STARTED, now.to_json(), mode=0o600)
+    if not spec.ahead:
+        ssh.remove(paths.RECONFIGURED)
     return EngineResult(
         version=version,
         package_version=package,
@@ -423,7 +425,7 @@ def remove_engine(ctx: Context, spec: EngineSpec) -> None:
     # The socket first, because it would start the service again.
     for unit in (paths.SOCKET, paths.UNIT):
         stop(ssh, unit, deadline=deadline)
-    ssh.remove(paths.STARTED, paths.DATA_RECORD, RUNTIME_RULE)
+    ssh.remove(paths.STARTED, paths.RECONFIGURED, paths.DATA_RECORD, RUNTIME_RULE)
     if ssh.remove(f"/etc/systemd/system/{paths.DROP_IN}"):
         ssh.run(["systemctl", "daemon-reload"])
     found, written = map(as_text, ssh.read_all(paths.DAEMON_JSON, paths.WRITTEN))

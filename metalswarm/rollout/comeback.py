@@ -59,6 +59,8 @@ def finish(node: RolledNode) -> None:
     """Check and reactivate the host if an earlier run left it unchecked or drained."""
     if node.host not in node.ctx.fleet.hosts or node.checked or node.ctx.slots.holds(node.host):
         return
+    if not node.health.cluster:  # a member has a note of its drain
+        node.recall_marks()
     unchecked = node.ctx.slots.trials.is_unchecked(node.host, node.layer)
     if not (node.health.cluster or unchecked or node.layer is Layer.ENGINE):
         return

@@ -10,6 +10,7 @@ from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
 from metalswarm.errors import ClusterError
 from metalswarm.rollout.health import NodeHealth
 from metalswarm.rollout.state.trials import Layer
+from metalswarm.rollout.unchecked import end_trial, sync_marks
 from metalswarm.settings.access import Access
 from metalswarm.settings.spec import OnStuck
 from metalswarm.swarm.nodes import set_availability
@@ -41,6 +42,11 @@ class RolledNode:
         self.whole: tuple[str, ...] = ()
         self.drained_here = self.was_active = self.checked = False
         self.start_engine: Callable[[], None] | None = None
+
+    def recall_marks(self) -> None:
+        """Learn whether an update from another machine has left the host unchecked."""
+        sync_marks(self.ctx, self.host)
+        self.was_unchecked |= any(self.ctx.slots.trials.is_inherited(self.host, layer) for layer in _IN_PLACE)
 
     def resume_engine(self) -> None:
         start, self.start_engine = self.start_engine, None
@@ -104,4 +110,4 @@ class RolledNode:
 
     def note_proven(self) -> None:
         """Let other hosts get the changes of this one."""
-        self.ctx.slots.trials.end(self.host, _IN_PLACE, proven=True)
+        end_trial(self.ctx, self.host, _IN_PLACE, proven=True)

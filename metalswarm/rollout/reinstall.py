@@ -20,6 +20,7 @@ from metalswarm.rollout.plan import edits_of
 from metalswarm.rollout.slots import await_slot, read_neighbours
 from metalswarm.rollout.state.slots import Neighbours, RolloutSlots, slot_of
 from metalswarm.rollout.state.trials import Layer
+from metalswarm.rollout.unchecked import end_trial, sync_marks
 from metalswarm.settings.spec import HostSpec, Moment, Purpose
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.returning import is_global
@@ -71,6 +72,7 @@ def note_made(ctx: Context, link: str, props: dict[str, Any]) -> None:
         # Its services may need what the hooks set up.
         hooks = [name for name, hook in spec.hooks.items() if hook.moment is Moment.JOIN and spec.purpose.has_docker]
         if props.get("hook") == hooks[-1] if hooks else is_last:
+            sync_marks(ctx, host)
             check = check_reinstalled if ctx.slots.trials.is_unchecked(host, Layer.INSTALL) else check_joined
             check(ctx, host)
     if is_last and host in ctx.slots.reinstalling:
@@ -126,7 +128,9 @@ def await_host(ctx: Context, host: str, reinstalled: Collection[str] = ()) -> No
             ctx.slots.global_services[host] = tuple(str(entry["ID"]) for entry in entries)
             return read_neighbours(ctx, host, manager, view)
 
+    sync_marks(ctx, host)
     await_slot(ctx, replace(slot, edits=edits_of(ctx.fleet, host, Layer.INSTALL), dependents=workers), look)
+    sync_marks(ctx, host)
 
 
 def check_reinstalled(ctx: Context, host: str) -> None:
@@ -137,7 +141,7 @@ def check_reinstalled(ctx: Context, host: str) -> None:
     if ctx.fleet.hosts[host].purpose.has_docker:
         with rolling.rolling(ctx, host, ctx.access(host), Layer.INSTALL):
             ctx.run.progress(f"{host}: checking the new system")
-    ctx.slots.trials.end(host, list(Layer), proven=True)
+    end_trial(ctx, host, list(Layer), proven=True)
 
 
 def check_joined(ctx: Context, host: str) -> None:

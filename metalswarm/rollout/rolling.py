@@ -23,6 +23,7 @@ from metalswarm.rollout.slots import await_slot
 from metalswarm.rollout.state.disrupt import Disrupt, Repair, at_once
 from metalswarm.rollout.state.slots import slot_of
 from metalswarm.rollout.state.trials import Edit, Layer
+from metalswarm.rollout.unchecked import sync_marks
 from metalswarm.settings.access import Access
 
 __all__ = ["Layer", "roll", "rolling"]
@@ -43,6 +44,7 @@ def roll(node: RolledNode, why: str, steps: Sequence[Step] = (), edits: Sequence
     # 1. Prepare, on all hosts at once and while they serve.
     for step in steps:
         step.prepare()
+    node.recall_marks()
     had_engine = node.learn()
     if node.health.cluster:
         renew_expired(ctx, node.health.cluster, host)
@@ -58,6 +60,7 @@ def roll(node: RolledNode, why: str, steps: Sequence[Step] = (), edits: Sequence
     with _stopping_others_on_failure(node):
         # 3. Drain. Only now is it known which services the host has, so their images are fetched here.
         with slots.guard(host), _returning_on_failure(node, untried):
+            sync_marks(ctx, host)
             if served and not quorum.leaderless:
                 prepare_drain(node)
                 drain(node, why)
@@ -119,6 +122,7 @@ def _returning_on_failure(node: RolledNode, untried: Sequence[Layer]) -> Iterato
         node.ctx.slots.trials.end(node.host, untried, proven=False)
         if isinstance(error, MetalError) and not isinstance(error, Cancelled):
             undrain(node)
+            sync_marks(node.ctx, node.host)
         raise
 
 
@@ -142,6 +146,7 @@ def _returning_if_untouched(node: RolledNode, untried: Sequence[Layer]) -> Itera
             node.ctx.slots.trials.end_with_run(node.host, untried)
             with node.ctx.slots.guard(node.host):
                 undrain(node)
+            sync_marks(node.ctx, node.host)
         raise
 
 

@@ -12,6 +12,7 @@ from metalswarm.errors import HostError
 from metalswarm.rollout.note import read_drain
 from metalswarm.rollout.state.slots import Neighbours, Slot, WaveStopped
 from metalswarm.rollout.state.trials import Layer
+from metalswarm.rollout.unchecked import end_trial
 from metalswarm.swarm.plan import Role
 from metalswarm.swarm.state import Node, View
 from metalswarm.swarm.steady import read_replicas
@@ -65,7 +66,7 @@ def _left_unchecked(ctx: Context, slot: Slot) -> list[str]:
             try:
                 inherited = partial(slots.trials.is_inherited, host, layer)
                 if inherited() and _is_repaired(ctx, host, layer) and inherited() and not slots.is_under_way(host):
-                    slots.trials.end(host, [layer], proven=False)
+                    end_trial(ctx, host, [layer], proven=False)
                     continue
             finally:
                 guard.release()

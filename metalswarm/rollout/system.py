@@ -13,7 +13,7 @@ from metalswarm.context import Context
 from metalswarm.docker.ahead import as_prepared, may_change_ahead, prepare_restart
 from metalswarm.docker.api import EngineSilent
 from metalswarm.docker.engine import ensure_engine
-from metalswarm.docker.spec import UNIT, EngineSpec
+from metalswarm.docker.spec import RECONFIGURED, UNIT, EngineSpec
 from metalswarm.errors import ClusterError, HostError, MetalError, PlanRefused
 from metalswarm.features.contract import Step
 from metalswarm.features.host import change_features
@@ -102,8 +102,8 @@ class _Engine(Step):
         if not self.ctx.fleet.hosts[self.host].purpose.has_docker:
             return ""
         # The health check of this operation would fail again before the engine's resource could revert the edit.
-        repairs = self._mark.exists()
-        # Another workstation lacks the mark.
+        repairs = self._is_changed()
+        # Release 0.4 left its mark only on its own workstation.
         resumes = bool((note := read_drain(self.ssh)) and note.by == Layer.SYSTEM)
         if not ((repairs or resumes or drained) and may_change_ahead(self.ssh, self._spec)):
             return ""
@@ -131,14 +131,19 @@ class _Engine(Step):
         try:
             ensure_engine(self.ctx, self._spec, disrupt=begin)
         except (HostError, PlanRefused) as error:
-            if self._mark.exists():
+            if self._is_changed():
                 raise
             # The other changes may have made a check fail. The engine is untouched, so the host can return.
             self.ctx.slots.trials.end(self.host, [Layer.ENGINE], proven=False)
             self._put_off(error)
         return ""
 
+    def _is_changed(self) -> bool:
+        return self._mark.exists() or self.ssh.read(RECONFIGURED) is not None
+
     def _note_change(self) -> None:
+        self.ssh.write(RECONFIGURED, "", mode=0o600)
+        # The copy is for previews without a refresh, which contact no host.
         self._mark.parent.mkdir(parents=True, exist_ok=True)
         self._mark.touch()
 

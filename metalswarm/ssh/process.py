@@ -234,11 +234,11 @@ class Tunnel:
                 await writer.wait_closed()
 
 
-def to_command(connection: Connection, path: Path, command: str) -> Tunnel:
+def to_command(connection: Connection, path: Path, command: str, *, lasting: bool = False) -> Tunnel:
     """Make a tunnel that connects each client to the standard streams of a shell line on the host."""
 
     async def bridge(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        async with connection.shell(tunnel=True) as shell:
+        async with connection.shell(tunnel=not lasting) as shell:
             process = await shell.start(command)
             tail = asyncio.create_task(_tail(process.stderr))
             try:

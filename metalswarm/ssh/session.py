@@ -250,10 +250,13 @@ class Ssh:
         return self._clients.borrow((self._connection, self._sudo, key), connect)
 
     @contextmanager
-    def tunnel_command(self, argv: Sequence[str]) -> Iterator[Path]:
-        """Open a local Unix socket. Each connection starts `argv` as root on the host and uses its standard streams."""
+    def tunnel_command(self, argv: Sequence[str], *, lasting: bool = False) -> Iterator[Path]:
+        """Open a local Unix socket. Each connection starts `argv` as root on the host and uses its standard streams.
+
+        :param lasting: it stays open for long, so it must not take one of the sessions for API clients.
+        """
         command = command_line(argv, sudo=self._sudo)
-        with self._tunnel(lambda path: tunnel.to_command(self._connection, path, command)) as path:
+        with self._tunnel(lambda path: tunnel.to_command(self._connection, path, command, lasting=lasting)) as path:
             yield path
 
     @contextmanager

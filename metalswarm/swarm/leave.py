@@ -27,7 +27,7 @@ from metalswarm.swarm.nodes import await_down, demote, remove
 from metalswarm.swarm.plan import BirthRecord, LeaveAct, LeaveState, LeaveStep, ListedNode, LocalState, Role, plan_leave
 from metalswarm.swarm.prefetch import images_before_drain
 from metalswarm.swarm.services import end_all
-from metalswarm.swarm.spec import NodeSpec, SwarmRecord
+from metalswarm.swarm.spec import WITNESS_FILE, NodeSpec, SwarmRecord
 from metalswarm.swarm.state import Local, Node, View, observe_local, observe_view
 from metalswarm.wait import Deadline, Pending, wait_until
 
@@ -152,6 +152,7 @@ class _Leaver:
             passing=(EngineSilent, EngineUnready),
         )
         if left and self.ssh is not None:
+            self.ssh.remove(WITNESS_FILE)
             remove_swarm_port(self.ssh, deadline=self.ctx.run.deadline(limits.engine))
         return left
 

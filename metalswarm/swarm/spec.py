@@ -20,6 +20,7 @@ __all__ = [
     "NAMESPACE",
     "OWNER_LABEL",
     "SILENT",
+    "WITNESS_FILE",
     "NodeResult",
     "NodeSpec",
     "NodeStatus",
@@ -120,6 +121,9 @@ class NodeResult:
     address: str
     endpoint: str
 
+
+WITNESS_FILE = "/var/lib/metalswarm/volume-hosts.json"
+"""A member's record of the hosts that had its cluster's volumes. It is removed when the member leaves."""
 
 SILENT = "its engine does not answer"
 MEMBER = "member"

@@ -15,6 +15,7 @@ from metalswarm.volumes.copies import Volume
 from metalswarm.volumes.doubts import describe_copy, is_abandoned
 from metalswarm.volumes.hosts import RunNotes, idle_services
 from metalswarm.volumes.locate import Found, older_copies
+from metalswarm.volumes.lock import lock_for_update
 from metalswarm.volumes.move import await_running, finish_moves
 from metalswarm.volumes.record import Record
 from metalswarm.volumes.review import Review, review
@@ -35,6 +36,7 @@ def bind(record: Record, wanted: Collection[Consumer] | None = None, *, hosts: C
     :param hosts: also bind the services that were deployed by hand and run on these.
     :returns: the volumes afterwards. Those with a doubt are as before.
     """
+    lock_for_update(record)
     ctx, seen = record.ctx, record.look()
     if any(one.is_moving for one in seen.bindings.values()):
         finish_moves(record)

@@ -18,12 +18,13 @@ from metalswarm.volumes.census_spec import Census, Kind
 from metalswarm.volumes.copies import off_limits, read_stock
 from metalswarm.volumes.doubts import Doubt
 from metalswarm.volumes.hosts import RunNotes, wanted_services
-from metalswarm.volumes.known import read_known
+from metalswarm.volumes.lock import lock_for_update
 from metalswarm.volumes.observe import Seen, observe
 from metalswarm.volumes.record import Record
 from metalswarm.volumes.review import Review, groups_of, refuse
 from metalswarm.volumes.risks import Erasure, at_risk
 from metalswarm.volumes.unasked import unseen_copies
+from metalswarm.volumes.witnesses import recall, witnesses_of
 
 __all__ = ["before_drain", "before_erase", "erased_data", "roaming"]
 
@@ -38,6 +39,7 @@ def before_drain(ctx: Context, cluster: str, host: str, swarm: str | None) -> No
         return
     with volumes_lock(ctx, cluster, host):
         record = Record(ctx, cluster, swarm, (host,))
+        lock_for_update(record)
         seen = record.look()
         groups = groups_of(ctx, cluster, seen, seen.managed(None, [host]))
         # Most hosts have no such service. A census for each of them would take quadratic time.
@@ -70,6 +72,8 @@ def before_erase(ctx: Context, host: str, access: Access | None, root: Path) -> 
     if host in ctx.shared(RunNotes).cleared:
         return
     swarms = _swarms(ctx)
+    for cluster, (_, seen) in swarms.items():
+        recall(ctx, cluster, witnesses_of(seen))
     refuse(ctx, erased_data(ctx, host, access, root, [seen for _, seen in swarms.values()]))
     for cluster, (swarm, seen) in swarms.items():
         if seen.node_of(host):  # it has not left, so Swarm will start its tasks elsewhere
@@ -97,7 +101,7 @@ def erased_data(
         others = [name for name, one in ctx.fleet.hosts.items() if one.cluster and one.power is PowerState.ON]
         census = Census({**take_census(ctx, {*others} - {host}).stocks, host: stock})
     wanted = _wanted(ctx, root) if stock and stock.copies else []
-    homes = (each for cluster in ctx.fleet.clusters for each in read_known(ctx.fleet, cluster, root).homes.items())
+    homes = (each for cluster in ctx.fleet.clusters for each in recall(ctx, cluster).homes.items())
     recalled = () if stock or leaving else {name for name, hosts in homes if host in hosts}
     doubts = at_risk(Erasure(host, census, swarms, wanted, leaving, recalled), ctx.fleet)
     for seen in swarms:

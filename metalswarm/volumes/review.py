@@ -13,11 +13,12 @@ from metalswarm.volumes.census_spec import DATA, Census
 from metalswarm.volumes.copies import off_limits
 from metalswarm.volumes.doubts import Doubt, refusal
 from metalswarm.volumes.hosts import RunNotes, list_hosts
-from metalswarm.volumes.known import Known, read_known
+from metalswarm.volumes.known import Known
 from metalswarm.volumes.locate import Evidence, Found, locate
 from metalswarm.volumes.observe import Seen
 from metalswarm.volumes.plan import find_groups
 from metalswarm.volumes.spec import Group, Host
+from metalswarm.volumes.witnesses import recall, witnesses_of
 
 __all__ = ["Review", "explain", "groups_of", "refuse", "review"]
 
@@ -93,7 +94,7 @@ def review(ctx: Context, cluster: str, seen: Seen, consumers: Collection[Consume
             ctx.shared(RunNotes).remote.setdefault(cluster, set()).add(name)
     groups, found, doubts = groups_of(ctx, cluster, seen, consumers), {}, {}
     unbound = [one for one in (*consumers, *seen.foreign(beside=consumers)) if one.obstacle]
-    known = read_known(ctx.fleet, cluster, ctx.folder) if census.silent else Known()
+    known = recall(ctx, cluster, witnesses_of(seen)) if census.silent else Known()
     forgotten = {*ctx.shared(RunNotes).deployed.get(cluster, ())} - {*seen.entries}
     for group in groups:
         for name in group.volumes:

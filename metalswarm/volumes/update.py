@@ -25,7 +25,7 @@ from metalswarm.volumes.copies import Volume
 from metalswarm.volumes.doubts import Doubt
 from metalswarm.volumes.guard import erased_data, roaming
 from metalswarm.volumes.hosts import RunNotes, is_busy, list_hosts, wanted_services
-from metalswarm.volumes.known import Known, read_known, write_known
+from metalswarm.volumes.known import Known, write_known
 from metalswarm.volumes.move import await_running
 from metalswarm.volumes.observe import Seen, read_bindings
 from metalswarm.volumes.placing import place_group, place_new, stranded
@@ -36,6 +36,7 @@ from metalswarm.volumes.risks import left_behind, redefined
 from metalswarm.volumes.spec import Group
 from metalswarm.volumes.survey import survey
 from metalswarm.volumes.unasked import accounted_for, unseen_copies, write_unasked
+from metalswarm.volumes.witnesses import recall, share, witnesses_of
 from metalswarm.wait import Pending, wait_until
 
 __all__ = ["ClusterVolumes"]
@@ -64,6 +65,8 @@ class ClusterVolumes:
         """
         self._notes.erased.update(erased)
         if not self._find(members):
+            if erased:  # no manager can name the witnesses for the guard of the installation
+                recall(self._ctx, self._cluster, sorted({*members} - {*erased}))
             return
         with volumes_lock(self._ctx, self._cluster):
             hosts = {name for name in members if self._loses(name)}
@@ -170,7 +173,8 @@ class ClusterVolumes:
         """Note where the data is, for previews. Changes nothing in the cluster."""
         try:
             if self._find(members):
-                known, seen = self._remember(ask_hosts=True), self._record.look()
+                seen = self._record.look()
+                known = self._survey(seen, ask_hosts=True)
                 if seen.bindings:  # those of a swarm from a backup may be outdated
                     found = review(self._ctx, self._cluster, seen, seen.managed()).found
                     hosts = {**known.hosts, **{name: one.host for name, one in found.items()}}
@@ -265,13 +269,15 @@ class ClusterVolumes:
     def _note_rivals(self, now: Review) -> None:
         """Remember different copies, so that the death of one host does not decide between them."""
         place = self._ctx.fleet, self._cluster, self._root
-        known = read_known(*place)
+        known = recall(self._ctx, self._cluster, witnesses_of(now.seen))
         rivals = {name: hosts for name, hosts in known.rivals.items() if name not in now.found}
         for name, doubt in now.doubts.items():
             if len(hosts := {one.host for one in doubt.copies if one.kind is DATA}) > 1:
                 rivals[name] = tuple(sorted(hosts))
         if rivals != known.rivals:
-            write_known(*place, replace(known, rivals=rivals))
+            known = replace(known, rivals=rivals)
+            write_known(*place, known)
+        share(self._ctx, self._cluster, now.seen, known)
 
     def _drop_unasked(self, hosts: frozenset[str]) -> None:
         if hosts:
@@ -293,7 +299,7 @@ class ClusterVolumes:
             refuse(self._ctx, redefined(custom, now.seen, census))
 
     def _homes(self) -> Mapping[str, Collection[str]]:
-        return read_known(self._ctx.fleet, self._cluster, self._root).homes
+        return recall(self._ctx, self._cluster).homes
 
     def _left_behind(self, now: Review, hosts: Collection[str], *, deploys: bool = False) -> list[Doubt]:
         """Return the volumes of leaving hosts that have lost their binding.
@@ -380,7 +386,14 @@ class ClusterVolumes:
                 Volume(self._ctx, host, name).reopen()
 
     def _remember(self, *, ask_hosts: bool = False) -> Known:
-        place = self._ctx.fleet, self._cluster, self._root
-        known = survey(self._ctx, self._cluster, self._record.look(), read_known(*place), ask_hosts=ask_hosts)
-        write_known(*place, known)
+        """Note where the data is, in the data directory and on the witnesses."""
+        seen = self._record.look()
+        known = self._survey(seen, ask_hosts=ask_hosts)
+        share(self._ctx, self._cluster, seen, known)
+        return known
+
+    def _survey(self, seen: Seen, *, ask_hosts: bool) -> Known:
+        last = recall(self._ctx, self._cluster, witnesses_of(seen))
+        known = survey(self._ctx, self._cluster, seen, last, ask_hosts=ask_hosts)
+        write_known(self._ctx.fleet, self._cluster, self._root, known)
         return known

@@ -93,6 +93,7 @@ class Host:
     running: bool = False
     engine_at: float | None = None
     daemon: dict[str, object] = field(default_factory=dict)
+    locks: list[Any] = field(default_factory=list)
     consul: bool = False
     swarm: Swarm | None = None
     node: str = ""
@@ -126,6 +127,7 @@ class Host:
         self.containers.clear()
 
     def halt(self) -> None:
+        self.locks.clear()
         self.stop_engine()
         self.up, self.up_at, self.engine_at = False, None, None
 

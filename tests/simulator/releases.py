@@ -7,6 +7,7 @@ import shutil
 from dataclasses import replace
 
 from metalswarm.compose.volumes import VOLUME_LABEL, with_volumes
+from metalswarm.swarm.spec import WITNESS_FILE
 from tests.simulator.simulation import Simulation
 
 _BINDING = ("host", "node", "stale", "target", "source", "stopped")
@@ -16,6 +17,7 @@ def go_back(simulation: Simulation, version: str) -> None:
     """Remove what release 0.3 or 0.2 did not have. The cluster must be at rest, and for 0.2 have had no move."""
     swarm, state = simulation.world.swarm, simulation.engine.state
     for host in simulation.world.hosts.values():
+        host.files.pop(WITNESS_FILE, None)
         for _, _, directory in host.copies():
             directory.marker = ""
     labels = {

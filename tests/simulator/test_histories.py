@@ -42,7 +42,7 @@ HISTORIES = {
         "may be on n2",
     ),
     "the source of a complete copy is given up": (
-        "release 0.2; reinstall @a; up off=31:@a; lose-state; up; follow 1",
+        "release 0.2; reinstall @a; up off=41:@a; lose-state; up; follow 1",
         "an older copy stays on n3, directory incoming",
     ),
     "the newer host of a volume is lost in a swarm from before the move": (
@@ -149,7 +149,7 @@ def test_no_invariant_breaks(steps, words):
 
 
 def test_a_host_that_served_after_a_kill_serves_again_if_its_upgrade_cannot_begin():
-    result = play(["start small 606", "fail upgrade @a", "patch web", "up", "up kill=6", "up"])
+    result = play(["start small 606", "fail upgrade @a", "patch web", "up", "up kill=8", "up"])
     last = "\n".join(result.trace).rpartition("the update is killed")[2]
     assert result.violation is None, last
     assert "n2: not changed, and in service again" in last

@@ -20,7 +20,7 @@ from metalswarm.consul.state import CatalogMember, MemberStatus
 from metalswarm.context import Context
 from metalswarm.deployment.command import Answer
 from metalswarm.docker.api import DockerApi, EngineRefused
-from metalswarm.docker.spec import DAEMON_JSON, WRITTEN, EngineStatus
+from metalswarm.docker.spec import DAEMON_JSON, RECONFIGURED, WRITTEN, EngineStatus
 from metalswarm.errors import SILENT, Cancelled, HostError, HostFault
 from metalswarm.host.marker import Marker, MarkerState, read_marker, write_marker
 from metalswarm.host.spec import ReadyResult, ReadyStatus
@@ -31,7 +31,7 @@ from metalswarm.settings.credentials import Credentials
 from metalswarm.swarm.task_errors import TaskErrors
 from metalswarm.volumes.transfer import Transfer
 from metalswarm.wait import Pending, Run, wait_until
-from tests.simulator import docker, volumes
+from tests.simulator import docker, locks, volumes
 from tests.simulator.connections import BmcPool, Consul, Ssh, SshPool
 from tests.simulator.swarm import EPOCH, VERSION
 
@@ -76,6 +76,7 @@ for _path, _result in {
 _FUNCTIONS |= {
     "cli.interrupt.begin_run": lambda: Run(),
     "compose.normal_form.normalise_here": lambda source: json.loads(next(iter(source.files.values()))),
+    "host.lock.try_lock": locks.try_lock,
     "project.stack.open_stack": lambda stack=None: now.simulation.open_stack(),
     "project.stack.project_folder": Path.cwd,
     "runtime.command.saved_state._export": lambda owner: now.simulation.engine.export(),
@@ -241,6 +242,8 @@ def _ensure_engine(ctx: Context, spec: Any, *, disrupt: Any) -> SimpleNamespace:
             with ssh.change("restart Docker Engine"):
                 host.stop_engine()
                 host.running, host.daemon = True, dict(spec.daemon)
+    if not spec.ahead:
+        ssh.remove(RECONFIGURED)
     endpoint = f"tcp://{spec.host}:2376"
     return SimpleNamespace(version=VERSION, endpoint=endpoint, certificate="c", not_after=_LATER, accepts_hosts=False)
 
@@ -259,7 +262,16 @@ def _observe_engine(ctx: Context, access: Any) -> EngineStatus:
     if not host.running:
         return EngineStatus(host.engine, False)
     swarm = "active" if host.swarm else "inactive"
-    return EngineStatus(True, True, VERSION, swarm, "c", _LATER, drained=DRAINED_NOTE in host.files)
+    return EngineStatus(
+        True,
+        True,
+        VERSION,
+        swarm,
+        "c",
+        _LATER,
+        drained=DRAINED_NOTE in host.files,
+        reconfigured=RECONFIGURED in host.files,
+    )
 
 
 @_replaces("docker.probe.start_container")
@@ -392,7 +404,7 @@ def _replacements() -> list[tuple[Any, str, Any]]:
         *((Transfer, name, method) for name, method in volumes.TRANSFER.items()),
         (Context, "ssh", property(lambda ctx: SshPool(now.world))),
         (Context, "bmcs", property(lambda ctx: BmcPool(now.world))),
-        (sys.modules["metalswarm.features.backups.status"], "time", lambda: EPOCH + _time()),
+        (import_module("metalswarm.features.backups.status"), "time", lambda: EPOCH + _time()),
         (DockerApi, "pull_image", _pull_image),
         (Run, "pause", _pause),
         (Run, "clock", property(lambda run: _time, lambda run, value: None)),

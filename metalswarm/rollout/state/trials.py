@@ -8,7 +8,7 @@ from enum import StrEnum
 from pathlib import Path
 from typing import NamedTuple
 
-__all__ = ["Edit", "Layer", "Trials"]
+__all__ = ["Edit", "Layer", "Mark", "Trials"]
 
 
 class Layer(StrEnum):
@@ -34,6 +34,21 @@ class Edit(NamedTuple):
     checks: str = ""
 
 
+class Mark(NamedTuple):
+    """A layer of a host that later runs must treat as unchecked."""
+
+    host: str
+    layer: str
+
+    @classmethod
+    def parse(cls, name: str) -> Mark:
+        host, _, layer = name.rpartition(".")
+        return cls(host, layer)
+
+    def __str__(self) -> str:
+        return f"{self.host}.{self.layer}"
+
+
 class Trials:
     """Edits that have worked in this run, and hosts that were changed and have not passed their check since."""
 
@@ -43,6 +58,9 @@ class Trials:
         # By host and layer. None for the edit of an earlier run.
         self._unchecked: dict[tuple[str, str], Edit | None] = {}
         self._folder: Path | None = None
+        self._serving: Collection[str] = ()
+        # False for a mark that this run has ended, so that an older copy does not bring it back.
+        self._marks: dict[Mark, bool] = {}
 
     def resume(self, folder: Path, hosts: Collection[str]) -> None:
         """Keep the unchecked hosts in a folder. Without it, each repetition of a failed run would break another host.
@@ -50,8 +68,21 @@ class Trials:
         :param hosts: those that may hold up a rollout.
         """
         with self._lock:
-            self._folder = folder
-            self._unchecked = {(path.stem, path.suffix[1:]): None for path in folder.glob("*") if path.stem in hosts}
+            self._folder, self._serving = folder, hosts
+        self.adopt([Mark.parse(path.name) for path in folder.glob("*")])
+
+    def adopt(self, marks: Collection[Mark]) -> None:
+        """Take over the marks of earlier runs."""
+        with self._lock:
+            for mark in {*marks} - self._marks.keys():
+                self._marks[mark] = True
+                if mark.host in self._serving:
+                    self._unchecked[mark] = None
+
+    def marks(self) -> list[Mark]:
+        """Return the marks that later runs must find."""
+        with self._lock:
+            return [mark for mark, is_open in self._marks.items() if is_open]
 
     def ahead(self, host: str, edit: Edit, *, changing: Collection[str]) -> list[str]:
         """Return the hosts that must pass their check before this one gets the edit.
@@ -72,6 +103,7 @@ class Trials:
                 self._folder.mkdir(parents=True, exist_ok=True)
                 (self._folder / f"{host}.{edit.layer}").touch()
             self._unchecked[host, edit.layer] = edit
+            self._marks[Mark(host, edit.layer)] = True
 
     def end(self, host: str, layers: Collection[Layer], *, proven: bool) -> None:
         """Let a host no longer hold up the others.
@@ -80,18 +112,20 @@ class Trials:
         """
         with self._lock:
             for layer in layers:
-                if (host, layer) not in self._unchecked:
-                    continue
-                if (edit := self._unchecked.pop((host, layer))) and proven:
+                if (edit := self._unchecked.pop((host, layer), None)) and proven:
                     self._proven.add(edit)
-                if self._folder:
-                    (self._folder / f"{host}.{layer}").unlink(missing_ok=True)
+                self._end_mark(Mark(host, layer))
 
     def end_with_run(self, host: str, layers: Collection[Layer]) -> None:
         """Let a host hold up the others only in this run: its edits have failed, and left it as it was."""
-        if self._folder:
+        with self._lock:
             for layer in layers:
-                (self._folder / f"{host}.{layer}").unlink(missing_ok=True)
+                self._end_mark(Mark(host, layer))
+
+    def _end_mark(self, mark: Mark) -> None:
+        if self._folder and self._marks.get(mark):
+            (self._folder / str(mark)).unlink(missing_ok=True)
+        self._marks[mark] = False
 
     def is_unchecked(self, host: str, layer: Layer) -> bool:
         with self._lock:
