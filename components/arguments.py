@@ -133,9 +133,11 @@ class DockerHostArgs(TypedDict, total=False):
 
 
 class DockerStackArgs(TypedDict, total=False):
+    adapt: Input[bool | None]
     compose: Input[bool | None]
     environment: Input[Mapping[str, str | int]]
     files: Required[Input[str | Sequence[str]]]
+    one_host: Input[bool]
     secrets: Input[Mapping[str, str]]
 
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from metalswarm.advice import unreachable_leaver
 from metalswarm.errors import SILENT, HostError, HostFault, MetalError
@@ -193,6 +193,7 @@ class Context:
         :class:`SettingsError` if the state cannot be read.
     :ivar before_erase: called with the context, a host, and its access if it may answer, before the host is installed.
         Raises :class:`PlanRefused` if that would destroy data.
+    :ivar last_plans: returns the plans of a cluster's Docker stacks in the state.
     :ivar revoked_keys: returns the SSH keys that the stack has revoked, as `FleetPlan` stores them.
     """
 
@@ -207,6 +208,7 @@ class Context:
     before_erase: Callable[[Context, str, Access | None], None] = field(
         default=lambda *_: None, repr=False, compare=False
     )
+    last_plans: Callable[[str], Mapping[str, Any]] = field(default=lambda cluster: {}, repr=False, compare=False)
     revoked_keys: Callable[[], Mapping[str, str]] = field(default=dict, repr=False, compare=False)
 
     @classmethod

@@ -7,9 +7,10 @@ from pathlib import Path
 from typing import Any
 
 import pulumi
-from pulumi.dynamic import CheckResult, Resource
+from pulumi.dynamic import CheckFailure, CheckResult, Resource
 
 from metalswarm.cluster.diff import BEGUN, plain
+from metalswarm.compose.history import lost_dotenvs
 from metalswarm.machine.plan import OFF
 from metalswarm.providers.resource import HostResource
 from metalswarm.runtime.provider.process import process
@@ -34,6 +35,10 @@ class DockerStacksProvider(HostResource):
         last, now = (json.loads(str((side or {}).get("plan") or "{}")) for side in (olds, news))
         process.preview.note_stacks(str(news["cluster"]), last, now, tuple(plain(news["notes"])))
         return super().check(olds, news)
+
+    def validate(self, olds: dict[str, Any], news: dict[str, Any]) -> list[CheckFailure]:
+        last, now = (json.loads(str(side.get("plan") or "{}")) for side in (olds, news))
+        return [CheckFailure("", refusal) for refusal in lost_dotenvs(last, now)]
 
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
         from metalswarm.compose.names import PORTAINER

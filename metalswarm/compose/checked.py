@@ -52,6 +52,8 @@ class CheckedStack:
 
     def _locate(self, path: Path) -> tuple[str, str]:
         """Return the last file that has the setting, or the longest part of its path, and the line there."""
+        if path[:1] == ("services",) and len(path) > 1:
+            path = ("services", self.source.renamed.get(str(path[1]), path[1]), *path[2:])
         for length in range(len(path), 1, -1):
             for file, document in reversed(self._written.items()):
                 if line := find_line(document, ".".join(map(str, path[:length]))):

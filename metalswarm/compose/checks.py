@@ -11,6 +11,7 @@ from metalswarm.compose.checked import CheckedCluster, CheckedService, CheckedSt
 from metalswarm.compose.constraints import Constraint, facts_of
 from metalswarm.compose.conversion_checks import check_conversion
 from metalswarm.compose.definition_checks import check_files, check_objects, check_service
+from metalswarm.compose.following_checks import check_followers
 from metalswarm.compose.objects import object_name
 from metalswarm.compose.overlay_size import check_overlay_sizes
 from metalswarm.compose.source import Source
@@ -59,6 +60,8 @@ def check_stacks(
     taken = ports_in_use(driver, spec.swarm.data_path_port, hosts)
     _check_ports(services, {**taken, spec.swarm.port: "the Docker API"})
     _check_makers(stacks)
+    if not problems.lines:  # it needs valid values
+        check_followers(stacks, services)
     _check_subnets(stacks, hosts, overlays(spec.swarm, {})["ingress"])
     _check_addresses(stacks, services)
     for feature in feature_modules("checks").values():

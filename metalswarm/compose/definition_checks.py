@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
 
+from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.checked import CheckedService, CheckedStack
 from metalswarm.compose.document import entries
+from metalswarm.compose.source import Fault
 from metalswarm.compose.variables import WITH_COMPOSE, substitute
 from metalswarm.settings.problems import Path
 
@@ -30,8 +32,7 @@ _Fault = tuple[Path, str, str, Any]
 
 def check_files(stack: CheckedStack) -> None:
     """Check what the files show without their normal form."""
-    for fault in stack.source.faults:
-        stack.refuse(fault.path, fault.what, fault.allowed, value=fault.value)
+    faults = list(stack.source.faults)
     images: dict[str, bool] = {}
     mounts: dict[tuple[str, str], str] = {}
     for document in stack.documents.values():
@@ -49,7 +50,20 @@ def check_files(stack: CheckedStack) -> None:
             allowed = "`configs` or `secrets` for files, a volume for data, or an absolute path on the hosts"
             if source.startswith(".") and not stack.source.place:
                 allowed += f"; {WITH_COMPOSE} makes a config of a file"
-            stack.refuse(("services", name, "volumes"), "exists only on this machine", allowed, value=source)
+            faults.append(Fault(("services", name, "volumes"), "exists only on this machine", allowed, source))
+    for fault in _once_per_mount(faults):
+        stack.refuse(fault.path, fault.what, fault.allowed, value=fault.value)
+
+
+def _once_per_mount(faults: Sequence[Fault]) -> Iterator[Fault]:
+    """Merge the faults of a mount that several services have, as from a YAML anchor."""
+    equal: dict[Fault, list[Fault]] = {}
+    for fault in faults:
+        is_mount = fault.path[2:] == ("volumes",)
+        equal.setdefault(fault._replace(path=()) if is_mount else fault, []).append(fault)
+    for first, *repeats in equal.values():
+        others = sorted({str(fault.path[1]) for fault in repeats if fault.path != first.path})
+        yield first._replace(what=f"{first.what} (also in {names_in_short(others)})") if others else first
 
 
 def _mount(volume: Any, environment: Mapping[str, str]) -> tuple[str, str]:

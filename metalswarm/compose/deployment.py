@@ -86,12 +86,17 @@ def shown_document(source: Source, normal: Mapping[str, Any]) -> dict[str, Any]:
     Secrets and configs have their files, and not the names that depend on their content.
     """
 
-    def masked(value: Any) -> Any:
+    def masked(value: Any, key: str = "") -> Any:
         if isinstance(value, Mapping):
-            return {key: masked(member) for key, member in value.items()}
+            return {name: masked(member, name) for name, member in value.items()}
         if isinstance(value, list):
             return [masked(member) for member in value]
-        return hiding.masked(str(value)) if hiding.holds_secret(str(value)) else value
+        if not hiding.holds_secret(str(value)):
+            return value
+        # Several variables may have this value.
+        if key and key in hiding.hidden.get(str(value), "").split("|"):
+            return f"${{{key}}}"
+        return hiding.masked(str(value))
 
     hidden = {**source.unshown, **source.hidden}
     hiding = replace(source, hidden={escape(value): name for value, name in hidden.items()})

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 import re
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -16,6 +17,7 @@ __all__ = [
     "Map",
     "Place",
     "Text",
+    "check_aliases",
     "entries",
     "find_line",
     "read_document",
@@ -26,6 +28,8 @@ __all__ = [
 
 # A backslash in the text is two, and begins no escape.
 _ESCAPES = re.compile(r"\\\\|\\u(?P<first>d[89ab]..)\\u(?P<second>d[c-f]..)")
+
+_MOST_VALUES = 500_000
 
 Place = tuple[int, int]
 """Positions in a file's text where a value begins and ends, with its quotes and anchor."""
@@ -112,6 +116,32 @@ def read_document(text: str) -> dict[str, Any]:
     if not isinstance(found, dict):
         raise SettingsError(["does not hold a map; allowed: services: {...}"])
     return found
+
+
+def check_aliases(text: str) -> None:
+    """Refuse a file whose aliases would fill the memory of the program that expands them.
+
+    :raises SettingsError: they would, or it is no YAML.
+    """
+    sizes: dict[yaml.Node, float] = {}
+
+    def size_of(node: yaml.Node) -> float:
+        if isinstance(node, yaml.ScalarNode):
+            return 1
+        if node not in sizes:
+            sizes[node] = math.inf  # for an alias within itself
+            members = [value for _, value in node.value] if isinstance(node, yaml.MappingNode) else node.value
+            sizes[node] = 1 + sum(map(size_of, members))
+        return sizes[node]
+
+    try:
+        check_depth(text)
+        size = sum(map(size_of, yaml.compose_all(text, yaml.CSafeLoader)))
+    except yaml.YAMLError as error:
+        raise explain(text, error) from None
+    if size > _MOST_VALUES:
+        what = "has an alias within itself, or aliases that stand for too many values"
+        raise SettingsError([f"{what}; allowed: {_MOST_VALUES} values"])
 
 
 def write_document(value: Any) -> str:

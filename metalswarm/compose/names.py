@@ -12,7 +12,7 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-__all__ = ["DIFFERENTLY", "PORTAINER", "WORKLOADS", "config_name", "secret_name", "volume_name"]
+__all__ = ["DIFFERENTLY", "PORTAINER", "WARNING", "WORKLOADS", "config_name", "secret_name", "volume_name"]
 
 PORTAINER = "portainer"
 """Name of the Docker stack of the container manager Portainer."""
@@ -25,6 +25,8 @@ _DIGITS = 10
 _LONGEST = 64 - _DIGITS - 1
 DIFFERENTLY = "Docker Compose reads this differently"
 """Words that mark a note as such a warning, which a preview shows also for an unchanged stack."""
+WARNING = "warning: "
+"""Beginning of a note that a preview shows also for an unchanged stack."""
 
 
 def secret_name(name: str, content: bytes, seed: bytes) -> str:

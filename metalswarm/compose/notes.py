@@ -6,11 +6,12 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.deployment import IGNORED
 from metalswarm.compose.document import Text, entries, read_document
 from metalswarm.compose.source import Source
 from metalswarm.compose.variables import substitute
-from metalswarm.compose.volumes import ONE_HOST, PINNED, UPDATE_KEYS, consumers_in, pin_of
+from metalswarm.compose.volumes import ONE_HOST, PINNED, SEVERAL_REPLICAS, STAYS_WITH, UPDATE_KEYS, consumers_in, pin_of
 
 __all__ = ["SILENTLY", "find_notes"]
 
@@ -43,12 +44,37 @@ def find_notes(source: Source, normal: Mapping[str, Any]) -> Iterator[str]:
             if entry.get("external") and name not in source.secrets:
                 known = entry.get("name", name)
                 yield f"{source.name}: {kind.removesuffix('s')} {known} is external, so it must exist in the swarm"
-    for name, service in (normal.get("services") or {}).items():
-        if unset := [key for key, value in (service.get("environment") or {}).items() if value is None]:
-            yield f"{source.name}: {name} gets no value for {', '.join(unset)}; set it in `environment` of the stack"
-    yield from (f"{source.name}: {note}" for note in _data_notes(source.name, normal))
+    notes = (*_unset_variables(normal), *_data_notes(source.name, normal), *_scattered_volumes(source.name, normal))
+    yield from (f"{source.name}: {note}" for note in notes)
     for name, address, port in _local_ports(source):
         yield f"{source.name}: port {port} of {name} is open on all addresses of each host, not only on {address}"
+
+
+def _unset_variables(normal: Mapping[str, Any]) -> Iterator[str]:
+    unset = [
+        (name, variable)
+        for name, service in entries(normal, "services")
+        for variable, value in (service.get("environment") or {}).items()
+        if value is None
+    ]
+    if unset:
+        services, variables = (sorted(set(names)) for names in zip(*unset, strict=True))
+        who = f"{services[0]} gets" if len(services) == 1 else f"{len(services)} services get"
+        yield f"{who} no value for {names_in_short(variables)}; set it in `environment` of the stack"
+
+
+def _scattered_volumes(stack: str, normal: Mapping[str, Any]) -> Iterator[str]:
+    """Name the replicas that mount the volume of a bound service, and do not stay with it."""
+    consumers = list(consumers_in(stack, normal))
+    bound = {volume for consumer in consumers if consumer.is_bindable for volume in consumer.written}
+    for (name, service), consumer in zip((normal.get("services") or {}).items(), consumers, strict=True):
+        shared = sorted(bound.intersection(consumer.volumes))
+        is_decided = STAYS_WITH in ((service.get("deploy") or {}).get("labels") or {})
+        if shared and consumer.obstacle == SEVERAL_REPLICAS and not is_decided:
+            yield (
+                f"the replicas of {name} get a separate volume {shared[0]} on each host. To share one, add "
+                f"`{STAYS_WITH}: {shared[0]}` to its `deploy.labels`"
+            )
 
 
 def _data_notes(stack: str, normal: Mapping[str, Any]) -> Iterator[str]:

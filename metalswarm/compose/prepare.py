@@ -9,6 +9,7 @@ from typing import Any
 
 from metalswarm.compose.checks import check_stacks
 from metalswarm.compose.differences import find_differences
+from metalswarm.compose.history import LastPlans, remembered
 from metalswarm.compose.notes import find_notes
 from metalswarm.compose.plan import plan_stack
 from metalswarm.compose.safe_updates import warn_of_unguarded, with_safe_updates
@@ -44,7 +45,10 @@ class Prepared:
 
         Without a normal form, it only says which stacks have changed.
         """
-        return {source.name: plan_stack(source, self.normal.get(source.name), seed) for source in self.sources}
+        return {
+            source.name: plan_stack(source, self.normal.get(source.name), seed) | remembered(source)
+            for source in self.sources
+        }
 
 
 def prepare_stacks(
@@ -54,6 +58,7 @@ def prepare_stacks(
     values: Mapping[str, str],
     *,
     normalise: Callable[[Source], Mapping[str, Any]] | None,
+    last_plans: LastPlans = dict,
 ) -> Prepared:
     """Read the Docker stacks of a cluster and check them together.
 
@@ -61,9 +66,10 @@ def prepare_stacks(
     :param root: the project's folder.
     :param values: secrets by profile.
     :param normalise: returns the result of `docker stack config`. With None, only what needs no result is checked.
+    :param last_plans: by default, all stacks count as new.
     :raises SettingsError: with every problem found.
     """
-    sources = read_sources(fleet, cluster, root, values)
+    sources = read_sources(fleet, cluster, root, values, last_plans)
     problems = Problems()
     normal: dict[str, Mapping[str, Any]] = {}
     for source in sources if normalise else ():
@@ -73,6 +79,9 @@ def prepare_stacks(
         except SettingsError as error:
             problems.lines += error.problems
     unplaced = check_stacks(fleet, cluster, sources, normal, problems)
+    for source in sources:
+        if source.unread and any(line.startswith(tuple(source.written)) for line in problems.lines):
+            problems.lines.append(source.unread)
     problems.raise_if_any()
     notes = []
     for source in sources:

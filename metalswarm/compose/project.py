@@ -5,17 +5,21 @@ from __future__ import annotations
 import os
 import re
 import shlex
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from itertools import islice
 from pathlib import Path
 from typing import Any
 
-from metalswarm.compose.document import entries, read_document, texts, write_document
+from metalswarm.compose.document import check_aliases, entries, read_document, texts, write_document
+from metalswarm.compose.history import LastPlans, runs_unadapted, unadapted_warning
 from metalswarm.compose.program import FIXED_VARIABLES, Reading, find_compose, read_with_compose
+from metalswarm.compose.project_notes import build_commands, hidden_clients, undecodable_values, used_defaults
+from metalswarm.compose.renaming import replace_dots
 from metalswarm.compose.source import Source, read_file, secret_values, variables_in
-from metalswarm.compose.translated import MOST_FILES, Local, LocalFile, Translated
+from metalswarm.compose.translated import LARGEST_CONFIG, MOST_FILES, TOO_LARGE, Local, LocalFile, Translated
 from metalswarm.compose.translation import local_paths, translate
 from metalswarm.compose.variables import escape, substitute
 from metalswarm.errors import SettingsError
@@ -30,7 +34,14 @@ _INSTALL = "install Docker Compose 2.26 or newer (the package docker-compose-plu
 
 
 def read_project(
-    name: str, spec: DockerStackSpec, root: Path, values: Mapping[str, str], problems: Problems, place: Place = ()
+    name: str,
+    spec: DockerStackSpec,
+    root: Path,
+    values: Mapping[str, str],
+    problems: Problems,
+    place: Place = (),
+    *,
+    last_plans: LastPlans = dict,
 ) -> Source | None:
     """Read the files of a Docker stack with Docker Compose. Return None after adding a problem.
 
@@ -49,20 +60,32 @@ def read_project(
     project = _Project(program, name, spec, root, given)
     try:
         reading = project.read()
+        renamed = replace_dots(name, reading.document)
+        local = {path: _read_local(root, project.folder, path) for path in {*local_paths(reading.document)}}
+        translation = partial(translate, name, reading.document, local, project.variables, one_host=spec.one_host)
+        result = translation(adapt=spec.adapt is not False)
+        if spec.adapt is None and result.risks and runs_unadapted(name, last_plans):
+            result = translation(adapt=False)
+            result.notes.append(unadapted_warning(result.risks))
     except SettingsError as error:
         problems.lines += map(project.source().masked, error.problems)
+        problems.lines += filter(None, [project.unread])
         return None
     for key in given:
         if what := project.unused(key, reading.document):
             problems.add((*place, "secrets", key), what, "the name of a variable, or of a secret with `external: true`")
-    local = {path: _read_local(root, project.folder, path) for path in local_paths(reading.document)}
-    result = translate(name, reading.document, local, project.variables)
     if reading.unset and not project.has_dotenv:
         # As in a new clone, where the update would take away the passwords.
         what = f"no value for {', '.join(reading.unset)}, and there is no {project.dotenv}"
         result.refuse((), what, "a value in that file, or in `environment` or `secrets` of the stack")
-    source = project.source(result)
-    notes = [*project.notes(reading), *result.notes]
+    source = replace(project.source(result), renamed=renamed, is_adapted=result.adapt)
+    notes = [
+        *project.notes(reading),
+        *undecodable_values(result, project.variables),
+        *result.notes,
+        *hidden_clients(result, project.documents, renamed),
+        *build_commands(result, spec),
+    ]
     services = reading.document.get("services") or {}
     depends = {key: tuple(service.get("depends_on") or ()) for key, service in services.items()}
     return replace(source, depends=depends, notes=tuple(f"{name}: {note}" for note in dict.fromkeys(notes)))
@@ -79,6 +102,7 @@ class _Project:
         self._texts: dict[str, str] = {}
         self._from_files: list[tuple[str, str]] = []
         self._cut: list[str] = []
+        self.documents: list[Mapping[str, Any]] = []
         self.first = self._files[0]
         self.folder = os.path.dirname(self.first)
         self.dotenv = os.path.join(self.folder, ".env")
@@ -89,6 +113,15 @@ class _Project:
         """Values of all variables. Those of the stack come first, then those of the first `.env`."""
         return {**dict(reversed(self._from_files)), **self._given}
 
+    @property
+    def unread(self) -> str:
+        """Note about an override file that Compose would read by itself; empty without one."""
+        stem, suffix = os.path.splitext(self.first)
+        override = f"{stem}.override{suffix}"
+        if override in (*self._files, *self._texts) or not (self._root / override).is_file():
+            return ""
+        return f"{override} is not read; add it to `files` of the stack if you need it"
+
     def read(self) -> Reading:
         """Return Compose's reading.
 
@@ -98,7 +131,7 @@ class _Project:
         for path in self._files:
             self._follow(path, self.folder)
         # An external secret may be too long for a variable.
-        external = {name for text in self._texts.values() for name in _external_secrets(read_document(text))}
+        external = {name for document in self.documents for name in _external_secrets(document)}
         used = {name for text in self._texts.values() for name in re.findall(r"\$\{?(\w+)", text)}
         variables = {name: value for name, value in self._given.items() if name in used or name not in external}
         here = self._root / self.folder
@@ -133,7 +166,10 @@ class _Project:
             names = sorted(variables_in(self._root / path)) if path == self.dotenv else []
             services = {"variables": {"image": "none", "environment": names}, "values": service}
             text = write_document({"services": services})
-            named = read_file(self._root / path).decode(errors="replace")
+            try:
+                named = read_file(self._root / path).decode(errors="replace")
+            except OSError as error:
+                raise SettingsError([f"{path}: cannot be read ({error.strerror})"]) from None
             variables = {name: value for name, value in self._given.items() if name in named}
             reading = self._run(path, ["-"], variables, text)
             for unset in reading.unset:
@@ -152,6 +188,7 @@ class _Project:
             return
         try:
             text = decode(read_file(self._root / path))
+            check_aliases(text)
             document = read_document(text)
         except OSError as error:
             what = f"cannot be read ({error.strerror}); allowed: a Compose file on this machine"
@@ -159,6 +196,7 @@ class _Project:
         except SettingsError as error:
             raise SettingsError([f"{path}: {problem}" for problem in error.problems]) from None
         self._texts[path] = text
+        self.documents.append(document)
         for _, service in entries(document, "services"):
             extends = service.get("extends")
             for file in self._paths(base, extends.get("file") if isinstance(extends, Mapping) else None):
@@ -192,13 +230,15 @@ class _Project:
             yield f"variables without a value are empty: {', '.join(reading.unset)}"
         for what in self._cut:
             yield f"{what} loses the word after its `$`, which is no variable; single quotes around the value keep it"
-        stem, suffix = os.path.splitext(self.first)
-        if (override := f"{stem}.override{suffix}") not in self._texts and (self._root / override).is_file():
-            yield f"{override} is not read; add it to `files` of the stack if you need it"
+        if not self.has_dotenv:
+            known = {*self.variables, *FIXED_VARIABLES, "COMPOSE_PROJECT_NAME"}
+            yield from used_defaults(self.documents, known, self.dotenv)
+        if self.unread:
+            yield self.unread
         listed = self._paths(self.folder, re.findall("[^:]+", self.variables.get("COMPOSE_FILE", "")))
         if listed and listed != self._files:
             yield "COMPOSE_FILE has no effect; list its files in `files` of the stack"
-        used = {name for text in self._texts.values() for name in _container_variables(read_document(text))}
+        used = {name for document in self.documents for name in _container_variables(document)}
         for name in sorted(used & FIXED_VARIABLES.keys() - self._given.keys()):
             yield (
                 f"${name} is `{FIXED_VARIABLES[name]}`, not the value of your shell. Set it in `environment` of the "
@@ -220,8 +260,13 @@ class _Project:
             result.attached if result else {},
             secrets=self._secrets,
             written=self._texts,
-            hidden={form: name for name, value in private for form in _forms(value, commands) if form not in public},
-            unshown={value: name for name, value in self._from_env_files(document) if value not in public},
+            hidden=_names_by_value(
+                ((name, form) for name, value in private for form in _forms(value, commands)), public
+            ),
+            unshown=_names_by_value(self._from_env_files(document), public),
+            used_dotenv=self.dotenv if variables_in(self._root / self.dotenv) else "",
+            missing_dotenv="" if self.has_dotenv else self.dotenv,
+            unread=self.unread,
             faults=tuple(result.faults) if result else (),
         )
 
@@ -229,11 +274,20 @@ class _Project:
         """Yield the variables that a service does not assign itself. Compose does not tell where a value is from."""
         if not any("env_file" in text for text in self._texts.values()):
             return
-        assigned = {pair for text in self._texts.values() for pair in _assigned(read_document(text))}
+        assigned = {pair for written in self.documents for pair in _assigned(written)}
         for service, keys in entries(document, "services"):
             for name, value in keys.get("environment", {}).items():
                 if value and (service, name) not in assigned:
                     yield name, value
+
+
+def _names_by_value(variables: Iterable[tuple[str, str]], public: str) -> dict[str, str]:
+    """Return the names of the variables that have each value, except for the values in a public text."""
+    names: dict[str, set[str]] = {}
+    for name, value in variables:
+        if value not in public:
+            names.setdefault(value, set()).add(name)
+    return {value: "|".join(sorted(equal)) for value, equal in names.items()}
 
 
 def _assigned(document: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
@@ -281,6 +335,8 @@ def _read_local(root: Path, folder: str, written: str) -> Local:
         found = list(islice(_files_below(top), MOST_FILES + 1))
         if len(found) > MOST_FILES:
             return Local(path, is_directory=True, error=f"it has more than {MOST_FILES} files")
+        if any(file.stat().st_size >= LARGEST_CONFIG for file in found):
+            return Local(path, is_directory=True, error=TOO_LARGE)
         return Local(path, {str(file.relative_to(top)): _read_one(file) for file in sorted(found)}, is_directory=True)
     except OSError as error:
         is_missing = isinstance(error, FileNotFoundError) and not top.exists()
@@ -297,4 +353,4 @@ def _read_one(path: Path) -> LocalFile:
     # To open a pipe would wait forever.
     if not path.is_file():
         raise OSError(0, f"{path.name} is not a regular file")
-    return LocalFile(read_file(path), is_executable=bool(mode & 0o100))
+    return LocalFile(read_file(path), is_executable=bool(mode & 0o100), is_private=not mode & 0o044)

@@ -13,7 +13,7 @@ from pathlib import Path, PurePosixPath
 from typing import Any, NamedTuple
 
 from metalswarm.compose.digest import digest_with
-from metalswarm.compose.document import Map, Text, entries, read_document, replace, write_document
+from metalswarm.compose.document import Map, Text, check_aliases, entries, read_document, replace, write_document
 from metalswarm.compose.newer_forms import awaited_services, find_refused, older_forms
 from metalswarm.compose.variables import escape, find_faults, substitute
 from metalswarm.errors import SettingsError
@@ -49,13 +49,17 @@ class Source:
     :ivar place: path of the settings that the only file was made from; empty for files of the user.
     :ivar mtu: of its overlay networks; 0 for Docker's default.
     :ivar written: with `compose: true`, text of the user's files by path. `files` then has their translation.
-    :ivar hidden: values from `.env`, with the name of their variable. They are treated as secrets.
+    :ivar hidden: values from `.env`, with the names of their variables, as in `A|B`. They are treated as secrets.
     :ivar unshown: the same for the `env_file` of services. They only reach `environment`, which no plan shows.
     :ivar notes, faults: of the translation.
     :ivar dotenv: variables in a `.env` that is not read; None if `compose` is set, or the files are not the user's.
     :ivar awaited: services whose end another one waits for, which `files` no longer tell.
     :ivar depends: with `compose: true`, the names in `depends_on` of each service, which the translation drops.
     :ivar safe_updates: that key of its cluster.
+    :ivar is_adapted: the translation has all adaptations that the files need.
+    :ivar used_dotenv, missing_dotenv: with `compose: true`, path of a `.env` that has values, or that does not exist.
+    :ivar renamed: the name in `written` of each service that has another one in `files`.
+    :ivar unread: note about a file that Compose would read, and that may explain a refusal.
     """
 
     name: str
@@ -75,6 +79,11 @@ class Source:
     awaited: frozenset[str] = frozenset()
     depends: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     safe_updates: bool | None = False
+    is_adapted: bool = False
+    used_dotenv: str = ""
+    missing_dotenv: str = ""
+    renamed: Mapping[str, str] = field(default_factory=dict)
+    unread: str = ""
 
     def digest(self, seed: bytes) -> str:
         """Return a text that differs if anything of the stack does."""
@@ -125,6 +134,9 @@ def read_source(
     """
     before = len(problems.lines)
     given = secret_values(spec, values, problems, place)
+    for key in ("adapt", "one_host"):
+        if getattr(spec, key):
+            problems.add((*place, key), "needs the translation of the files", "together with `compose: true`")
     reader = _Reader(root, spec, {**spec.environment, **given}, problems)
     for number, path in enumerate(spec.files):
         try:
@@ -203,6 +215,7 @@ class _Reader:
         :raises SettingsError: it is no YAML.
         """
         text = decode(read_file(self._root / path))
+        check_aliases(text)
         document = read_document(text)
         for line, what, allowed in (*find_faults(document, self.environment, self.dotenv), *find_refused(document)):
             self._problems.add(f"line {line}", what, allowed, file=path)

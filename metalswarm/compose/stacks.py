@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
+from metalswarm.compose.history import LastPlans
 from metalswarm.compose.names import PORTAINER, WORKLOADS
 from metalswarm.compose.portainer import portainer_stack
 from metalswarm.compose.project import read_project
@@ -24,7 +26,9 @@ def stack_names(cluster: ClusterSpec) -> frozenset[str]:
     return frozenset([*cluster.stacks, *(name for name, wanted in made.items() if wanted)])
 
 
-def read_sources(fleet: Fleet, cluster: str, root: Path, values: Mapping[str, str]) -> tuple[Source, ...]:
+def read_sources(
+    fleet: Fleet, cluster: str, root: Path, values: Mapping[str, str], last_plans: LastPlans = dict
+) -> tuple[Source, ...]:
     """Read the Docker stacks of a cluster.
 
     :param cluster: its id.
@@ -38,7 +42,7 @@ def read_sources(fleet: Fleet, cluster: str, root: Path, values: Mapping[str, st
     found = [
         portainer_stack(spec, fleet.docker, values, problems),
         *(
-            (read_project if stack.compose else read_source)(
+            (partial(read_project, last_plans=last_plans) if stack.compose else read_source)(
                 name, stack, root, values, problems, (*place, "stacks", name)
             )
             for name, stack in spec.stacks.items()

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import re
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
 from metalswarm.compose.source import Fault
+from metalswarm.compose.volumes import Consumer, Mount, consumers_in, mounts_in
 from metalswarm.settings.problems import Path
 
-__all__ = ["MOST_FILES", "Local", "LocalFile", "Service", "Translated"]
+__all__ = ["LARGEST_CONFIG", "MOST_FILES", "TOO_LARGE", "Local", "LocalFile", "Service", "Translated"]
 
+LARGEST_CONFIG = 1000 * 1024
+TOO_LARGE = f"a config holds less than {LARGEST_CONFIG // 1024} KiB"
 MOST_FILES = 50
 """Number of files in a directory that becomes configs."""
 
@@ -21,6 +25,7 @@ class LocalFile:
 
     content: bytes = field(repr=False)
     is_executable: bool = False
+    is_private: bool = False
 
 
 @dataclass(frozen=True)
@@ -48,6 +53,8 @@ class Translated:
     :ivar attached: content of secrets and configs, by their path in `document`.
     :ivar ignored: keys without an equivalent that a service can run without, with the services that have them.
     :ivar suggested: names of the volumes that refusals suggest, by the local path that each replaces.
+    :ivar adapt: see :meth:`adapts`.
+    :ivar risks: what goes wrong in Swarm without the adaptations.
     """
 
     stack: str
@@ -59,6 +66,22 @@ class Translated:
     suggested: dict[str, str] = field(default_factory=dict, repr=False)
     notes: list[str] = field(default_factory=list)
     faults: list[Fault] = field(default_factory=list, repr=False)
+    adapt: bool = True
+    risks: list[str] = field(default_factory=list)
+
+    def adapts(self, risk: str) -> bool:
+        """Note a risk, and return True if the document may be changed to avoid it.
+
+        Each rule that changes a document that release 0.4 has accepted must ask, because services would restart.
+        """
+        self.risks.append(risk)
+        return self.adapt
+
+    @property
+    def external_volumes(self) -> set[str]:
+        """Names in Docker of the volumes that the stack does not create."""
+        volumes = self.document.get("volumes", {})
+        return {entry.get("name", name) for name, entry in volumes.items() if entry.get("external")}
 
     def refuse(self, path: Path, what: str, allowed: str, value: Any = ...) -> None:
         self.faults.append(Fault(path, what, allowed, value))
@@ -83,6 +106,44 @@ class Service:
     name: str
     read: Mapping[str, Any] = field(repr=False)
     keys: dict[str, Any] = field(default_factory=dict, repr=False)
+
+    @property
+    def labels(self) -> Mapping[str, str]:
+        """Labels of the service and of its containers."""
+        return {**self.keys.get("labels", {}), **self.keys.get("deploy", {}).get("labels", {})}
+
+    @property
+    def replicas(self) -> int:
+        return int(self.keys.get("deploy", {}).get("replicas", 1))
+
+    @property
+    def is_global(self) -> bool:
+        return str(self.keys.get("deploy", {}).get("mode")).startswith("global")
+
+    @property
+    def mounts(self) -> list[Mount]:
+        return mounts_in(self.stack.stack, self.stack.document, self.keys)
+
+    @property
+    def consumer(self) -> Consumer:
+        """The service's data, as far as it is translated."""
+        return next(consumers_in(self.stack.stack, {**self.stack.document, "services": {self.name: self.keys}}))
+
+    def free_name(self, purpose: str, taken: Collection[str]) -> str:
+        """Return a name for a new object of this service."""
+        first = name = re.sub(r"[^A-Za-z0-9]+", "-", f"{self.name}-{purpose}").strip("-")
+        count = 1
+        while name in taken:
+            count += 1
+            name = f"{first}-{count}"
+        return name
+
+    def new_volume(self, purpose: str) -> str:
+        """Add a volume to the stack, and return its name in the document."""
+        volumes = self.stack.section("volumes")
+        name = self.free_name(purpose, volumes)
+        volumes[name] = {}
+        return name
 
     def at(self, *path: str) -> dict[str, Any]:
         """Return a map of its settings for Swarm; a missing one is added."""

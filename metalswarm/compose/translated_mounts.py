@@ -4,19 +4,17 @@ from __future__ import annotations
 
 import posixpath
 import re
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
-from metalswarm.compose.translated import Local, Service, Translated
-from metalswarm.compose.volumes import ONE_HOST, PINNED, consumers_in
+from metalswarm.compose.translated import LARGEST_CONFIG, TOO_LARGE, Local, LocalFile, Service
 
-__all__ = ["files", "is_local", "pin_services", "shm_size", "tmpfs", "volumes"]
+__all__ = ["files", "is_local", "name_anonymous_volumes", "shm_size", "tmpfs", "volumes"]
 
-_LARGEST_CONFIG = 1000 * 1024
 # Docker mounts each tmpfs like this.
 _TMPFS_DEFAULTS = ("", "rw", "noexec", "nosuid", "nodev", "mode=1777")
 _SIZE = re.compile(r"size=(\d+)([kmg]?)", re.IGNORECASE)
-_ENGINE = ("/var/run/docker.sock", "/run/docker.sock")
+_PRIVATE_KEY = re.compile(rb"-----BEGIN [A-Z0-9 ]*PRIVATE KEY")
 
 
 def is_local(mount: Mapping[str, Any]) -> bool:
@@ -47,45 +45,79 @@ def volumes(service: Service, mounts: Sequence[Mapping[str, Any]]) -> None:
         kept |= {"size": int(options["size"])} if "size" in options else {}
         same = {key: mount[key] for key in ("type", "source", "target", "read_only") if mount.get(key)}
         service.add("volumes", {**same, **({kind: kept} if kept else {})})
-        if kind == "volume" and not mount.get("source"):
-            service.note(
-                f"{target} of {service.name} is an anonymous volume, so each new task starts with an empty one"
-            )
-        elif mount.get("source") in _ENGINE:
-            service.note(f"{service.name} sees only the containers of its own host through {mount['source']}")
+
+
+def name_anonymous_volumes(service: Service) -> None:
+    """Compose hands an anonymous volume on to the next container. In Swarm, only a named one outlasts its task."""
+    for mount in service.keys.get("volumes", ()):
+        if mount["type"] != "volume" or "source" in mount or mount.get("read_only"):
+            continue
+        loss = f"each new task of {service.name} starts with an empty {mount['target']}"
+        if service.replicas > 1 or service.is_global:
+            service.note(f"{loss}. If it holds data, give that volume a name")
+        elif service.stack.adapts(f"{loss} (copy its data out before any restart)"):
+            mount["source"] = service.new_volume(mount["target"])
 
 
 def _local(service: Service, mount: Mapping[str, Any], local: Local) -> None:
     """Make configs of a file, or of the files in a read-only directory. Anything else is data."""
     target, read_only = mount["target"], mount.get("read_only")
     if why := _unfit(local, is_read_only=bool(read_only)):
-        # Services that share a directory must share its volume, and no other directory may get that volume.
-        suggested = service.stack.suggested
-        taken = {*suggested.values(), *(service.stack.read.get("volumes") or ())}
-        volume = suggested.setdefault(local.path, _free_name(service, target, taken))
-        allowed = f"a named volume (`{volume}:{target}`, and `{volume}:` in the top-level `volumes`), "
-        allowed += "or an absolute path on the hosts"
-        if local.is_directory and local.files and not read_only:
-            allowed = f"`:ro` if it holds configuration files, {allowed}"
-        what = f"is not on the hosts, and cannot become a config ({why})"
-        if local.is_missing and not read_only:
-            what = "is neither on the hosts nor a file on this machine, and a relative directory cannot hold data"
-        service.refuse("volumes", what, allowed, mount["source"])
+        service.refuse("volumes", *_explain_unfit(service, mount, local, why), mount["source"])
         return
-    configs = service.stack.section("configs")
+    if not local.is_directory:
+        kind = _attach(service, local.path, target, local.files[""])
+        if not read_only:
+            service.note(f"{local.path} becomes a {kind}, so {service.name} cannot write to {target}")
+        return
     for below, file in local.files.items():
-        if not file.content:
-            service.note(f"{posixpath.join(local.path, below)} is left out, because Docker refuses an empty config")
-            continue
-        place = posixpath.join(target, below) if below else target
-        name = _free_name(service, place, {*configs, *(service.stack.read.get("configs") or ())})
-        path = posixpath.join(local.path, below) if below else local.path
-        configs[name], service.stack.attached[path] = {"file": path}, file.content
-        service.add("configs", {"source": name, "target": place, "mode": 0o555 if file.is_executable else 0o444})
-    if local.is_directory:
-        service.note(f"the files of {local.path} become configs, next to those that the image has in {target}")
-    elif not read_only:
-        service.note(f"{local.path} becomes a config, so {service.name} cannot write to {target}")
+        path = posixpath.join(local.path, below)
+        if file.content:
+            _attach(service, path, posixpath.join(target, below), file)
+        else:
+            service.note(f"{path} is left out, because Docker refuses an empty config")
+    service.note(f"the files of {local.path} become configs, next to those that the image has in {target}")
+
+
+def _attach(service: Service, path: str, target: str, file: LocalFile) -> str:
+    """Mount a file of this machine. Return `config`, or `secret` for a private key."""
+    stack, kind = service.stack, "config"
+    is_key = _PRIVATE_KEY.search(file.content)
+    if is_key and stack.adapts(f"`docker config inspect` shows the private key {path} of {service.name}"):
+        kind = "secret"
+    # The permissions differ between clones, so they must not change the document.
+    if is_key or file.is_private:
+        service.note(
+            f"{path} becomes a {kind} that all users in the container can read. To restrict it, list it in `secrets` "
+            "with `uid` and `mode: 0400`"
+        )
+    section = stack.section(f"{kind}s")
+    name = service.free_name(posixpath.basename(target), {*section, *(stack.read.get(f"{kind}s") or ())})
+    section[name], stack.attached[path] = {"file": path}, file.content
+    service.add(f"{kind}s", {"source": name, "target": target, "mode": 0o555 if file.is_executable else 0o444})
+    return kind
+
+
+def _explain_unfit(service: Service, mount: Mapping[str, Any], local: Local, why: str) -> tuple[str, str]:
+    """Return the problem of a path that cannot become configs, and what is allowed."""
+    target, read_only = mount["target"], mount.get("read_only")
+    on_hosts = "or an absolute path on the hosts"
+    looks_like_file = posixpath.splitext(target)[1] not in ("", ".d")
+    if local.is_missing and (read_only or looks_like_file):
+        return f"is missing: there is no {local.path} on this machine", f"a path that exists here, {on_hosts}"
+    what = f"is not on the hosts, and cannot become a config ({why})"
+    if "" in local.files:
+        return what, f"a small file with content, a named volume for its directory if it holds data, {on_hosts}"
+    # Services that share a directory must share its volume, and no other directory may get that volume.
+    suggested = service.stack.suggested
+    taken = {*suggested.values(), *(service.stack.read.get("volumes") or ())}
+    volume = suggested.setdefault(local.path, service.free_name(posixpath.basename(target), taken))
+    allowed = f"a named volume (`{volume}:{target}`, and `{volume}:` in the top-level `volumes`), {on_hosts}"
+    if local.files and not read_only:
+        allowed = f"`:ro` if it holds configuration files, {allowed}"
+    if local.is_missing:
+        what = "is neither on the hosts nor a file on this machine, and a relative directory cannot hold data"
+    return what, allowed
 
 
 def _unfit(local: Local, *, is_read_only: bool) -> str:
@@ -95,16 +127,7 @@ def _unfit(local: Local, *, is_read_only: bool) -> str:
         return "it is a writable directory"
     if local.error or not any(sizes):
         return local.error or "it is empty"
-    return f"a config holds less than {_LARGEST_CONFIG // 1024} KiB" if max(sizes) >= _LARGEST_CONFIG else ""
-
-
-def _free_name(service: Service, target: str, taken: Collection[str]) -> str:
-    first = name = re.sub(r"[^A-Za-z0-9]+", "-", f"{service.name}-{posixpath.basename(target)}").strip("-")
-    count = 1
-    while name in taken:
-        count += 1
-        name = f"{first}-{count}"
-    return name
+    return TOO_LARGE if max(sizes) >= LARGEST_CONFIG else ""
 
 
 def tmpfs(service: Service, given: Sequence[str]) -> None:
@@ -136,28 +159,3 @@ def files(service: Service, kind: str) -> None:
     for used in service.read[kind]:
         mode = {"mode": int(used["mode"], 8)} if isinstance(used.get("mode"), str) else {}
         service.add(kind, {**used, **mode})
-
-
-def pin_services(result: Translated, services: Sequence[Service]) -> None:
-    """Keep each service with data in a path of its host on that host, unless the file says otherwise."""
-    users: dict[str, list[str]] = {}
-    for service, one in zip(services, consumers_in(result.stack, result.document), strict=True):
-        labels = {**service.keys.get("labels", {}), **service.keys.get("deploy", {}).get("labels", {})}
-        paths = [what for what in one.other_data if not what.startswith("anonymous")]
-        if PINNED in labels or one.obstacle or not paths or any(map(ONE_HOST.match, one.constraints)):
-            continue
-        service.at("deploy", "labels")[PINNED] = "true"
-        service.note(
-            f"{service.name} stays on its first host, which must have the directory of its {' and '.join(paths)}. "
-            f'If all hosts share it, add `{PINNED}: "false"` to its `deploy.labels`'
-        )
-        for path in paths:
-            users.setdefault(path, []).append(service.name)
-    for service in services:
-        for mount in service.keys.get("volumes", ()):
-            if service.name not in (names := users.get(f"bind mount {mount.get('source')}", [service.name])):
-                names.append(service.name)
-    for path, names in users.items():
-        if len(names) > 1:
-            together = "To keep them together, use a named volume, or constrain them to one `node.hostname`"
-            result.notes.append(f"{' and '.join(names)} share the {path}, but may run on different hosts. {together}")

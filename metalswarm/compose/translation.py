@@ -10,6 +10,8 @@ from typing import Any
 
 from metalswarm.compose import translated_mounts as mounts
 from metalswarm.compose.translated import Local, Service, Translated
+from metalswarm.compose.translated_health import adapt_health_check
+from metalswarm.compose.translated_placement import place_services
 
 __all__ = ["local_paths", "translate"]
 
@@ -34,29 +36,28 @@ def local_paths(read: Mapping[str, Any]) -> Iterator[str]:
 
 
 def translate(
-    stack: str, read: Mapping[str, Any], local: Mapping[str, Local], variables: Mapping[str, str]
+    stack: str,
+    read: Mapping[str, Any],
+    local: Mapping[str, Local],
+    variables: Mapping[str, str],
+    *,
+    adapt: bool = True,
+    one_host: bool = False,
 ) -> Translated:
     """Return the document for Swarm. Each setting that it lacks has a note or a fault.
 
     :param read: result of `docker compose config`.
     :param local: what is at each of :func:`local_paths`.
     :param variables: values for secrets and configs with `environment`.
+    :param adapt, one_host: as in the settings of the stack.
     """
-    result = Translated(stack, read, local)
+    result = Translated(stack, read, local, adapt=adapt)
     services = [Service(result, name, keys) for name, keys in sorted((read.get("services") or {}).items())]
     result.document["services"] = {service.name: service.keys for service in services}
     if not services:
         result.refuse(("services",), "has no active service", "COMPOSE_PROFILES in `environment` of the stack")
     for service in services:
-        # In the order of the table, so that the result is the same with each version of Compose.
-        for key, rule in _RULES.items():
-            if service.read.get(key) is not None:
-                rule(service, key, copy.deepcopy(service.read[key]))
-        for key in sorted(service.read.keys() - _RULES.keys()):
-            if not key.startswith("x-"):
-                service.refuse(key, "has no equivalent in Swarm", "a service without it")
-        _aliases(service)
-        _one_shot(service)
+        _service(service)
     for name, entry in (read.get("networks") or {}).items():
         _network(result, name, _named(result, name, entry))
     for name, entry in (read.get("volumes") or {}).items():
@@ -64,10 +65,29 @@ def translate(
     for kind in ("secrets", "configs"):
         for name, entry in (read.get(kind) or {}).items():
             _content(result, kind, name, _named(result, name, entry), variables)
-    mounts.pin_services(result, services)
+    for service in services:
+        mounts.name_anonymous_volumes(service)
+        adapt_health_check(service)
+    place_services(result, services, one_host=one_host)
     if each := [f"{key} ({', '.join(owners)})" for key, owners in result.ignored.items()]:
         result.notes.insert(0, f"Swarm ignores {' and '.join(filter(None, (', '.join(each[:-1]), each[-1])))}")
     return result
+
+
+def _service(service: Service) -> None:
+    # In the order of the table, so that the result is the same with each version of Compose.
+    for key, rule in _RULES.items():
+        if service.read.get(key) is not None:
+            rule(service, key, copy.deepcopy(service.read[key]))
+    for key in sorted(service.read.keys() - _RULES.keys()):
+        if not key.startswith("x-"):
+            service.refuse(key, "has no equivalent in Swarm", "a service without it")
+    _aliases(service)
+    _one_shot(service)
+    deploy = service.keys.get("deploy", {})
+    if deploy.get("mode", "").endswith("-job"):
+        # A job often inherits this key from the application's anchor, and Swarm refuses it.
+        deploy.pop("update_config", None)
 
 
 def _same(service: Service, key: str, value: Any) -> None:
@@ -93,6 +113,11 @@ def _refused(allowed: str, *harmless: str) -> _Rule:
             service.refuse(key, "has no equivalent in Swarm", allowed)
 
     return rule
+
+
+def _build(service: Service, key: str, value: Any) -> None:
+    """Without `image`, use the name that `docker compose build` gives."""
+    service.keys.setdefault("image", f"{service.stack.stack.lower()}-{service.name}")
 
 
 def _deploy(service: Service, key: str, deploy: dict[str, Any]) -> None:
@@ -271,7 +296,8 @@ def _one_shot(service: Service) -> None:
                 "max_attempts": _ATTEMPTS,
             }
             how += f", with up to {_ATTEMPTS} retries"
-    service.note(f"{service.name} is a job that {how}. If it should keep running, set `deploy.mode: replicated`")
+    if _COMPLETED not in awaited:
+        service.note(f"{service.name} is a job that {how}. If it should keep running, set `deploy.mode: replicated`")
 
 
 def _named(result: Translated, name: str, entry: Mapping[str, Any] | None) -> dict[str, Any]:
@@ -343,6 +369,7 @@ _RULES: Mapping[str, _Rule] = {
         ),
         _same,
     ),
+    "build": _build,
     "entrypoint": _entrypoint,
     "environment": _environment,
     "extra_hosts": _extra_hosts,
@@ -368,11 +395,13 @@ _RULES: Mapping[str, _Rule] = {
     "network_mode": _network_mode,
     "ports": _ports,
     **dict.fromkeys(("container_name", "links"), _needless),
+    # The deployment takes the order of jobs from Compose's reading.
+    "depends_on": _needless,
     **dict.fromkeys(("attach", "cpu_period", "develop", "env_file", "expose", "label_file", "profiles"), _needless),
     **dict.fromkeys(
         (
-            *("annotations", "blkio_config", "build", "cgroup_parent", "cpu_count", "cpu_percent", "cpu_rt_period"),
-            *("cpu_rt_runtime", "cpu_shares", "cpuset", "depends_on", "dns_opt", "domainname", "external_links"),
+            *("annotations", "blkio_config", "cgroup_parent", "cpu_count", "cpu_percent", "cpu_rt_period"),
+            *("cpu_rt_runtime", "cpu_shares", "cpuset", "dns_opt", "domainname", "external_links"),
             *("mac_address", "mem_swappiness", "memswap_limit", "oom_kill_disable", "oom_score_adj", "pull_policy"),
             *("security_opt", "storage_opt"),
         ),

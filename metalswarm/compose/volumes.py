@@ -18,6 +18,8 @@ __all__ = [
     "NO_DATA",
     "ONE_HOST",
     "PINNED",
+    "SEVERAL_REPLICAS",
+    "STAYS_WITH",
     "UPDATE_KEYS",
     "VOLUME_LABEL",
     "Consumer",
@@ -26,6 +28,7 @@ __all__ = [
     "consumers_in",
     "custom_volumes",
     "is_pin",
+    "is_system_path",
     "local_device",
     "mounts_in",
     "pin_of",
@@ -40,6 +43,10 @@ DISPOSABLE = "metalswarm.disposable"
 """Label of a volume. With the value `true`, its services are not bound to it."""
 PINNED = "metalswarm.pinned"
 """Label of a service. With the value `true`, it stays on its host, which has the data of its bind mounts."""
+STAYS_WITH = "metalswarm.stays-with"
+"""Label of a service. All of its replicas run on the host of the volume or pin with this name in Docker."""
+SEVERAL_REPLICAS = "several replicas"
+"""Obstacle of a service that has no such label."""
 ONE_HOST = re.compile(r"\s*node\.(hostname|id|labels\.metalswarm\.host)\s*==")
 """Beginning of a constraint that only one host meets."""
 UPDATE_KEYS = ("update_config", "rollback_config")
@@ -102,6 +109,8 @@ class Consumer:
     :ivar cpus, memory: reservations of a task, in billionths of a CPU and in bytes.
     :ivar ports: published in host mode, as in `80/tcp`.
     :ivar labels: of each of `volumes`.
+    :ivar follows: the one of `volumes` that its label names. It need not mount that one.
+    :ivar tasks: number of its tasks on the host of that volume.
     """
 
     name: str
@@ -115,6 +124,8 @@ class Consumer:
     memory: int = 0
     ports: tuple[str, ...] = ()
     labels: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    follows: str = ""
+    tasks: int = 1
 
     @property
     def is_bindable(self) -> bool:
@@ -128,6 +139,8 @@ class Consumer:
         named, disposable, other = [], [], []
         if labels.get(PINNED) == "true":
             named.append(Mount("volume", pin_of(self.name), ""))
+        if follows := labels.get(STAYS_WITH) or "":
+            named.append(Mount("volume", follows, "", read_only=True))
         for mount in mounts:
             if mount.kind not in ("bind", "volume") or mount.driver != "local":
                 continue
@@ -142,6 +155,7 @@ class Consumer:
             self,
             volumes=tuple(sorted({mount.source for mount in named})),
             written=tuple(sorted({mount.source for mount in named if not mount.read_only})),
+            follows=follows,
             disposable=tuple(disposable),
             other_data=tuple(other),
             labels={mount.source: mount.labels for mount in named if mount.labels},
@@ -154,11 +168,15 @@ def local_device(options: Mapping[str, str]) -> str:
     return device if device.startswith("/") and not device.startswith("//") else ""
 
 
+def is_system_path(path: str) -> bool:
+    """Return True if a path of a host holds no data."""
+    return f"{path}/".startswith(NO_DATA) or path.endswith((".sock", ".socket"))
+
+
 def _describe(mount: Mount) -> str:
     """Describe a mount that cannot be bound. Return an empty string if it keeps no data on the host."""
     if mount.kind == "bind":
-        is_system = f"{mount.source}/".startswith(NO_DATA) or mount.source.endswith((".sock", ".socket"))
-        return "" if is_system else f"bind mount {mount.source}"
+        return "" if is_system_path(mount.source) else f"bind mount {mount.source}"
     if device := local_device(mount.options):
         return f"volume {mount.source} on {device}"
     if mount.options.get("device"):  # NFS, CIFS, tmpfs
@@ -174,7 +192,9 @@ def consumers_in(stack: str, normal: Mapping[str, Any]) -> Iterator[Consumer]:
     for name, service in (normal.get("services") or {}).items():
         deploy = service.get("deploy") or {}
         reserved = (deploy.get("resources") or {}).get("reservations") or {}
-        several = "several replicas" if int(deploy.get("replicas", 1)) > 1 else ""
+        labels = {**(service.get("labels") or {}), **(deploy.get("labels") or {})}
+        replicas = int(deploy.get("replicas", 1))
+        several = SEVERAL_REPLICAS if replicas > 1 and not labels.get(STAYS_WITH) else ""
         yield Consumer(
             f"{stack}_{name}",
             obstacle="global service" if str(deploy.get("mode")).startswith("global") else several,
@@ -186,10 +206,8 @@ def consumers_in(stack: str, normal: Mapping[str, Any]) -> Iterator[Consumer]:
                 for port in service.get("ports") or ()
                 if port.get("mode") == "host" and port.get("published")
             ),
-        ).mounting(
-            mounts_in(stack, normal, service),
-            {**(service.get("labels") or {}), **(deploy.get("labels") or {})},
-        )
+            tasks=1 if several else max(replicas, 1),
+        ).mounting(mounts_in(stack, normal, service), labels)
 
 
 def custom_volumes(stack: str, normal: Mapping[str, Any]) -> set[str]:

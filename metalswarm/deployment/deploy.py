@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from metalswarm.actions import Action, Verb
@@ -176,8 +177,9 @@ def _name(ctx: Context, cluster: str) -> str:
 def read_stacks(ctx: Context, cluster: str, root: Path) -> Prepared:
     """Read and check the files, as the program has done before this run."""
     values = read_values(ctx.fleet.clusters[cluster], ctx.credentials)
+    last_plans = partial(ctx.last_plans, cluster)
     if has_docker():
-        return prepare_stacks(ctx.fleet, cluster, root, values, normalise=normalise_here)
+        return prepare_stacks(ctx.fleet, cluster, root, values, normalise=normalise_here, last_plans=last_plans)
     manager = _newest(ctx, cluster, any_manager(ctx, cluster))
     if manager.major < _CONFIG_VERSION:
         raise ClusterError(
@@ -186,7 +188,7 @@ def read_stacks(ctx: Context, cluster: str, root: Path) -> Prepared:
             next_step=f"install Docker's command line on this machine, version {_CONFIG_VERSION} or newer. It needs no "
             "engine",
         )
-    return prepare_stacks(ctx.fleet, cluster, root, values, normalise=normalise_on(manager.ssh))
+    return prepare_stacks(ctx.fleet, cluster, root, values, normalise=normalise_on(manager.ssh), last_plans=last_plans)
 
 
 @dataclass(frozen=True)

@@ -78,12 +78,17 @@ class DockerStackSpec(Setting):
     :ivar secrets: profiles of secrets, by the name of a variable or of an external secret in the files.
     :ivar compose: true reads the files with Docker Compose and translates them for Swarm. false reads them as
         `docker stack` does; so does the default, which warns of differences.
+    :ivar adapt: with `compose: true`, also translate what means something else in Swarm, such as shared paths and
+        health checks. By default, only a Docker stack that already runs without this is left as it is.
+    :ivar one_host: with `compose: true`, keep all services on one host.
     """
 
     files: Annotated[tuple[Line, ...], Rules(before=_one_file, schema=_FILES)]
     environment: Mapping[_VariableName, Text] = field(default_factory=dict, repr=False)
     secrets: Mapping[_ObjectName, Profile] = field(default_factory=dict)
     compose: bool | None = field(default=None, kw_only=True)
+    adapt: bool | None = field(default=None, kw_only=True)
+    one_host: bool = field(default=False, kw_only=True)
 
     @classmethod
     def __get_pydantic_json_schema__(cls, core: CoreSchema, handler: GetJsonSchemaHandler) -> JsonSchemaValue:

@@ -9,7 +9,16 @@ from functools import cached_property
 from typing import Any
 
 from metalswarm.compose.stacks import stack_names
-from metalswarm.compose.volumes import BY_HAND, VOLUME_LABEL, Consumer, Mount, bound_volumes, with_volumes
+from metalswarm.compose.volumes import (
+    BY_HAND,
+    SEVERAL_REPLICAS,
+    STAYS_WITH,
+    VOLUME_LABEL,
+    Consumer,
+    Mount,
+    bound_volumes,
+    with_volumes,
+)
 from metalswarm.docker.api import DockerApi
 from metalswarm.settings.codec import decode
 from metalswarm.settings.spec import Fleet
@@ -170,10 +179,13 @@ def consumer_of(entry: Mapping[str, Any], *, by_hand: bool = False) -> Consumer:
     template, mode = spec["TaskTemplate"], spec.get("Mode") or {}
     replicas = service.replicas or (mode.get("ReplicatedJob") or {}).get("TotalCompletions", 1)
     container = template.get("ContainerSpec") or {}
+    labels = {**(container.get("Labels") or {}), **service.labels}
+    # A service that was scaled by hand is still bound.
+    stays_together = labels.get(STAYS_WITH) or bound_volumes(service.constraints)
     if any(key.startswith("Global") for key in mode):
         obstacle = "global service"
-    elif replicas > 1 and not bound_volumes(service.constraints):  # one that was scaled by hand is still bound
-        obstacle = "several replicas"
+    elif replicas > 1 and not stays_together:
+        obstacle = SEVERAL_REPLICAS
     else:
         obstacle = BY_HAND if by_hand else ""
     reserved = (template.get("Resources") or {}).get("Reservations") or {}
@@ -188,7 +200,7 @@ def consumer_of(entry: Mapping[str, Any], *, by_hand: bool = False) -> Consumer:
             for port in (spec.get("EndpointSpec") or {}).get("Ports") or ()
             if port.get("PublishMode") == "host" and port.get("PublishedPort")
         ),
-    ).mounting(map(_mount, container.get("Mounts") or ()), {**(container.get("Labels") or {}), **service.labels})
+    ).mounting(map(_mount, container.get("Mounts") or ()), labels)
 
 
 def _mount(given: Mapping[str, Any]) -> Mount:

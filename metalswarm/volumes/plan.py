@@ -62,6 +62,7 @@ def choose_hosts(
     :param leaving: host that must not have it.
     """
     own = Counter(bindings[name].host for name in group.volumes if name in bindings)
+    pinned = {bindings[name].host for name in group.volumes if name in bindings and is_pin(name)}
     load = Counter(binding.host for binding in bindings.values())
     fitting = [host for host in hosts if host.keeps and host.name != leaving and host.fits(group.consumers)]
     if home := [host for host in fitting if own.keys() == {host.name}]:
@@ -74,6 +75,7 @@ def choose_hosts(
             not host.takes,
             not host.has_room(group),
             host.erased,
+            host.name not in pinned,
             -own[host.name],
             host.facts.get("node.role") == "manager",
             load[host.name],

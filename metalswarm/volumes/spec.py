@@ -96,7 +96,7 @@ class Host:
         """Return True if the reservations and host ports of the services are free."""
         names = {one.name for one in group.consumers}
         others = [one for one in self.tasks if one.name not in names]
-        everything = (*others, *group.consumers)
+        everything = (*others, *(consumer for consumer in group.consumers for _ in range(consumer.tasks)))
         taken = {port for one in others for port in one.ports}
         return self.node is None or (
             sum(one.cpus for one in everything) <= self.node.cpus

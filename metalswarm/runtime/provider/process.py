@@ -134,6 +134,7 @@ class ProviderProcess:
         """
         # Imported here, because the program and previews import this module too and do not need the clients.
         from metalswarm.context import Context
+        from metalswarm.runtime.command.saved_plans import read_last_plans
         from metalswarm.settings.credentials import Credentials
         from metalswarm.settings.load import load_fleet
         from metalswarm.wait import Run
@@ -160,7 +161,10 @@ class ProviderProcess:
                     slots=self.slots,
                 )
                 self._ctx = replace(
-                    opened, before_erase=self._before_erase, revoked_keys=partial(self._revoked_keys, owner)
+                    opened,
+                    before_erase=self._before_erase,
+                    last_plans=partial(read_last_plans, owner),
+                    revoked_keys=partial(self._revoked_keys, owner),
                 )
                 self.session.at_exit(self._ctx.close)
                 serving = [one.name for one in fleet.hosts.values() if one.power == "on" and not (one.hold or one.lost)]

@@ -173,7 +173,7 @@ def test_validate_prints_the_document_without_secrets(tmp_path: Path) -> None:
         (tmp_path / name).write_text(text)
     done = CliRunner().invoke(app, [str(tmp_path / "Pulumi.prod.yaml"), "--show"])
     assert done.exit_code == 0, done.output
-    assert "shop: Swarm ignores build (db)" in done.stderr
+    assert "shop: Swarm builds no images" in done.stderr
     shown = yaml.safe_load(done.stdout)["services"]["db"]
     assert shown["environment"] == {"A": "db://${WORD}@geheim", "B": "${PASSWORD}"}
     assert shown["deploy"] == {"resources": {"limits": {"memory": "1073741824"}}}

@@ -112,7 +112,9 @@ def test_a_one_shot_service_is_a_job(tmp_path: Path) -> None:
     found = prepare(tmp_path, ONE_SHOT, compose=True)
     assert services(found)["migrate"]["deploy"] == {"mode": "replicated-job", "restart_policy": {"condition": "none"}}
     assert "deploy" not in services(found)["web"]
-    assert any(note.startswith("shop: migrate is a job that runs once per deployment") for note in found.notes)
+    assert not [note for note in found.notes if "migrate" in note or "depends_on" in note]
+    (guess,) = prepare(tmp_path, db("restart: 'no'"), compose=True).notes
+    assert guess.startswith("shop: db is a job that runs once per deployment")
 
 
 def test_a_job_is_retried_while_the_services_that_it_needs_start(tmp_path: Path) -> None:
@@ -161,7 +163,7 @@ def test_a_service_stays_with_a_path_of_its_host_unless_that_is_shared(tmp_path:
     shared = prepare(tmp_path, db(f"{mount}, deploy: {{labels: {{metalswarm.pinned: 'false'}}}}"), compose=True)
     assert (next(consumers_in("shop", shared.normal["shop"])).written, shared.notes) == ((), ())
     two = prepare(tmp_path, db(mount) + "  backup: {image: a, volumes: ['/srv/pg:/pg:ro']}", compose=True)
-    assert "db and backup share the bind mount /srv/pg, but may run on different hosts" in two.notes[-1]
+    assert [service.volumes for service in consumers_in("shop", two.normal["shop"])] == [("shop_db.pinned",)] * 2
 
 
 def test_everything_that_needs_an_edit_is_listed_in_one_run(tmp_path: Path) -> None:
@@ -189,7 +191,6 @@ secrets: {key: {file: gone.txt}}
             (5, "services.db.privileged"),
             *((6, f"services.db.ports = {port}") for port in ("192.0.2.7", "9000-9005", "22")),
             (7, "services.db.networks.default.ipv4_address"),
-            (8, "services.web.image"),
             (10, "services.web.devices"),
             (11, "services.web.network_mode = service:db"),
             (12, "services.web.tmpfs = /a"),

@@ -1,0 +1,53 @@
+"""What the last deployment of a Compose project decides about the next one. Its plan in the state has the facts."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Any
+
+from metalswarm.compose.names import WARNING
+from metalswarm.compose.source import Source
+from metalswarm.errors import SettingsError
+
+LastPlans = Callable[[], Mapping[str, Mapping[str, Any]]]
+"""Returns the stored plans of a cluster by Docker stack. It reads the state, so it is called only if they matter."""
+
+_ADAPTED, _DOTENV, _NO_DOTENV = "adapted", "dotenv", "no_dotenv"
+
+
+def remembered(source: Source) -> dict[str, Any]:
+    """Return the facts for the plan of a Docker stack."""
+    facts = {_ADAPTED: source.is_adapted, _DOTENV: source.used_dotenv, _NO_DOTENV: source.missing_dotenv}
+    return {key: value for key, value in facts.items() if value}
+
+
+def runs_unadapted(stack: str, last_plans: LastPlans) -> bool:
+    """Return True if a Docker stack is deployed without the adaptations, as by release 0.4.
+
+    :raises SettingsError: the state cannot be read.
+    """
+    try:
+        plan = last_plans().get(stack)
+    except SettingsError as error:
+        what = f"stack {stack}: the state does not tell how it was deployed ({error.problems[0]})"
+        raise SettingsError([f"{what}; allowed: `adapt: true` in the stack, or `false` as in release 0.4"]) from None
+    return plan is not None and not plan.get(_ADAPTED)
+
+
+def unadapted_warning(risks: Sequence[str]) -> str:
+    return (
+        f"{WARNING}{'; '.join(dict.fromkeys(risks))}. Set `adapt: true` in the stack to correct this, which may "
+        "restart or move these services, or `adapt: false` to keep them as they are"
+    )
+
+
+def lost_dotenvs(last: Mapping[str, Mapping[str, Any]], now: Mapping[str, Mapping[str, Any]]) -> Iterator[str]:
+    """Yield a refusal for each stack that would fall back to its defaults, as in a clone without `.env`."""
+    for stack in sorted(last.keys() & now.keys()):
+        was, will = last[stack], now[stack]
+        if was.get(_DOTENV) and will.get(_NO_DOTENV) and was["digest"] != will["digest"]:
+            yield (
+                f"stack {stack} was deployed with the values of {was[_DOTENV]}, but there is no {will[_NO_DOTENV]} "
+                "here, so its services would get the defaults\n  next: copy that file from the machine of the last "
+                "update. To deploy without its values, create it empty"
+            )
