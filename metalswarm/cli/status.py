@@ -188,7 +188,7 @@ def _stacks(stacks: Sequence[StackStatus]) -> Table:
 
 
 def _volumes(volumes: Sequence[VolumeStatus]) -> Table:
-    table = _table("volume", "cluster", "hosts", "services", "state", "stale copies")
+    table = _table("volume", "cluster", "hosts", "services", "state", "other copies")
     if any(one.backup for one in volumes):
         table.add_column("last backup")
     for one in volumes:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from metalswarm.bmc.interface import Health
+from metalswarm.features.backups.status import ClusterBackups
 from metalswarm.settings.validate import natural
 from metalswarm.status.report import LAYERS, UNKNOWN, FleetStatus
 
@@ -28,7 +29,9 @@ def format_metrics(found: FleetStatus, stack: str) -> str:
         for service in each.services
     ]
     backups = [({"cluster": one.cluster, "volume": one.name}, one.backup) for one in found.volumes if one.backup]
-    repositories = [fault for feature in found.features if feature.key == "backups" for fault in feature.problems()]
+    repositories = [
+        fault for feature in found.features if isinstance(feature, ClusterBackups) for fault in feature.faults
+    ]
 
     def gauge(name: str, meaning: str, samples: Iterable[tuple[Mapping[str, str], int]]) -> str:
         name = f"metalswarm_{name}"
