@@ -20,6 +20,7 @@ import typer
 from metalswarm.docker.config import tls_context
 from metalswarm.errors import MetalError
 from metalswarm.features.floating.spec import candidates
+from metalswarm.logged_http import LoggedClient
 from metalswarm.pki.authority import Authority, trusted
 from metalswarm.pki.certificates import client_certificate
 from metalswarm.pki.expiry import EXPIRED, expiries_of, renewal_step
@@ -180,7 +181,7 @@ def _endpoint(fleet: Fleet, cluster: ClusterSpec, authority: Authority) -> tuple
             next_step=f"remove `hosts.{first}.hold` from the inventory",
         )
     expired: list[HostSpec] = []
-    with httpx.Client(verify=tls, timeout=_ASK_SECONDS, trust_env=False) as http:
+    with LoggedClient(verify=tls, timeout=_ASK_SECONDS, trust_env=False) as http:
         for host in managers:
             at = with_port(host.access.address, cluster.swarm.port)
             try:

@@ -15,6 +15,7 @@ from typer.core import TyperGroup
 
 from metalswarm.advice import naming_stack
 from metalswarm.cli.help import GROUPS, prepare_help, write_commands
+from metalswarm.debug_log import start_debug_log
 from metalswarm.errors import InputError, MetalError, SettingsError
 from metalswarm.project.checkout import CHECKOUT
 
@@ -78,6 +79,8 @@ def main() -> None:
     _prepare_output()
     try:
         _refuse_empty(sys.argv[1:])
+        if log := start_debug_log():
+            sys.stderr.write(f"debug log: {log}\n")
         app()
     except KeyboardInterrupt:
         # While a command is loaded. Later, commands handle Ctrl-C themselves.

@@ -24,6 +24,7 @@ from metalswarm.docker.packet_filter import find_lost_rules, find_no_forwarding
 from metalswarm.docker.spec import TLS_PORT, EngineSpec, EngineStatus
 from metalswarm.errors import ClusterError, HostError, HostFault, PlanRefused
 from metalswarm.host.service import ensure_active, ensure_units, observe_unit, remove_unit, stop
+from metalswarm.logged_http import LoggedClient
 from metalswarm.pki.authority import Authority, admits_hosts
 from metalswarm.pki.certificates import client_certificate, specimen_of_host
 from metalswarm.pki.served import first_end
@@ -287,7 +288,7 @@ def _answers(path: Path, context: ssl.SSLContext) -> bool | Pending:
 def _ask(path: Path, context: ssl.SSLContext) -> int | str:
     """Return the HTTP status, or the connection error as text."""
     try:
-        with httpx.Client(transport=httpx.HTTPTransport(uds=str(path), verify=context), timeout=_CALL_SECONDS) as http:
+        with LoggedClient(transport=httpx.HTTPTransport(uds=str(path), verify=context), timeout=_CALL_SECONDS) as http:
             return http.get("https://localhost/_ping").status_code
     except httpx.TransportError as error:
         return f"{type(error).__name__}: {error}"

@@ -12,6 +12,7 @@ import httpx
 
 from metalswarm.advice import on_host
 from metalswarm.errors import ClusterError
+from metalswarm.logged_http import LoggedClient
 from metalswarm.portainer.console import WEB_PORT
 from metalswarm.ssh.session import Ssh
 
@@ -144,7 +145,8 @@ def open_api(ssh: Ssh) -> Iterator[PortainerApi]:
     tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
     with (
         ssh.tunnel_port(WEB_PORT) as socket,
-        httpx.Client(
+        LoggedClient(
+            ssh.access.host,
             transport=httpx.HTTPTransport(uds=str(socket), verify=tls),
             base_url=f"https://localhost:{WEB_PORT}",
             timeout=_SECONDS,

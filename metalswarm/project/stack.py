@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from metalswarm.context import Context
+from metalswarm.debug_log import hide_arguments
 from metalswarm.errors import HostError, HostFault, SettingsError
 from metalswarm.local_files import check_data, is_locked
 from metalswarm.machine.records import HostKeys, HostRecords
@@ -86,7 +87,10 @@ class Stack:
     def state(self) -> dict[str, Any]:
         """Return the output of `pulumi stack export`, with the secret settings in plain text."""
         state = dict(self._ask("stack", "export"))
-        return revealed(state, self._ask("stack", "export", "--show-secrets")) if has_secrets(state) else state
+        if not has_secrets(state):
+            return state
+        hide_arguments()
+        return revealed(state, self._ask("stack", "export", "--show-secrets"))
 
     def history(self) -> list[dict[str, Any]]:
         """Return the last 100 operations on the stack, the newest first."""
@@ -99,6 +103,8 @@ class Stack:
         """
         check_stack_file(self.folder, self.name)
         answer = self._ask("config", "--json", "--show-secrets", **variables)
+        if answer.get("metalswarm:fleet", {}).get("secret"):
+            hide_arguments()
         return {key: str(entry.get("value", "")) for key, entry in answer.items()}
 
     def _ask(self, *arguments: str, **variables: str) -> Any:

@@ -11,6 +11,7 @@ from typing import Any
 import httpx
 
 from metalswarm.errors import InputError, MetalError
+from metalswarm.logged_http import LoggedClient
 from metalswarm.review.approval import LABEL, Label, Loss, comment_mark
 
 __all__ = ["Comment", "Repository"]
@@ -43,7 +44,7 @@ class Repository:
 
     def __init__(self, api: str, name: str, token: str, graphql: str = "") -> None:
         self._api, self._graphql = api.rstrip("/"), graphql
-        self._client = httpx.Client(
+        self._client = LoggedClient(
             base_url=f"{self._api}/repos/{name}/",
             headers={
                 "Authorization": f"Bearer {token}",

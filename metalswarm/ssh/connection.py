@@ -14,6 +14,7 @@ from typing import TypeVar
 
 import asyncssh
 
+from metalswarm.debug_log import logged
 from metalswarm.errors import HostError, HostFault, SettingsError
 from metalswarm.settings.access import with_port
 from metalswarm.settings.ssh_login import SshLogin
@@ -219,7 +220,7 @@ class Connection:
         if self._connection is not None and not self._connection.is_closed():
             return self._connection
         if self._attempt is None or self._attempt.done():
-            self._attempt = asyncio.create_task(self._dial())
+            self._attempt = asyncio.create_task(self._log_in())
             # Read the exception even if all callers were cancelled; otherwise asyncio logs a warning.
             self._attempt.add_done_callback(lambda task: task.cancelled() or task.exception())
         return await asyncio.shield(self._attempt)
@@ -384,6 +385,14 @@ class Connection:
     def _drop(self, connection: asyncssh.SSHClientConnection) -> None:
         if self._connection is connection:
             self._connection = None
+
+    async def _log_in(self) -> asyncssh.SSHClientConnection:
+        with logged("ssh", self.endpoint.name, f"login {self.endpoint.shown}") as call:
+            try:
+                return await self._dial()
+            except Attempt as failed:
+                call.result = failed.seen.removeprefix(f"{self.endpoint.shown}: ")
+                raise
 
     async def _dial(self) -> asyncssh.SSHClientConnection:
         endpoint = self.endpoint

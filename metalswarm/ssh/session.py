@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from metalswarm.advice import by_bmc, disk_full, disk_read_only, not_root, on_host
+from metalswarm.debug_log import logged
 from metalswarm.errors import HostError, HostFault
 from metalswarm.settings.access import Access
 from metalswarm.ssh import process as tunnel
@@ -256,7 +257,10 @@ class Ssh:
         :param lasting: it stays open for long, so it must not take one of the sessions for API clients.
         """
         command = command_line(argv, sudo=self._sudo)
-        with self._tunnel(lambda path: tunnel.to_command(self._connection, path, command, lasting=lasting)) as path:
+        with (
+            logged("ssh", self.access.host, shlex.join(argv)),
+            self._tunnel(lambda path: tunnel.to_command(self._connection, path, command, lasting=lasting)) as path,
+        ):
             yield path
 
     @contextmanager
@@ -296,7 +300,9 @@ class Ssh:
         """Make the line by which another SSH client runs a shell command as root. An exception ends its processes."""
         tag = secrets.token_hex(8)
         try:
-            yield command_line(["sh", "-c", command], sudo=self._sudo, tag=tag)
+            # The user's own command line may hold a secret.
+            with logged("ssh", self.access.host, "command of another SSH client"):
+                yield command_line(["sh", "-c", command], sudo=self._sudo, tag=tag)
         except BaseException:
             self._loop.finish(end(self._connection, tag, self._sudo), seconds=_TUNNEL_SECONDS)
             raise
@@ -334,9 +340,11 @@ class Ssh:
         host = self.access.host
         note_round_trips(host, 1, shown)
         try:
-            done = self._call(
-                execute(self._connection, argv, sudo=self._sudo, stdin=stdin, seconds=timeout, longest=longest)
-            )
+            with logged("ssh", host, shown) as call:
+                done = self._call(
+                    execute(self._connection, argv, sudo=self._sudo, stdin=stdin, seconds=timeout, longest=longest)
+                )
+                call.result = f"exit {done.rc}"
         except TimeoutError:
             raise HostError(
                 "a command did not end in time and was stopped",

@@ -9,6 +9,7 @@ from typing import Any
 
 import httpx
 
+from metalswarm.logged_http import LoggedClient
 from metalswarm.ssh.session import Ssh
 
 __all__ = ["TunnelClient"]
@@ -16,7 +17,7 @@ __all__ = ["TunnelClient"]
 _CLOSED = (httpx.RemoteProtocolError, httpx.ReadError, httpx.WriteError)
 
 
-class TunnelClient(httpx.Client):
+class TunnelClient(LoggedClient):
     """Client for :meth:`Ssh.borrow`. It repeats a read once if a connection that has worked turns out to be closed.
 
     :param path: local socket of a tunnel of `ssh`.
@@ -26,7 +27,7 @@ class TunnelClient(httpx.Client):
         # Each HTTP connection uses a channel of the SSH connection, so one is enough.
         limits = httpx.Limits(max_connections=1, max_keepalive_connections=1)
         transport = httpx.HTTPTransport(uds=str(path), limits=limits, verify=tls)
-        super().__init__(transport=transport, base_url=base_url, trust_env=False)
+        super().__init__(ssh.access.host, transport=transport, base_url=base_url, trust_env=False)
         self._ssh, self._path = ssh, path
         self._answered: float | None = None
         self._has_failed = False

@@ -17,6 +17,7 @@ from metalswarm.errors import ClusterError, PlanRefused
 from metalswarm.host.artifact import digest_of, fetch
 from metalswarm.host.data import DataFolder, record_data, refuse_lost_data
 from metalswarm.host.service import ensure_active, ensure_units, observe_unit, remove_unit, stop
+from metalswarm.logged_http import LoggedClient
 from metalswarm.settings.spec import ManagerDriver
 from metalswarm.ssh.session import File, Ssh
 from metalswarm.stackengine.driver import Driver, ManagerApi, NodeSettings, RingNode, Running
@@ -201,7 +202,8 @@ class StackEngine:
         # Through the SSH connection to the loopback port, so the key is never sent unencrypted.
         with (
             ssh.tunnel_port(WEB_PORT) as socket,
-            httpx.Client(
+            LoggedClient(
+                ssh.access.host,
                 transport=httpx.HTTPTransport(uds=str(socket)),
                 base_url=f"http://localhost:{WEB_PORT}",
                 headers={"Authorization": f"Bearer {key.strip()}"},

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import ssl
 import subprocess
 from collections.abc import Iterator
@@ -33,6 +34,7 @@ def lab() -> Iterator[Lab]:
 def new_stack(lab: Lab, pulumi_bin: Path) -> LabStack:
     stack = LabStack(lab.spec.directory / "stack", pulumi_bin, lab)
     stack.add_demo_services()
+    stack.project.environment["METALSWARM_LOG"] = "debug"
     return stack
 
 
@@ -215,6 +217,13 @@ def test_a_worker_becomes_a_spare_again(stack: LabStack, lab: Lab) -> None:
 def test_a_second_up_and_a_refresh_change_nothing(stack: LabStack) -> None:
     assert set(stack.up().expect().changes) == {"same"}
     assert set(stack.refresh("--expect-no-changes").expect().changes) == {"same"}
+
+
+def test_the_debug_log_has_all_kinds_of_calls_and_no_secret(stack: LabStack) -> None:
+    log = (stack.project.folder / ".metalswarm" / "debug.log").read_text()
+    for call in (r"ssh \S+ s, exit 0: ", r"http \S+ s, status 200: POST \S*/swarm/init", r"ipmi \S+ s, code 0x00"):
+        assert re.search(rf" n\d {call}", log), call
+    assert not [secret for secret in (*all_secrets(stack), "SWMTKN-", "PRIVATE KEY") if secret in log]
 
 
 def test_destroy_leaves_every_host_off_and_no_run_said_a_secret(stack: LabStack, lab: Lab) -> None:

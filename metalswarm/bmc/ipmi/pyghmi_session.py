@@ -19,6 +19,7 @@ from metalswarm.bmc.rmcp.login import LoginRefused
 from metalswarm.bmc.rmcp.packets import Reply, Request
 from metalswarm.bmc.rmcp.session import FormerSession, NoReply, check_lengths, refusal
 from metalswarm.bmc.rmcp.udp import Endpoint
+from metalswarm.debug_log import logged
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.credentials import BmcLogin
@@ -99,7 +100,10 @@ class PyghmiSession:
             stderr=subprocess.DEVNULL,
             start_new_session=True,
         )
-        return self._exchange({**where, "user": self._login.user, "password": self._login.password}, limit)
+        with logged("ipmi", self._address.host, "login") as call:
+            answer = self._exchange({**where, "user": self._login.user, "password": self._login.password}, limit)
+            call.result = "failed" if "error" in answer else "done"
+        return answer
 
     def request(self, request: Request, limit: Deadline) -> Reply:
         """Send a request and return the answer. Only a `repeatable` one is sent more than once.
@@ -110,7 +114,9 @@ class PyghmiSession:
         if self._worker is None:
             raise NoReply("the session is closed")
         message = {"netfn": request.netfn, "command": request.command, "data": request.data.hex()}
-        answer = self._exchange({**message, "lun": request.lun, "repeatable": request.repeatable}, limit)
+        with logged("ipmi", self._address.host, f"{request.netfn:#04x}/{request.command:#04x}") as call:
+            answer = self._exchange({**message, "lun": request.lun, "repeatable": request.repeatable}, limit)
+            call.result = f"code {answer['code']:#04x}" if "code" in answer else "no answer"
         if "code" in answer:
             return Reply(answer["code"], bytes.fromhex(answer["data"]))
         self.close()

@@ -23,6 +23,7 @@ from metalswarm.bmc.redfish.tls import (
     refuses_ciphers,
 )
 from metalswarm.bmc.rmcp.udp import Endpoint, Route, Unreachable
+from metalswarm.debug_log import logged
 from metalswarm.errors import Cancelled
 from metalswarm.wait import Deadline
 
@@ -329,7 +330,9 @@ class Http:
             **headers,
         }
         try:
-            answer = self._exchange(method, path, sent, content)
+            with logged("redfish", self._host, f"{method} {path}") as call:
+                answer = self._exchange(method, path, sent, content)
+                call.result = f"status {answer.status}"
             if answer.is_cut:
                 raise Hangup(_CUT)
             return answer

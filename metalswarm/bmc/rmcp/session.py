@@ -24,6 +24,7 @@ from metalswarm.bmc.rmcp.packets import (
     unseal,
 )
 from metalswarm.bmc.rmcp.udp import Endpoint, UdpWire, Unreachable
+from metalswarm.debug_log import logged
 from metalswarm.errors import BUSY_CODES, BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.credentials import BmcLogin
@@ -192,7 +193,8 @@ class Session:
         limit = self._deadline.within(timeout)
         try:
             self._wire = UdpWire(self._endpoint, self._run, self._address.host)
-            self._login(limit)
+            with logged("ipmi", self._address.host, "login"):
+                self._login(limit)
         except Unreachable as error:
             self.close()
             tried = [*self._tried, f"open a session, UDP port {self._address.port}"]
@@ -334,7 +336,10 @@ class Session:
         """
         if self._keys is None:
             raise NoReply("the session is closed")
-        return self._exchange(request, limit)
+        with logged("ipmi", self._address.host, f"{request.netfn:#04x}/{request.command:#04x}") as call:
+            reply = self._exchange(request, limit)
+            call.result = f"code {reply.code:#04x}"
+        return reply
 
     def _exchange(self, request: Request, limit: Deadline) -> Reply:
         assert self._wire

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 
+from metalswarm.debug_log import hide_arguments
 from metalswarm.runtime.command.selected import for_stack
 from metalswarm.settings.secrecy import Secrecy
 
@@ -58,6 +59,8 @@ class Session:
         """Add to the secrets."""
         with self._lock:
             self.secrecy |= secrecy
+        if secrecy:
+            hide_arguments()
 
     def progress(self, line: str) -> None:
         """Show one line on the current resource while the operation runs; without an engine, write it to stderr."""

@@ -19,6 +19,7 @@ from typing import Any
 import grpc
 
 from metalswarm.compat.classes import accept_former_names
+from metalswarm.debug_log import start_debug_log
 from metalswarm.errors import SettingsError
 from metalswarm.runtime.command.saved_state import read_state
 from metalswarm.runtime.provider.destroying import look_at_clusters
@@ -87,6 +88,10 @@ def _take_secrecy(given: Mapping[str, Any]) -> dict[str, Any]:
 def main() -> None:
     """Prepare the process and serve until it is stopped."""
     count = workers(os.environ.get("METALSWARM_WORKERS"))
+    try:
+        start_debug_log()
+    except SettingsError as error:
+        sys.exit(str(error))
     # The project may have dynamic providers of its own. They come last, so that none replaces a module of Python.
     sys.path.append(str(Path.cwd()))
     log = EngineLog(sys.argv[-1])
