@@ -115,6 +115,7 @@ class FleetPlanProvider(HostResource):
         from metalswarm.backup.backup import back_up_at_risk
         from metalswarm.deployment.deploy import check_stacks, remove_stacks
         from metalswarm.features.service import used_features
+        from metalswarm.machine.eviction import fence_evicted
         from metalswarm.settings.credentials import secret_names
         from metalswarm.swarm.contents import observe_contents
         from metalswarm.volumes.update import ClusterVolumes
@@ -135,6 +136,7 @@ class FleetPlanProvider(HostResource):
             )
         for feature in used_features(ctx.fleet.hosts.values()).values():
             feature.before_update(ctx, old.fleet, reinstalled_hosts(old, new))
+        fence_evicted(ctx, old.fleet)
         for line in back_up_at_risk(ctx, old, new, root=Path.cwd()):
             process.warn(line)
         for cluster in without_services(old, new):

@@ -13,6 +13,7 @@ from typing import Annotated
 import typer
 
 from metalswarm.cli.status import observe_stack
+from metalswarm.errors import InputError
 from metalswarm.project.git import add_git_setting, commit_files, git, must_git, worktree
 from metalswarm.project.process import METALSWARM, run
 from metalswarm.project.settings_edit import StackSettings, print_difference, restore_files
@@ -36,6 +37,12 @@ def heal_command(
     pull_request: Annotated[
         bool, typer.Option("--pull-request", help="In CI: open a pull request, unless an earlier one is open.")
     ] = False,
+    powered_off: Annotated[
+        bool,
+        typer.Option(
+            "--powered-off", help="You have made sure that the named hosts are off; for hosts whose BMC cannot tell."
+        ),
+    ] = False,
     stack: Annotated[str | None, typer.Option(help="Stack; default: the selected one.")] = None,
 ) -> None:
     """Replace dead hosts by free servers, and enlarge pools that are too small for their services.
@@ -45,13 +52,15 @@ def heal_command(
     Only the configuration is edited. `pulumi up` then carries it out. Exit code 1 means that no edit heals a fault,
     or that you must make the printed edits in your program.
     """
+    if powered_off and not hosts:
+        raise InputError(["--powered-off: names no host; allowed: with HOST"])
     repository = Repository.of_run(os.environ) if pull_request else None
     if repository and (waiting := repository.open_pull(_BRANCH)):
         typer.echo(f"{waiting['html_url']} is open. Merge or close it before another one")
         return
     settings = StackSettings.open(stack)
     _, found = observe_stack(stack)
-    findings = heal(settings.draft, found, hosts or (), restores=not pull_request)
+    findings = heal(settings.draft, found, hosts or (), restores=not pull_request, powered_off=powered_off)
     has_fault = bool(found.unreadable) or not found.good
     for finding in findings:
         typer.echo(finding.what)

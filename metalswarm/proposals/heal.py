@@ -10,6 +10,7 @@ from metalswarm.cluster.preview import names_in_short
 from metalswarm.errors import InputError, PlanRefused
 from metalswarm.proposals.backups import is_leaving, replace_keeper, restore_volumes, volumes_on, without_backup
 from metalswarm.proposals.draft import Draft
+from metalswarm.proposals.takeover import name_constraints, propose_fence
 from metalswarm.settings.spec import ClusterSpec, Purpose
 from metalswarm.settings.validate import natural
 from metalswarm.status.report import NO_JUMP, FleetStatus, HostStatus
@@ -31,13 +32,16 @@ class Finding:
     edits: tuple[str, ...] = ()
 
 
-def heal(draft: Draft, found: FleetStatus, named: Collection[str] = (), *, restores: bool = False) -> list[Finding]:
+def heal(
+    draft: Draft, found: FleetStatus, named: Collection[str] = (), *, restores: bool = False, powered_off: bool = False
+) -> list[Finding]:
     """Edit the draft, and return the reasons.
 
     Nothing is proposed while an update runs, or if most running hosts are unreachable: then the network is the fault.
 
     :param named: replace only these hosts, whatever their state.
     :param restores: the operator has named them, so their volumes may be restored from backups.
+    :param powered_off: the operator says that they are off.
     :raises InputError: one of them is not in service.
     :raises PlanRefused: they cannot be replaced now.
     """
@@ -55,10 +59,13 @@ def heal(draft: Draft, found: FleetStatus, named: Collection[str] = (), *, resto
         # An update has refused to strand the volumes of these.
         gone = {name for name in named if restores and is_leaving(draft, name) and volumes_on(found, name)}
         _check_named(draft, found, sorted({*named} - gone), obstacle)
-        return [
-            _restored(draft, found, name) if name in gone else _replaced(draft, found, found.hosts[name], restores)
+        findings = {
+            name: _restored(draft, found, name)
+            if name in gone
+            else _replaced(draft, found, found.hosts[name], restores)
             for name in sorted({*named}, key=natural)
-        ]
+        }
+        return [_fenced(draft, found, name, finding, powered_off) for name, finding in findings.items()]
     if obstacle:
         return []
     dead.sort(key=lambda host: natural(host.host))
@@ -73,7 +80,16 @@ def heal(draft: Draft, found: FleetStatus, named: Collection[str] = (), *, resto
         for name, host in found.hosts.items()
         if host.power.state == "off" and host.power.good is False and host.cluster
     ]
-    return [*(_replaced(draft, found, host) for host in dead), *unknown, *dark, *_enlarged(draft, found)]
+    replaced = [_fenced(draft, found, host.host, _replaced(draft, found, host), powered_off=False) for host in dead]
+    return [*replaced, *unknown, *dark, *_enlarged(draft, found)]
+
+
+def _fenced(draft: Draft, status: FleetStatus, name: str, finding: Finding, powered_off: bool) -> Finding:
+    """Add what must happen before other hosts take over."""
+    if not finding.edits:
+        return finding
+    steps = (*propose_fence(draft, status, name, powered_off=powered_off), *name_constraints(draft, status, name))
+    return Finding(finding.what, (*finding.edits, *steps))
 
 
 def _check_named(draft: Draft, found: FleetStatus, named: Collection[str], obstacle: str) -> None:
@@ -140,7 +156,9 @@ def _replaced(draft: Draft, found: FleetStatus, dead: HostStatus, restores: bool
         else:
             return Finding(f"{what}. No other host can become a manager of {cluster.name}")
     elif not (joining or volumes):
-        return Finding(f"{what}. No free server fits into {spec.pool}")
+        if answers or not (restores or _keeps_backups(draft, name)):
+            return Finding(f"{what}. No free server fits into {spec.pool}")
+        edits.append(f"{spec.pool}: has one host fewer until {name} returns, because no free server fits")
     edits += replace_keeper(draft, name, [one.host.name for one in joining])
     edits += restore_volumes(draft, volumes, name)
     if answers:
@@ -154,6 +172,11 @@ def _replaced(draft: Draft, found: FleetStatus, dead: HostStatus, restores: bool
         draft.more[*hold, "evict"] = True
     leaves = " and evicted" if cluster else ""
     return Finding(what, (*edits, f"{name}: will be put on hold{leaves}. Remove `hosts.{name}` after its repair"))
+
+
+def _keeps_backups(draft: Draft, host: str) -> bool:
+    backups = (cluster.backup.volumes for cluster in draft.fleet.clusters.values())
+    return any(host in spec.keepers for spec in backups if spec)
 
 
 def _promotable(draft: Draft, found: FleetStatus, cluster: ClusterSpec, racks: Mapping[str | None, float]) -> str:

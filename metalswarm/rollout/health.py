@@ -24,6 +24,7 @@ from metalswarm.host.service import observe_unit
 from metalswarm.settings.access import Access
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.autolock import unlock
+from metalswarm.swarm.engine import leave
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.plan import LocalState, Role
 from metalswarm.swarm.state import Local, View, observe_local
@@ -118,6 +119,15 @@ class NodeHealth:
             return False
         self.node = None
         return True
+
+    def leave_former_swarm(self) -> None:
+        """End the tasks of a node that the managers have removed. It cannot be drained, or become ready again."""
+        self._ctx.run.progress(f"{self._host}: leaving the swarm, which has removed its node")
+        ssh = self.ssh()
+        with DockerApi(ssh) as api:
+            if observe_local(ssh, api).state is not LocalState.INACTIVE:
+                leave(ssh, api, deadline=self._ctx.run.deadline(self._ctx.fleet.deadlines.engine))
+        self.node, self.is_manager = None, False
 
     def blocks_quorum(self, view: View) -> Pending | None:
         """Return the reason why this voter must stay in service, or None if it may stop for a moment."""

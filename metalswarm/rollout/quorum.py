@@ -37,6 +37,9 @@ class Quorum:
         with self.health.manager() as found:
             if found is None:
                 return self._without_manager()
+            if found[1].node(self.health.node) is None:
+                self.health.leave_former_swarm()
+                return Pending("it has left the swarm that had removed it")
             self._silent_since, self.leaderless = None, False
             neighbours = read_neighbours(self.ctx, self.host, *found)
         return self._before_leader(neighbours) or self.health.blocks_quorum(found[1]) or neighbours

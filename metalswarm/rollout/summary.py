@@ -8,6 +8,7 @@ from typing import Any
 
 from metalswarm.actions import Action, Line, Verb, on_hosts
 from metalswarm.cluster.diff import BEGUN
+from metalswarm.cluster.eviction import describe_fencing, newly_fenced
 from metalswarm.cluster.fleet_plan import FleetPlan, dissolved, is_dropped, last_resource
 from metalswarm.cluster.hooks import describe_end
 from metalswarm.cluster.preview import leaving, names_in_short, sentence, summarise
@@ -26,6 +27,7 @@ from metalswarm.rollout.disks import (
 from metalswarm.rollout.services import describe_additions, describe_losses, with_registered
 from metalswarm.rollout.state.slots import plan_waves, slot_of
 from metalswarm.rollout.unfinished import Built, describe_due, describe_redeployments, describe_repairs
+from metalswarm.settings.fencing import Fence
 from metalswarm.settings.spec import EngineRule, Fleet, HostSpec, OnLeave
 from metalswarm.volumes.announce import describe_limits, describe_new_volumes
 from metalswarm.volumes.known import Known
@@ -125,6 +127,8 @@ class _Summary:
             yield Line(f"{line}; {hosts}", may=[*line.will, *line.may, *ends])
             if known := self._contents.get(cluster.id):
                 yield Line(known)
+        self._name(host.name for fence in Fence for host in newly_fenced(self._old, self._new, fence))
+        yield from describe_fencing(self._old, self._new)
         yield from self._volumes({host for hosts in erased for host in hosts})
         yield from describe_losses(*self._plans, self._stacks, self._built)
         yield from (line for feature in FEATURES for line in feature.describe_outages(self._new, self._stacks))

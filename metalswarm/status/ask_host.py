@@ -23,6 +23,7 @@ from metalswarm.netboot.task import Event
 from metalswarm.settings.access import Access, BmcAddress
 from metalswarm.settings.spec import EngineRule, HostSpec, PowerState
 from metalswarm.ssh.session import Ssh
+from metalswarm.status.evicted import SignOfLife, find_sign_of_life
 from metalswarm.status.features import with_features
 from metalswarm.status.hardware import BmcVisit, visit_bmc
 from metalswarm.status.next_step import Presence
@@ -59,6 +60,7 @@ class HostAnswers:
     :ivar lost_rules: rules of Docker that the packet filter has lost.
     :ivar visit: all answers of the BMC.
     :ivar consul_end: end of the certificate of its Consul agent, ISO 8601.
+    :ivar sign_of_life: of an evicted host.
     """
 
     power: Answer[str] = field(default_factory=Answer)
@@ -69,6 +71,7 @@ class HostAnswers:
     lost_rules: Shortfall | None = None
     visit: BmcVisit | None = None
     consul_end: str | None = None
+    sign_of_life: SignOfLife | None = None
 
 
 def try_ask(ask: Callable[[], T]) -> Answer[T]:
@@ -81,6 +84,8 @@ def try_ask(ask: Callable[[], T]) -> Answer[T]:
 
 
 def ask_host(ctx: Context, host: HostSpec) -> HostAnswers:
+    if host.evict and host.cluster:
+        return HostAnswers(sign_of_life=try_ask(lambda: find_sign_of_life(ctx, host)).value)
     if host.hold:
         return HostAnswers()
     bmc = host.bmc

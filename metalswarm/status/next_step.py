@@ -122,6 +122,8 @@ def _steps(found: FleetStatus) -> Iterator[str]:
     # Without its secrets or its host, no other command works either.
     yield from (host.power.next_step for host in hosts if host.power.state == "not asked")
     yield from _lost_quorum(found)
+    # An evicted host that runs may take writes that will be lost.
+    yield from (host.power.next_step for host in hosts if host.hold)
     yield from (continue_installation(host, generation) for host, generation in found.erased.items())
     if found.killed:
         names = names_in_short(found.killed)
@@ -183,8 +185,8 @@ def _silent(hosts: Sequence[HostStatus]) -> Iterator[str]:
         holds = " and ".join(f"`hosts.{name}.hold: repair`" for name in dark)
         yield (
             f"look at the power cables and the network of {names_in_short(dark)}: neither SSH nor the BMC answers. "
-            f"Afterwards {UP}. To continue without {names_in_short(dark)}, run `metalswarm heal`, or set {holds} "
-            "in the stack file"
+            f"Afterwards {UP}. To continue without {names_in_short(dark)}, run `metalswarm heal {' '.join(dark)}`, "
+            f"or set {holds} in the stack file"
         )
     if manual := [host.host for host in silent if host.power.state == "no BMC"]:
         yield (
@@ -197,7 +199,7 @@ def _silent(hosts: Sequence[HostStatus]) -> Iterator[str]:
         yield (
             f"look at the console of {names_in_short(running)}: the power is on, but SSH does not answer. "
             f"`metalswarm console {first}` opens it. A boot takes a few minutes. If the host is hung, run "
-            f"`metalswarm power {first} cycle`, then {UP}"
+            f"`metalswarm power {first} cycle`, then {UP}. To replace it, run `metalswarm heal {first}`"
         )
 
 

@@ -18,12 +18,12 @@ from metalswarm.docker.api import DockerApi
 from metalswarm.errors import ClusterError
 from metalswarm.features.floating.spec import candidates
 from metalswarm.features.status import ClusterView, observe_cluster_features
-from metalswarm.host.spec import ReadyStatus
 from metalswarm.pki.expiry import expiries_of
 from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec
 from metalswarm.stackengine.driver import RingNode
 from metalswarm.stackengine.ring import read_nodes
 from metalswarm.status.ask_host import SILENT, Answer, HostAnswers, ask_host, presence_of, show_installation, try_ask
+from metalswarm.status.evicted import running_check
 from metalswarm.status.hardware import QUICK_SECONDS, complete_health
 from metalswarm.status.host_certificates import accepting_check, expired_check
 from metalswarm.status.last_update import DeployedService
@@ -105,7 +105,7 @@ def observe_fleet(
     asked |= {name: fleet.hosts[name] for cluster in clusters for name in candidates(fleet, cluster)}
     hosts = ask_all(ctx, "all hosts have been checked", asked, ask_host, _HOSTS_SECONDS)
     hosts |= {name: show_installation(hosts[name], updating=updating) for name in hosts.keys() & set(installing)}
-    late = HostAnswers(ready=ReadyStatus(None, "unreachable", f"not examined within {_HOSTS_SECONDS:.0f} s"))
+    late = HostAnswers()
     answering = {name for name, seen in hosts.items() if seen.ready and seen.ready.condition not in SILENT}
     through = _only(ctx, answering)
 
@@ -128,6 +128,9 @@ def observe_fleet(
         )
         for host in shown
     }
+    for host in shown:
+        nodes = answers.get(host.cluster or "", too_late).swarm.value or ()
+        found[host.name] = _with_doubts(fleet, found[host.name], hosts.get(host.name), nodes)
     found |= {name: replace(found[name], hardware=check) for name, check in hardware.result().items()}
     strangers = [] if names else [one for name, seen in answers.items() for one in _strangers(fleet, name, seen)]
     stacks = tuple(stack for name in clusters if name in answers for stack in answers[name].stacks)
@@ -142,6 +145,23 @@ def observe_fleet(
             volumes = feature.annotate(volumes)
         status = replace(status, volumes=status.volumes + volumes, features=status.features + features)
     return status
+
+
+def _with_doubts(fleet: Fleet, status: HostStatus, own: HostAnswers | None, nodes: tuple[Node, ...]) -> HostStatus:
+    """Correct the status of a host that may run although it seems to be gone: a slow one, or an evicted one."""
+    if own is None and not status.hold:
+        return _unexamined(status)
+    if own and own.sign_of_life:
+        node = _incarnation_of(status.host, nodes)
+        return replace(status, power=running_check(fleet, fleet.hosts[status.host], own.sign_of_life, node))
+    return status
+
+
+def _unexamined(status: HostStatus) -> HostStatus:
+    """Describe a host whose examination took too long. That says nothing about its power or its services."""
+    step = f"run `metalswarm status {status.host}`, which asks fewer hosts. The host or this machine may only be busy"
+    ready = Check("not examined", False, f"its examination did not finish within {_HOSTS_SECONDS:.0f} s", step)
+    return replace(status, power=NOT_ASKED, ready=ready)
 
 
 def _control_plane(cluster: ClusterSpec) -> tuple[str, ...]:

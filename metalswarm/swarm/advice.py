@@ -188,11 +188,9 @@ class _Case:
         for volume in sorted(bound_volumes(service.constraints)):
             for node in self.seen.nodes:
                 if f"{VOLUME_LABEL}{volume}" in node.labels and not node.open:
-                    own = sorted(key.removeprefix(VOLUME_LABEL) for key in node.labels if key.startswith(VOLUME_LABEL))
                     return (
                         f"{reopen or f'bring {node.host} back'}. {service.name} waits for {node.host}, which has "
-                        f"volume {volume}. To give up that data, remove {node.host} from its pool and add "
-                        f"`{', '.join(f'{node.host}/{name}' for name in own)}` to `limits.abandon` in the stack file"
+                        f"volume {volume}. If {node.host} is dead, run `metalswarm heal {node.host}`"
                     )
         if reopen:
             return reopen

@@ -125,13 +125,13 @@ def describe_limits(fleet: Fleet) -> Iterator[Line]:
         )
     for entry in fleet.limits.restore:
         host, _, backup = entry.partition("/")
-        name, _, time = backup.partition("@")
+        name, _, time = backup.removesuffix("!").partition("@")
         yield Line(
-            f"volume {name} IS RESTORED from its backup of {time} if it must leave {host} and {host} does not answer; "
+            f"volume {name} IS RESTORED from its backup of {time} if it must leave {host} and {host} is powered off; "
             "LATER WRITES ARE LOST. Remove `limits.restore` from the stack file once the update is done",
             may=[
-                Action(verb, id_, what)
-                for id_ in fleet.clusters
-                for verb, what in ((Verb.RESTORE_VOLUME, name), (Verb.OUTAGE, "*"))
+                Action(Verb.POWER_OFF, host),
+                *(Action(Verb.RESTORE_VOLUME, id_, name) for id_ in fleet.clusters),
+                *(Action(Verb.OUTAGE, id_, "*") for id_ in fleet.clusters),
             ],
         )

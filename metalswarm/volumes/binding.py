@@ -8,6 +8,7 @@ from contextlib import AbstractContextManager
 from metalswarm.actions import Action, Verb
 from metalswarm.compose.volumes import Consumer
 from metalswarm.context import Context
+from metalswarm.docker.api import DockerApi
 from metalswarm.locks import cluster_lock
 from metalswarm.volumes.census import measure_copies
 from metalswarm.volumes.census_spec import DATA, Census, Copy, Kind, Marker
@@ -19,6 +20,7 @@ from metalswarm.volumes.lock import lock_for_update
 from metalswarm.volumes.move import await_running, finish_moves
 from metalswarm.volumes.record import Record
 from metalswarm.volumes.review import Review, review
+from metalswarm.volumes.snapshots import restored_from
 from metalswarm.volumes.spec import Binding, Group
 
 __all__ = ["bind", "restart", "start_copy", "volumes_lock"]
@@ -138,13 +140,29 @@ def _set_aside(record: Record, census: Census, name: str, binding: Binding) -> b
     record.label()
     for host in hosts:
         if copy := census.usable(name, host):
-            what = describe_copy(copy, measure_copies(record.ctx, [copy]))
-            Volume(record.ctx, host, name).set_aside(DATA, Kind.ABANDONED)
-            _warn(record, f"volume {name}: the copy that was given up is set aside on {what}")
+            _retire_copy(record, copy, binding)
     _dismiss_stranded(record.ctx, census, name, hosts)
     left = tuple(host for host in binding.abandoned if host not in hosts)
     record.write({name: Binding(binding.host, binding.node, binding.stale, copy=binding.copy, abandoned=left)})
     return True
+
+
+def _retire_copy(record: Record, copy: Copy, binding: Binding) -> None:
+    """Set a copy aside. Its writers stop first, because a mount follows its directory through a rename."""
+    ctx = record.ctx
+    volume = Volume(ctx, copy.host, copy.volume)
+    with DockerApi(volume.ssh, timeout=ctx.fleet.deadlines.drain) as api:
+        for container, name in volume.writers().items():
+            ctx.run.progress(
+                f"{copy.host}: stopping {name}, which writes to the copy of {copy.volume} that was given up"
+            )
+            api.request("POST", f"/containers/{container}/stop")
+    usage, backup_time = measure_copies(ctx, [copy]), restored_from(binding.copy)
+    volume.set_aside(DATA, Kind.ABANDONED)
+    text = f"volume {copy.volume}: the copy that was given up is set aside on {describe_copy(copy, usage)}"
+    if backup_time and copy in usage and usage[copy].written > backup_time:
+        text += f"\n  it was written after the backup that replaced it, so it has data that {binding.host} lacks"
+    _warn(record, text)
 
 
 def _dismiss_stranded(ctx: Context, census: Census, name: str, hosts: Collection[str]) -> None:

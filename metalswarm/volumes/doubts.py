@@ -9,7 +9,17 @@ from metalswarm.errors import PlanRefused
 from metalswarm.settings.limits import Limits
 from metalswarm.volumes.census_spec import DATA, Copy, Usage
 
-__all__ = ["Choice", "Doubt", "describe_choices", "describe_copy", "entries", "give_up", "is_abandoned", "refusal"]
+__all__ = [
+    "Choice",
+    "Doubt",
+    "describe_choices",
+    "describe_copy",
+    "entries",
+    "give_up",
+    "is_abandoned",
+    "refusal",
+    "restore_by_hand",
+]
 
 
 @dataclass(frozen=True)
@@ -72,6 +82,10 @@ def is_abandoned(abandon: Collection[str], host: str, volumes: Iterable[str]) ->
 
 def give_up(hosts: Collection[str], volumes: Collection[str]) -> Choice:
     return Choice(f"give up the data on {', '.join(hosts)}", entries(hosts, volumes))
+
+
+def restore_by_hand(host: str) -> str:
+    return f"restore it on {host} from a backup"
 
 
 def describe_choices(choices: Iterable[Choice], limits: Limits) -> str:

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from metalswarm.compose.volumes import is_pin
 from metalswarm.settings.limits import Limits
 from metalswarm.volumes.census_spec import DATA, LOST, UNREACHABLE, Census, Copy, Kind
-from metalswarm.volumes.doubts import Choice, Doubt, entries, give_up, is_abandoned
+from metalswarm.volumes.doubts import Choice, Doubt, entries, give_up, is_abandoned, restore_by_hand
 from metalswarm.volumes.spec import Binding
 
 __all__ = ["Evidence", "Found", "fall_back_choices", "locate", "older_copies"]
@@ -236,7 +236,7 @@ def _lost(name: str, census: Census, hosts: Collection[str], rivals: Collection[
     older = [] if rivals else older_copies(census, name)
     choices = _keep_choices(name, rivals, hosts) or [*fall_back_choices(name, older, hosts), give_up(hosts, [name])]
     copies = (*(census.usable(name, host) or Copy(host, name) for host in rivals), *older)
-    cure = f"restore it on {min(hosts)} from a backup"
+    cure = restore_by_hand(min(hosts))
     if silent := sorted(census.silent):
         cure = f"bring back {', '.join(silent)}, to which it may have moved; or {cure}"
     why = f"is no longer on {', '.join(hosts)}"

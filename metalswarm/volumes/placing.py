@@ -8,6 +8,7 @@ from dataclasses import replace
 from metalswarm.compose.volumes import is_pin
 from metalswarm.context import Context
 from metalswarm.errors import PlanRefused
+from metalswarm.machine.eviction import refuse_running
 from metalswarm.swarm.prefetch import images_before_move
 from metalswarm.volumes.binding import restart, start_copy
 from metalswarm.volumes.census import take_census
@@ -18,14 +19,16 @@ from metalswarm.volumes.hosts import is_busy, list_hosts
 from metalswarm.volumes.locate import fall_back_choices, older_copies
 from metalswarm.volumes.move import await_running, find_obstacle, move
 from metalswarm.volumes.observe import Seen
+from metalswarm.volumes.pinning import placement_edit
 from metalswarm.volumes.plan import choose_hosts
 from metalswarm.volumes.record import Record
+from metalswarm.volumes.restorable import backed_up
 from metalswarm.volumes.review import Review, refuse
 from metalswarm.volumes.spec import Binding, Group, Host
-from metalswarm.volumes.takeover import restore_lost
+from metalswarm.volumes.takeover import prepare_restore, restore_lost
 from metalswarm.wait import Pending
 
-__all__ = ["place_group", "place_new", "stranded"]
+__all__ = ["place_group", "place_new", "prepare_restores", "stranded"]
 
 _NOWHERE = (
     "no other active host meets the placement and has room for the services",
@@ -58,19 +61,51 @@ def _restorable(ctx: Context, census: Census, volumes: Sequence[str], host: str)
     return {name: time for name, time in times.items() if time}
 
 
+def _unreachable(record: Record, now: Review, group: Group, volumes: Sequence[str], host: str) -> list[Doubt]:
+    """Return the doubts about the volumes of a silent host, for which the settings have made no choice."""
+    ctx, census = record.ctx, now.census
+    undecided = {
+        name: now.seen.bindings[name]
+        for name in volumes
+        if not (ctx.fleet.limits.restore_time(host, name) or is_abandoned(ctx.fleet.limits.abandon, host, [name]))
+    }
+    saved = backed_up(ctx, record.cluster, undecided)
+    why = f"the host is {census.silent[host]}"
+    doubts = _cannot_move(
+        ctx, census, group, [name for name in undecided if name not in saved], host, why, _bring_back(host)
+    )
+    if saved:
+        cure = f"{_bring_back(host)}. To restore a backup instead, run `metalswarm heal {host}`"
+        doubts = [replace(doubt, cure=cure) for doubt in doubts]
+        doubts.append(Doubt(f"cannot move from {host}: {why}", cure, (host,), (), what=group.describe(saved)))
+    return doubts
+
+
+def _bring_back(host: str) -> str:
+    return f"bring {host} back for one update, in the inventory and in service"
+
+
+def _no_place_to_restore(record: Record, group: Group, source: str, hosts: Sequence[Host]) -> Doubt:
+    why, cure = _NOWHERE
+    others = [host for host in hosts if host.name != source]
+    if edit := placement_edit(record.ctx.fleet.clusters[record.cluster], group.consumers, others):
+        cure = f"{edit}; or add a host that meets it"
+    return Doubt(f"cannot be restored: {why}", cure, (source,), (), what=group.describe())
+
+
 def _readable(
-    ctx: Context, now: Review, group: Group, volumes: Sequence[str], host: str
+    record: Record, now: Review, group: Group, volumes: Sequence[str], host: str
 ) -> tuple[list[str], list[Doubt]]:
     """Return the volumes that can be copied from a host, and the doubts about the others."""
     census, doubts = now.census, [now.doubts[name] for name in volumes if name in now.doubts]
     volumes = [name for name in volumes if name not in now.doubts]
+    ctx = record.ctx
+    if host in census.silent:
+        return [], doubts + _unreachable(record, now, group, volumes, host)
     if not census.is_running(host):
-        why = f"the host is {census.silent[host]}" if host in census.silent else "its Docker Engine is down"
-        cure = f"bring {host} back for one update, in the inventory and in service"
-        if host in census.silent and any(one.backup.volumes for one in ctx.fleet.clusters.values()):
-            cure += f". To restore a backup instead, run `metalswarm heal {host}`"
-        lost = [name for name in volumes if name not in _restorable(ctx, census, volumes, host)]
-        return [], doubts + _cannot_move(ctx, census, group, lost, host, why, cure)
+        return [], doubts + _cannot_move(
+            ctx, census, group, volumes, host, "its Docker Engine is down", _bring_back(host)
+        )
     remote = [name for name in volumes if census.is_remote(name, [host])]
     pins = [name for name in volumes if is_pin(name)]
     for names, why in ((remote, "it has mount options or another driver"), (pins, "it stands for bind mounts")):
@@ -91,10 +126,22 @@ def stranded(record: Record, now: Review, group: Group, *, leaving: str = "") ->
     for source, volumes in _by_host(seen, group).items():
         targets = choose_hosts(group, seen.bindings, hosts, leaving="" if source in staying else source)
         if source not in staying or not targets:
-            readable, doubts = _readable(ctx, now, group, volumes, source)
-            readable += _restorable(ctx, now.census, volumes, source)
+            readable, doubts = _readable(record, now, group, volumes, source)
+            if not targets and _restorable(ctx, now.census, volumes, source):
+                doubts.append(_no_place_to_restore(record, group, source, hosts))
             found += doubts + ([] if targets else _cannot_move(ctx, now.census, group, readable, source, *_NOWHERE))
     return found
+
+
+def prepare_restores(record: Record, now: Review, groups: Sequence[Group]) -> None:
+    """Fence the evicted hosts whose volumes this update restores, or refuse it before it changes their cluster."""
+    times: dict[str, str] = {}
+    for group in groups:
+        for host, volumes in _by_host(now.seen, group).items():
+            if (facts := record.ctx.fleet.facts(host)) and facts.given_up:
+                times |= _restorable(record.ctx, now.census, volumes, host)
+    if times:
+        prepare_restore(record, times)
 
 
 def place_group(record: Record, now: Review, group: Group, *, leaving: str = "") -> Pending | None:
@@ -115,7 +162,7 @@ def place_group(record: Record, now: Review, group: Group, *, leaving: str = "")
     silent = [host for host in (*sources, *(one.name for one in targets if one.takes)) if not census.is_running(host)]
     if back := [host for host, stock in take_census(ctx, silent).stocks.items() if stock.running]:
         return Pending(f"{group.describe()}: {', '.join(back)} has just come back")
-    found = {host: _readable(ctx, now, group, volumes, host) for host, volumes in sources.items()}
+    found = {host: _readable(record, now, group, volumes, host) for host, volumes in sources.items()}
     older = {one.host for name in group.volumes for one in older_copies(census, name) if _is_chosen(ctx, one)}
     backups = {host: _restorable(ctx, census, volumes, host) for host, volumes in sources.items()}
     obstacles = []
@@ -190,6 +237,7 @@ def _give_up_rest(record: Record, census: Census, group: Group, target: Host) ->
                     next_step=f"correct that; or remove `{entries[0]}` from `limits.fall_back` in the stack file, so "
                     "that the volume starts empty",
                 )
+            refuse_running(record.ctx, binding.host)
             given_up = (*binding.abandoned, binding.host)
             restart(record, census, group, name, target.name, target.node.id, older, given_up)
             await_running(record, record.look().bound_to([name]), target.name)

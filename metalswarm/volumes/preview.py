@@ -15,6 +15,7 @@ from metalswarm.settings.spec import Availability, Fleet
 from metalswarm.volumes.announce import consumers_of
 from metalswarm.volumes.doubts import describe_choices, give_up, is_abandoned
 from metalswarm.volumes.known import Known, digest_members
+from metalswarm.volumes.pinning import placement_edit
 from metalswarm.volumes.plan import choose_hosts, find_groups, released, unbound_data
 from metalswarm.volumes.spec import Binding, Group, Host
 
@@ -163,7 +164,7 @@ class VolumesUpdate:
             elif why:
                 stuck = (one for one in groups if self._loses(source, one) and self._obstacle(one, source))
                 here = [name for one in stuck for name in one.volumes if self.known.hosts.get(name) == source]
-                edit = describe_choices([give_up([source], here)], self.new.limits)
+                edit = self._way_out(group, source, here)
                 yield Line(f"{what} cannot move from {source}: {why}, so the update will refuse. {edit}")
             if (
                 source in self.unrecorded
@@ -182,6 +183,17 @@ class VolumesUpdate:
                     yield Line(text + down, moves)
                 if group.consumers and {*targets} & {*self.drained, *self.erased}:
                     yield Line(f"{group.services} may be down again while the new host is changed", may=outage)
+
+    def _way_out(self, group: Group, source: str, stuck: Collection[str]) -> str:
+        """Return the advice for volumes that cannot move. Only the update can tell whether they have backups."""
+        cluster = self.new.clusters[self.cluster]
+        backups = cluster.backup.volumes
+        if not backups or self._obstacle(group, source) != _OUT_OF_SERVICE or {*stuck} <= {*backups.excluded}:
+            return describe_choices([give_up([source], stuck)], self.new.limits)
+        if not all(self.new.limits.restore_time(source, name) for name in group.volumes):
+            return f"To restore a backup, run `metalswarm heal {source}`"
+        edit = placement_edit(cluster, group.consumers, self._hosts.values())
+        return f"To restore its backup, {edit or 'add an active host that fits'}"
 
     def _possible(self, group: Group) -> Iterator[Line]:
         last = {name: one for plan in self.stacks.last.values() for name, one in plan.get("services", {}).items()}

@@ -17,6 +17,7 @@ from metalswarm.volumes.known import Known
 from metalswarm.volumes.locate import Evidence, Found, locate
 from metalswarm.volumes.observe import Seen
 from metalswarm.volumes.plan import find_groups
+from metalswarm.volumes.restorable import offer_backups
 from metalswarm.volumes.spec import Group, Host
 from metalswarm.volumes.witnesses import recall, witnesses_of
 
@@ -107,7 +108,7 @@ def review(ctx: Context, cluster: str, seen: Seen, consumers: Collection[Consume
                 doubts[name] = answer.about(group.describe([name]))
             elif answer:
                 found[name] = answer
-    return Review(seen, census, groups, found, doubts)
+    return Review(seen, census, groups, found, offer_backups(ctx, cluster, seen.bindings, doubts))
 
 
 def _evidence(

@@ -12,6 +12,7 @@ from metalswarm.volumes.census_spec import DATA, Census, Copy, Kind
 from metalswarm.volumes.doubts import Doubt, give_up, is_abandoned
 from metalswarm.volumes.observe import Seen
 from metalswarm.volumes.plan import find_groups, released
+from metalswarm.volumes.snapshots import restored_from
 
 __all__ = ["Erasure", "at_risk", "left_behind", "redefined"]
 
@@ -55,8 +56,10 @@ class Erasure:
         """Return True if a copy on the host has data that is nowhere else, and that nobody has given up."""
         name = copy.volume
         bindings = [seen.bindings[name] for seen in self.swarms if name in seen.bindings]
-        if copy.kind is Kind.ABANDONED or not copy.filled or name in self._disposable:
+        if not copy.filled or name in self._disposable:
             return False
+        if copy.kind is Kind.ABANDONED:  # after a restore, only this copy has the writes since the backup
+            return any(restored_from(binding.copy) for binding in bindings)
         if copy.kind is DATA:
             if any(self.host in one.abandoned for one in bindings):
                 return False

@@ -14,7 +14,7 @@ from datetime import UTC, datetime
 
 from metalswarm.volumes.census_spec import Marker, series_of
 
-__all__ = ["Catalog", "Snapshot", "read_snapshots"]
+__all__ = ["Catalog", "Snapshot", "read_snapshots", "restored_from"]
 
 
 @dataclass(frozen=True, order=True)
@@ -43,6 +43,12 @@ class Snapshot:
     def marker(self) -> Marker:
         """Return the marker of a restored copy. Its series ends with the name of this backup."""
         return Marker((f"{secrets.token_hex(6)}_{self.name}",), f"backup {self.time}")
+
+
+def restored_from(copy: str) -> int | None:
+    """Return the time of the backup with which a copy's series began; None if it began otherwise."""
+    _, separator, taken = series_of(copy).rpartition("_")
+    return int(taken) if separator and taken.isdigit() else None
 
 
 def read_snapshots(place: str, text: str) -> Iterator[Snapshot]:

@@ -8,6 +8,7 @@ from enum import StrEnum
 from typing import Any
 
 from metalswarm.advice import UP, Problem
+from metalswarm.compose.volumes import Consumer
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.settings.spec import ClusterSpec
@@ -63,6 +64,7 @@ class VolumeStatus:
     :ivar hosts: those that have its current data, or may have it.
     :ivar stale: hosts with a copy that no container can mount.
     :ivar fault: follows the volume's name; empty without one.
+    :ivar consumers: the services, as they are deployed.
     :ivar home, copy: host and ID of the current copy; empty if it is not bound.
     :ivar backup: None if the configuration wants none.
     """
@@ -78,6 +80,7 @@ class VolumeStatus:
     home: str = ""
     copy: str = ""
     backup: BackupStatus | None = None
+    consumers: tuple[Consumer, ...] = ()
 
     def problems(self) -> Iterator[Problem]:
         if self.fault:
@@ -90,7 +93,11 @@ class VolumeStatus:
             yield Problem(f"volume {self.name} in {self.cluster}: {what}", self.backup.next_step or step)
 
     def to_dict(self) -> dict[str, Any]:
-        return {key: value for key, value in asdict(self).items() if key not in ("home", "copy") and value is not None}
+        return {
+            key: value
+            for key, value in asdict(self).items()
+            if key not in ("consumers", "home", "copy") and value is not None
+        }
 
 
 def observe_volumes(ctx: Context, cluster: ClusterSpec, api: DockerApi) -> tuple[VolumeStatus, ...]:
@@ -120,12 +127,13 @@ def compare_volumes(cluster: str, now: Review, *, can_bind: bool = True) -> Iter
     grouped = {name for group in now.groups for name in group.volumes}
     marked = {name for name in census.volumes if any(one.marker and one.filled for one in census.copies(name))}
     for name in sorted({*seen.bindings, *grouped, *marked, *(name for one in seen.consumers for name in one.written)}):
-        services = tuple(one.name for one in seen.consumers if name in one.volumes)
+        consumers = tuple(consumer for consumer in seen.consumers if name in consumer.volumes)
+        services = tuple(consumer.name for consumer in consumers)
         binding, found, doubt = seen.bindings.get(name), now.found.get(name), now.doubts.get(name)
         stale = tuple(dict.fromkeys(one.host for one in census.copies(name) if one.kind is not DATA))
         having = {one.host for one in census.copies(name, DATA) if one.filled}
         hosts = doubt.hosts if doubt else (found.host,) if found else tuple(sorted(having | seen.used_on(services)))
-        status = VolumeStatus(name, cluster, hosts, services, VolumeState.NOT_BOUND, stale)
+        status = VolumeStatus(name, cluster, hosts, services, VolumeState.NOT_BOUND, stale, consumers=consumers)
         if binding and not census.is_remote(name, [binding.host]):
             status = replace(status, home=binding.host, copy=binding.copy)
         if binding and binding.is_moving:

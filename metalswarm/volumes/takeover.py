@@ -5,16 +5,61 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from metalswarm.actions import Action, Verb
+from metalswarm.cluster.eviction import undo_heal
+from metalswarm.errors import PlanRefused
+from metalswarm.machine.eviction import ensure_off
+from metalswarm.settings.limits import Limits
 from metalswarm.swarm.placement import NodeCandidate
 from metalswarm.volumes.hosts import RunNotes
 from metalswarm.volumes.move import await_running, finish_moves
 from metalswarm.volumes.record import Record
 from metalswarm.volumes.repositories import read_catalog
-from metalswarm.volumes.restore import choose_backup, download
+from metalswarm.volumes.restore import download
+from metalswarm.volumes.snapshots import Catalog, Snapshot
 from metalswarm.volumes.spec import Binding, Group
 from metalswarm.wait import Pending, wait_until
 
-__all__ = ["restore_lost"]
+__all__ = ["prepare_restore", "restore_lost"]
+
+
+def prepare_restore(record: Record, times: Mapping[str, str]) -> dict[str, list[Snapshot]]:
+    """Check the consent, then fence the hosts of the volumes. Return each backup, from all places that have it.
+
+    :param times: of the backups that `limits.restore` names, by volume.
+    """
+    ctx, bindings = record.ctx, record.look().bindings
+    hosts = sorted({bindings[name].host for name in times})
+    for host in hosts:
+        _await_down(record, host)
+    catalog = read_catalog(ctx, record.cluster)
+    chosen = {name: _consented_backup(ctx.fleet.limits, catalog, name, bindings[name]) for name in times}
+    staying = {*ctx.fleet.clusters[record.cluster].hosts} - ctx.shared(RunNotes).erased
+    for host in hosts:
+        ensure_off(ctx, host, leaves=host not in staying)
+    return chosen
+
+
+def _consented_backup(limits: Limits, catalog: Catalog, volume: str, binding: Binding) -> list[Snapshot]:
+    """Refuse an entry of `limits.restore` that may be left over from an earlier failure."""
+    backups, time = catalog.current(volume, binding.copy), limits.restore_time(binding.host, volume)
+    if not backups:
+        raise PlanRefused(
+            f"volume {volume} cannot be restored to {time}: no backup of its data was found",
+            seen="; ".join(catalog.gaps),
+            next_step=f"bring back {', '.join(sorted({binding.host, *catalog.silent}))}; or remove `limits.restore` "
+            "from the stack file, so that the update shows the other choices",
+        )
+    prefix, newest = f"{binding.host}/{volume}@", backups[-1].time
+    named = [backup for backup in backups if backup.time == time]
+    if named and (time == newest or f"{prefix}{time}!" in limits.restore):
+        return named
+    entries = [*(entry for entry in limits.restore if not entry.startswith(prefix)), prefix + newest]
+    raise PlanRefused(
+        f"volume {volume} is not restored to {time}: its newest backup is from {newest}",
+        seen="; ".join(catalog.gaps),
+        next_step=f"set `limits.restore: [{', '.join(entries)}]` in the stack file. To restore an older backup on "
+        "purpose, append `!` to its time",
+    )
 
 
 def restore_lost(record: Record, group: Group, times: Mapping[str, str], target: NodeCandidate) -> None:
@@ -24,13 +69,7 @@ def restore_lost(record: Record, group: Group, times: Mapping[str, str], target:
     :raises PlanRefused: one is no backup of the current copy.
     """
     ctx, seen = record.ctx, record.look()
-    for host in sorted({seen.bindings[name].host for name in times}):
-        _await_down(record, host)
-    catalog, after = read_catalog(ctx, record.cluster), {}
-    chosen = {
-        name: choose_backup(catalog, name, catalog.current(name, seen.bindings[name].copy), time, "`limits.restore`")
-        for name, time in times.items()
-    }
+    chosen, after = prepare_restore(record, times), {}
     for name, snapshots in chosen.items():
         was, copy = seen.bindings[name], download(record, group, snapshots, target.host)
         abandoned = tuple(sorted({*was.abandoned, was.host} - {target.host}))
@@ -58,10 +97,15 @@ def _await_down(record: Record, host: str) -> None:
         is_ready = any(node["ID"] in own and node["Status"]["State"] == "ready" for node in nodes)
         return Pending("its node is ready, so no backup replaces its data") if is_ready else True
 
+    fleet = record.ctx.fleet
+    facts = fleet.facts(host)
+    step = f"bring {host} back into service, so that its volumes can move"
+    if facts and facts.hold:
+        step = undo_heal(fleet, facts)
     wait_until(
         "the swarm reports the host as down",
         probe,
         deadline=record.ctx.run.deadline(record.ctx.fleet.deadlines.down),
-        next_step=f"bring {host} back into service, so that its volumes can move; or power it off",
+        next_step=step,
         host=host,
     )

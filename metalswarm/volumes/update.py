@@ -28,7 +28,7 @@ from metalswarm.volumes.hosts import RunNotes, is_busy, list_hosts, wanted_servi
 from metalswarm.volumes.known import Known, write_known
 from metalswarm.volumes.move import await_running
 from metalswarm.volumes.observe import Seen, read_bindings
-from metalswarm.volumes.placing import place_group, place_new, stranded
+from metalswarm.volumes.placing import place_group, place_new, prepare_restores, stranded
 from metalswarm.volumes.plan import released
 from metalswarm.volumes.record import Record
 from metalswarm.volumes.review import Review, explain, groups_of, refuse, review
@@ -88,6 +88,7 @@ class ClusterVolumes:
             refuse(self._ctx, [*stuck, *self._left_behind(now, suspected & {*members}, deploys=True)])
             related = {*members, *(host.name for host in list_hosts(self._ctx, self._cluster, now.seen))}
             self._drop_unasked(now.seen.unasked - related)
+            prepare_restores(self._record, now, groups)
         if now.doubts:  # this update may be the one that brings a host back
             self._warn(str(explain(self._ctx, [*now.doubts.values()])))
         self.warn_of_unbound()

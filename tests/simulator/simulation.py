@@ -222,11 +222,11 @@ class Simulation:
                 print("the command is killed" if self.world.killed else error)
             self.world.log(output.getvalue())
 
-    def heal(self, *hosts: str) -> None:
+    def heal(self, *hosts: str, powered_off: bool = False) -> None:
         """Run `metalswarm heal`."""
         with suppress(MetalError):
             draft = Draft(self.open_stack()[0], read_intent(self.fleet, Problems()), {})
-            for finding in heal(draft, self.status(), hosts, restores=True):
+            for finding in heal(draft, self.status(), hosts, restores=True, powered_off=powered_off):
                 self.world.log("; ".join((finding.what, *finding.edits)))
             for (*path, key), value in draft.changes.items():
                 reduce(lambda place, name: place.setdefault(name, {}), path, self.fleet)[key] = value

@@ -247,12 +247,11 @@ class Operator:
     def hold(self, host: str, evict: str = "") -> None:
         if self._pool_of(self._host(host)):
             self._own(host).update({"hold": "repair", **({"evict": True} if evict else {})})
-            if evict:  # the manual asks for it, because nobody else stops its containers
-                self.off(host)
 
     def unhold(self) -> None:
         for own in self.simulation.fleet["hosts"].values():
-            own.pop("hold", None), own.pop("evict", None)
+            for key in ("hold", "evict", "fence"):
+                own.pop(key, None)
 
     def lose(self, host: str) -> None:
         found = self._host(host)
@@ -432,12 +431,12 @@ class Operator:
     def prune(self) -> None:
         self.simulation.prune()
 
-    def heal(self, host: str = "") -> None:
-        """Replace a host, if it is dead or on hold."""
+    def heal(self, host: str = "", word: str = "") -> None:
+        """Replace a host, if it is dead or on hold. The operator vouches for an unplugged one, unless `unseen`."""
         if not host:
             self.simulation.heal()
         elif not self._host(host).reachable or self.simulation.fleet["hosts"].get(host, {}).get("hold"):
-            self.simulation.heal(self._host(host).name)
+            self.simulation.heal(self._host(host).name, powered_off=self._host(host).unplugged and word != "unseen")
 
     def volume_backup(self) -> None:
         self.world.clock.spend(1)

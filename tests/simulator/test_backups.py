@@ -15,7 +15,7 @@ HISTORIES = {
     "the nightly job gives no consent": ("timers; die n2; heal; up", "run `metalswarm heal n2`", 0),
     "there is no backup": ("die n2; heal n2; up", "so it stays", 0),
     "an eviction alone is no consent": ("timers; hold n2 evict; up", "To restore a backup instead", 0),
-    "consent after a refused eviction": ("timers; hold n2 evict; up; heal n2; up", "status: good", 1),
+    "consent after a refused eviction": ("timers; cut n2; hold n2 evict; up; heal n2; up", "status: good", 1),
     "a host on hold still runs": ("timers; hold n2; up; heal n2; up", "error: n2", 0),
     "a backup from before a move": ("timers; place a n3; up; place a web; up; lose n3; up; heal n3; up", "", 1),
     "no host fits": ("timers; place a n2; up; die n2; heal n2; up", "error:", 0),
@@ -23,7 +23,7 @@ HISTORIES = {
     "the next host dies before a backup": ("timers; die n2; heal n2; up; die n3; heal n3; up", "status: good", 2),
     "the next host dies during the restore": ("timers; die n2; heal n2; up die=20:n3; heal n3; up", "n4: shop_db", 2),
     "the dead host returns and backs up": (
-        "timers; die n2; heal n2; up; timers; die n3; repair; die n3; timers; heal n3; up",
+        "timers; die n2; heal n2; up; timers; die n3; repair; die n3; timers; heal n3; up; off n2",
         "status: good",
         2,
     ),

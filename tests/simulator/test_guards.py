@@ -213,7 +213,7 @@ def test_no_manager_reboots_while_a_voter_of_another_pool_is_missing(start: Star
     assert ("2 of 3 managers are reachable" if stopped == "Docker" else "Consul: ") in errors
 
 
-@pytest.mark.parametrize("loss", ["hold n2 evict", "lose n2", "off n2; reinstall n2; lose-state"])
+@pytest.mark.parametrize("loss", ["off n2; hold n2 evict", "lose n2", "off n2; reinstall n2; lose-state"])
 def test_a_service_without_replicas_does_not_start_when_its_data_is_given_up(start: Start, loss: str) -> None:
     user = start("small")
     user.succeeds(f"{loss}; abandon n2 a; replicas a 0; up")

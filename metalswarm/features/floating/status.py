@@ -50,11 +50,12 @@ def observe(ctx: Context, view: ClusterView) -> FloatingStatus | None:
     if not (hosts := candidates(ctx.fleet, view.cluster.id)):
         return None
     address = next(iter(hosts.values())).address
-    return count_holders(view.cluster.name, address, hosts, ask_hosts(ctx, hosts, "observe", "network"))
+    evicted = [name for name in hosts if ctx.fleet.hosts[name].given_up]
+    return count_holders(view.cluster.name, address, hosts, ask_hosts(ctx, hosts, "observe", "network"), evicted)
 
 
 def count_holders(
-    cluster: str, address: str, hosts: Collection[str], answers: Mapping[str, Candidate]
+    cluster: str, address: str, hosts: Collection[str], answers: Mapping[str, Candidate], evicted: Collection[str] = ()
 ) -> FloatingStatus:
     """Decide from the answers of those `hosts` that could be asked."""
     seen = {name: one for name, one in answers.items() if one.address == address}
@@ -65,6 +66,10 @@ def count_holders(
     if len(own) > 1:
         step = f"{ADMIT_VRRP} {' and '.join(own)}"
         problem = Problem(f"{found} at once", step)
+    elif macs and evicted and {*hosts} <= {*answers, *evicted}:
+        names = " or ".join(evicted)
+        step = f"disconnect the power of {names}, whose services may take writes that the cluster never gets"
+        problem = Problem(f"{found}, which is no member, and may be the evicted host {names}", step)
     elif macs and (len(found.holders) > 1 or len(answers) == len(hosts)):
         step = f"remove {address} from the machine with the MAC {' or '.join(macs)}"
         problem = Problem(f"{found}, an unknown machine", step)

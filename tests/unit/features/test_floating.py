@@ -197,3 +197,10 @@ def test_a_port_that_no_possible_holder_serves_is_named_with_the_edit(tmp_path, 
     assert len(notes) == warns
     unchanged = prepared.plan(b"seed")
     assert [*StacksUpdate(unchanged, unchanged, notes=tuple(notes)).additions()] == notes
+
+
+def test_an_evicted_holder_is_a_fault():
+    answers = {"n2": Candidate(address=ADDRESS, other=(MAC,))}
+    problem = count_holders("blue", ADDRESS, ("n1", "n2"), answers, evicted=["n1"]).problem
+    assert "may be the evicted host n1" in problem.what
+    assert problem.next_step.startswith("disconnect the power of n1")

@@ -191,7 +191,9 @@ def test_commands_name_the_stack_that_was_asked_for() -> None:
 def test_a_hung_host_gets_the_commands_for_its_console_and_its_power() -> None:
     step = fleet(host("n3", ready=SILENT)).next_step
     assert "`metalswarm console n3` opens it" in step
-    assert step.endswith(f"If the host is hung, run `metalswarm power n3 cycle`, then {UP}")
+    assert step.endswith(
+        f"If the host is hung, run `metalswarm power n3 cycle`, then {UP}. To replace it, run `metalswarm heal n3`"
+    )
 
 
 def test_failing_hardware_comes_after_faults_that_an_update_repairs() -> None:

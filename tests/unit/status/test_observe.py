@@ -22,7 +22,7 @@ from metalswarm.status import ask_host, observe, parallel
 from metalswarm.status.ask_host import Answer, HostAnswers, show_installation, try_ask
 from metalswarm.status.hardware import BmcVisit
 from metalswarm.status.observe import _ClusterAnswers, _lost_voters, _observe_host, _strangers
-from metalswarm.status.report import LAYERS, Check
+from metalswarm.status.report import LAYERS, Check, FleetStatus
 from metalswarm.swarm.plan import Role
 from metalswarm.swarm.spec import HOST_LABEL, NAMESPACE
 from metalswarm.swarm.state import Node, SwarmState, View
@@ -293,3 +293,11 @@ def test_a_host_says_in_one_more_command_whether_its_consul_agent_runs(tmp_path,
     seen = {name: ask_host.ask_host(site, fleet.hosts[name]) for name in ("n2", "n3")}
     assert [command[-1] for command in asked] == ["consul.service"], "n3 is in no cluster"
     assert _observe_host(fleet.hosts["n2"], seen["n2"], _ClusterAnswers(Answer({}))).consul == Check("stopped", False)
+
+
+def test_a_host_that_was_not_examined_in_time_is_not_called_dead(tmp_path) -> None:
+    fleet = small_fleet(tmp_path, document())
+    unasked = _observe_host(fleet.hosts["n2"], HostAnswers(), _ClusterAnswers())
+    status = FleetStatus({"n2": observe._with_doubts(fleet, unasked, None, ())})
+    assert status.hosts["n2"].faults == {"ready": "its examination did not finish within 60 s"}
+    assert status.next_step.startswith("run `metalswarm status n2`")
