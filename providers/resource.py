@@ -454,6 +454,8 @@ def _keep_unfinished(id_: str, may_be_begun: bool, outputs: dict[str, Any] | Non
         yield
     except PlanRefused:
         raise  # nothing was changed
+    except Unfinished:
+        raise  # with outputs of its own
     except Exception as error:
         if not may_be_begun:
             raise

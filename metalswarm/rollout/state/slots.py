@@ -227,6 +227,10 @@ class RolloutSlots:
     _cures: dict[str, str] = field(default_factory=dict)
     _busy: Counter[str] = field(default_factory=Counter)
     _guards: dict[str, threading.RLock] = field(default_factory=dict)
+    # By cluster, the hosts that stay in service until its release has ended.
+    _releases: dict[str, frozenset[str]] = field(default_factory=dict)
+    # Hosts that are being drained without a slot.
+    _draining: set[str] = field(default_factory=set)
 
     @contextmanager
     def waiting(self, slot: Slot) -> Iterator[None]:
@@ -252,6 +256,8 @@ class RolloutSlots:
             if found is not None:
                 found.acts += 1 if really else 0
                 return True
+            if release := self._release_on(slot.host):
+                return release
             if neighbours.leads:
                 # A new leader is elected in about 10 s. If the leader restarts last, this happens once.
                 slot = replace(slot, rank=slot.rank + _LAST)
@@ -260,7 +266,7 @@ class RolloutSlots:
                 slot,
                 held={name: one.slot for name, one in self._held.items()},
                 waiting=self._waiting,
-                is_held_up=lambda one: one.host in self._blocked or bool(self.ahead(one)),
+                is_held_up=lambda one: one.host in self._blocked or bool(self._release_on(one.host) or self.ahead(one)),
                 neighbours=neighbours,
                 stopped=self._stopped,
                 failed=self._failed,
@@ -281,6 +287,48 @@ class RolloutSlots:
                     self.trials.begin(slot.host, edit)
                 self._held[slot.host] = _Held(slot)
             return True
+
+    def changing(self, hosts: Collection[str]) -> list[str]:
+        """Return those of the hosts that an operation has taken out of service, and is working on."""
+        with self._lock:
+            away = (self._held.keys() - self._stopped.keys()) | self._draining
+            return sorted(host for host in away if host in hosts and self.is_under_way(host))
+
+    def begin_release(self, cluster: str, members: Collection[str], serving: Collection[str]) -> bool:
+        """Keep the serving hosts in service until :meth:`end_release`. Return False if a member is being changed."""
+        with self._lock:
+            if cluster not in self._releases and self.changing(members):
+                return False
+            self._releases[cluster] = frozenset(serving)
+            return True
+
+    def give_way(self, cluster: str, members: Collection[str]) -> bool:
+        """End the turn of a release, and return True, if a member waits for its slot or is being changed."""
+        with self._lock:
+            if self._waiting.keys().isdisjoint(members) and not self.changing(members):
+                return False
+            self.end_release(cluster)
+            return True
+
+    def end_release(self, cluster: str) -> None:
+        with self._lock:
+            self._releases.pop(cluster, None)
+
+    def begin_drain(self, host: str) -> bool | Pending:
+        """Keep releases away from a host without a slot, until :meth:`end_drain`."""
+        with self._lock:
+            if release := self._release_on(host):
+                return release
+            self._draining.add(host)
+            return True
+
+    def end_drain(self, host: str) -> None:
+        with self._lock:
+            self._draining.discard(host)
+
+    def _release_on(self, host: str) -> Pending | None:
+        is_needed = any(host in serving for serving in self._releases.values())
+        return Pending("Docker stacks are being deployed") if is_needed else None
 
     def ahead(self, slot: Slot) -> dict[str, Layer]:
         """Return the hosts of any pool that must pass their health check before this one, with the changed layer."""
