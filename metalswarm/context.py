@@ -194,6 +194,7 @@ class Context:
     :ivar before_erase: called with the context, a host, and its access if it may answer, before the host is installed.
         Raises :class:`PlanRefused` if that would destroy data.
     :ivar last_plans: returns the plans of a cluster's Docker stacks in the state.
+    :ivar saved_host_key: returns a host's SSH key in the stack's state. An update pins it only when it gets there.
     :ivar revoked_keys: returns the SSH keys that the stack has revoked, as `FleetPlan` stores them.
     """
 
@@ -209,6 +210,7 @@ class Context:
         default=lambda *_: None, repr=False, compare=False
     )
     last_plans: Callable[[str], Mapping[str, Any]] = field(default=lambda cluster: {}, repr=False, compare=False)
+    saved_host_key: Callable[[str], str | None] = field(default=lambda host: None, repr=False, compare=False)
     revoked_keys: Callable[[], Mapping[str, str]] = field(default=dict, repr=False, compare=False)
 
     @classmethod

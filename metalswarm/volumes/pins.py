@@ -14,7 +14,7 @@ from metalswarm.volumes.copies import connect, read_stock
 from metalswarm.volumes.hosts import RunNotes
 from metalswarm.volumes.mounts import is_system_path, is_within, pinned_directories, with_devices
 from metalswarm.volumes.record import Record
-from metalswarm.volumes.repositories import run_job, run_script
+from metalswarm.volumes.repositories import BACKUP, run_job
 from metalswarm.volumes.service_mounts import mounts_of
 from metalswarm.wait import Pending, wait_until
 
@@ -58,7 +58,7 @@ class Pin:
     def plan_exchange(self, directory: str) -> None:
         """Check that a copy can replace the directories. On a new host, files in them belong to something else."""
         ctx, host = self._ctx, self._host
-        lacking = run_script(
+        lacking = BACKUP.run(
             connect(ctx, host),
             *("plan_exchange", self._name, directory, "replace" if self._is_home else "fill", *self.paths),
             what=f"cannot restore the directories of {self._name}",
@@ -82,4 +82,11 @@ def exchange_directories(ctx: Context, copies: Collection[Copy]) -> None:
     for host in sorted({copy.host for copy in copies}):
         sources = sorted(f"{copy.volume}/{copy.directory}" for copy in copies if copy.host == host)
         ctx.run.progress(f"{host}: replacing the files of pinned directories")
-        run_job(ctx, host, "exchange", *sources, what="cannot replace the files of pinned directories", unit="exchange")
+        run_job(
+            ctx,
+            connect(ctx, host),
+            "exchange",
+            *sources,
+            what="cannot replace the files of pinned directories",
+            unit="exchange",
+        )

@@ -62,7 +62,7 @@ class VolumesUpdate:
         backups = self.old.clusters[self.cluster].backup.volumes
         for host in backups.keepers if backups else ():
             if host in self.erased and host in self.new.hosts and self._is_installed(host):
-                yield Line(f"the volume backups on {host} WILL BE ERASED; other hosts keep their own")
+                yield Line(f"the volume backups on {host} WILL BE ERASED, after they are copied to the other keepers")
         yield from self._unbound({name for group in groups for name in group.volumes})
 
     @cached_property

@@ -3,48 +3,27 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection
+from collections.abc import Callable, Collection, Mapping, Sequence
+from functools import partial
 
 from metalswarm.advice import on_host
 from metalswarm.context import Context
-from metalswarm.errors import HostError, HostFault
+from metalswarm.errors import HostError
+from metalswarm.host.script import HostScript
 from metalswarm.ssh.session import Ssh
+from metalswarm.volumes.backup_paths import SCRIPT
 from metalswarm.volumes.census import in_parallel
 from metalswarm.volumes.copies import connect, off_limits
 from metalswarm.volumes.snapshots import Catalog, Snapshot, read_snapshots
 
-__all__ = [
-    "FOLDER",
-    "SCRIPT",
-    "back_up",
-    "fetch",
-    "parse_attempts",
-    "read_attempts",
-    "read_catalog",
-    "run_job",
-    "run_script",
-]
-
-FOLDER = "/etc/metalswarm-backup"
-SCRIPT = f"{FOLDER}/backup.sh"
-
-_NOT_FOUND = 127
+BACKUP = HostScript("backup.sh", "", installed=SCRIPT)
+"""The host's own copy, which may be that of an earlier release."""
 
 
-def run_script(ssh: Ssh, *words: str, what: str, next_step: str = "", stdin: str = "", timeout: float = 60) -> str:
-    """Run a command of the script, and return its output.
-
-    :param what, next_step: for the error.
-    """
-    done, host = ssh.run(["bash", SCRIPT, *words], stdin=stdin, timeout=timeout, check=False), ssh.access.host
-    if done.rc == _NOT_FOUND:
-        next_step = "run `pulumi up --refresh`, which sets up the backups"
-    if done.rc:
-        seen = re.sub(r"//[^/@ ]*:[^/@ ]*@", "//", "; ".join(done.stderr.strip().splitlines()[-4:]))
-        log = on_host(host, 'journalctl -n 30 -u "metalswarm-backup*"')
-        next_step = next_step or f"correct that, and run the same command again. {log} shows the log"
-        raise HostError(what, fault=HostFault.COMMAND, host=host, seen=seen or "it was stopped", next_step=next_step)
-    return done.stdout
+def read_log(host: str) -> str:
+    """Return the advice for a failed command of the script."""
+    log = on_host(host, 'journalctl -n 30 -u "metalswarm-backup*"')
+    return f"correct that, and run the same command again. {log} shows the log"
 
 
 def read_catalog(ctx: Context, cluster: str) -> Catalog:
@@ -52,19 +31,25 @@ def read_catalog(ctx: Context, cluster: str) -> Catalog:
     spec = ctx.fleet.clusters[cluster]
     if not (wanted := spec.backup.volumes):
         return Catalog()
+    askers = {wanted.server: spec.managers} if wanted.url else {keeper: (keeper,) for keeper in wanted.keepers}
+    return list_repositories(ctx, askers, partial(connect, ctx))
+
+
+def list_repositories(ctx: Context, askers: Mapping[str, Sequence[str]], reach: Callable[[str], Ssh]) -> Catalog:
+    """List each place through the first of its hosts that succeeds."""
 
     def ask(place: str) -> tuple[str, list[str]] | str:
         why = ""
-        for host in spec.managers if wanted.url else (place,):
+        for host in askers[place]:
             try:
                 if not (reason := off_limits(ctx, host)):
-                    return host, run_script(connect(ctx, host), "list", place, what="restic failed").splitlines()
+                    return host, BACKUP.run(reach(host), "list", place, what="restic failed").splitlines()
                 why = why or f"{host} is {reason}"
             except HostError as error:
                 why = f"{error.what}: {error.seen}"
         return why
 
-    answers = in_parallel(ask, wanted.keepers or [wanted.server])
+    answers = in_parallel(ask, askers)
     found = {place: one for place, one in answers.items() if not isinstance(one, str)}
     return Catalog(
         tuple(sorted(one for place, (_, lines) in found.items() for one in read_snapshots(place, lines[0]))),
@@ -75,7 +60,7 @@ def read_catalog(ctx: Context, cluster: str) -> Catalog:
 
 
 def read_attempts(ctx: Context, host: str) -> dict[str, tuple[int, str]]:
-    return parse_attempts(run_script(connect(ctx, host), "attempts", what="cannot read its volume backups"))
+    return parse_attempts(BACKUP.run(connect(ctx, host), "attempts", what="cannot read its volume backups"))
 
 
 def parse_attempts(text: str) -> dict[str, tuple[int, str]]:
@@ -87,18 +72,17 @@ def parse_attempts(text: str) -> dict[str, tuple[int, str]]:
 
 def back_up(ctx: Context, host: str, volumes: Collection[str]) -> None:
     """Back up volumes of a host to all places now."""
-    run_job(ctx, host, "now", *volumes, what=f"the backup of {', '.join(volumes)} failed")
+    run_job(ctx, connect(ctx, host), "now", *volumes, what=f"the backup of {', '.join(volumes)} failed")
 
 
 def fetch(ctx: Context, host: str, snapshot: Snapshot, directory: str) -> None:
     """Replace a directory of an existing volume by the verified files of a backup. A failure leaves nothing."""
     what = f"cannot restore volume {snapshot.volume} from {snapshot.place}"
-    run_job(ctx, host, "fetch", snapshot.volume, snapshot.place, snapshot.id, directory, what=what)
+    run_job(ctx, connect(ctx, host), "fetch", snapshot.volume, snapshot.place, snapshot.id, directory, what=what)
 
 
-def run_job(ctx: Context, host: str, *words: str, what: str, unit: str = "") -> None:
+def run_job(ctx: Context, ssh: Ssh, *words: str, what: str, unit: str = "", script: HostScript = BACKUP) -> None:
     """Run a command in a unit, which ends an earlier one of the same name; default: the first two words."""
     seconds = ctx.fleet.deadlines.move
-    run_script(
-        connect(ctx, host), "job", unit or "-".join(words[:2]), f"{seconds:.0f}", *words, what=what, timeout=seconds
-    )
+    job = ("job", unit or "-".join(words[:2]), f"{seconds:.0f}")
+    script.run(ssh, *job, *words, what=what, next_step=read_log(ssh.access.host), timeout=seconds)

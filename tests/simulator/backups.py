@@ -9,25 +9,86 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 from metalswarm.ssh.session import Completed
-from metalswarm.volumes.repositories import FOLDER
-from tests.simulator.hosts import DATA, Directory, Host
+from metalswarm.volumes.backup_paths import FOLDER, REPOSITORY, STATE
+from tests.simulator.hosts import DATA, MIB, Directory, Host
 from tests.simulator.swarm import EPOCH
 
 if TYPE_CHECKING:
     from tests.simulator.connections import Ssh
     from tests.simulator.world import World
 
-REPOSITORY, _SETTINGS = "/var/lib/metalswarm-backup/repository", f"{FOLDER}/settings"
+_SETTINGS, _APPLIED, _LACKS = f"{FOLDER}/settings", f"{FOLDER}/applied", f"{STATE}/lacks"
+_RESERVE = 20 * MIB
 
 
-def _places(world: World, host: Host) -> dict[str, Host]:
-    """Return the keepers in the settings of a host that it can reach."""
-    keepers = (world.hosts[name] for name in re.findall(r"\[(n\d+)\]=", host.files.get(_SETTINGS, b"").decode()))
-    return {one.name: one for one in keepers if host.reachable and one.reachable and REPOSITORY in one.files}
+def _places(world: World, host: Host, settings: str = _SETTINGS) -> dict[str, Host]:
+    """Return the keepers in the settings of a host that it can reach. The fault `backup-port` shuts other hosts out."""
+    keepers = (world.hosts[name] for name in _keepers(host, settings))
+    admitting = (keeper for keeper in keepers if keeper is host or "backup-port" not in keeper.faults)
+    return {keeper.name: keeper for keeper in admitting if host.reachable and _serves(keeper)}
+
+
+def _keepers(host: Host, settings: str) -> list[str]:
+    return re.findall(r"\[(n\d+)\]=", host.files.get(settings, b"").decode())
+
+
+def _serves(host: Host) -> bool:
+    return host.reachable and REPOSITORY in host.files and host.name in _keepers(host, _APPLIED)
+
+
+def _copy(world: World, source: Host, target: Host, ids: bytes) -> bool:
+    """Copy snapshots like restic, which gives them new IDs, and takes all of them if none is named."""
+    if target.free < _RESERVE:
+        return False
+    entries = json.loads(target.files[REPOSITORY])
+    for entry in json.loads(source.files[REPOSITORY]):
+        original = entry.get("original", entry["id"])
+        is_named = not ids or entry["id"] in ids.decode().split()
+        if is_named and all(original != kept.get("original", kept["id"]) for kept in entries):
+            entries.append(entry | {"id": world.new_id("snapshot"), "original": original})
+    target.files[REPOSITORY] = json.dumps(entries).encode()
+    return True
+
+
+def _fill(world: World, host: Host) -> str:
+    """Get the backups that a keeper lacks, and return the error."""
+    places, error = _places(world, host), ""
+    for keeper in _keepers(host, _SETTINGS):
+        ids = host.files.get(f"{_LACKS}/{keeper}")
+        if ids is None or not (ids or keeper in places):
+            continue
+        if keeper in places and _copy(world, places[keeper], host, ids):
+            del host.files[f"{_LACKS}/{keeper}"]
+        else:
+            error = f"it lacks the earlier backups of {keeper}"
+    host.files[f"{_LACKS}/.error"] = error.encode()
+    return error
+
+
+def maintain(world: World, host: Host) -> None:
+    """Do the hourly work of a keeper."""
+    if _serves(host):
+        _fill(world, host)
+
+
+def run_staged(ssh: Ssh, folder: str, words: list[str]) -> Completed:
+    """Run a temporary copy of the script."""
+    world, host = ssh.world, ssh.host
+    match words:
+        case ["holdings"]:
+            return Completed(0, host.files[REPOSITORY].decode(), "")
+        case "job", _, _, "send", place:
+            with ssh.change(f"copy backups to {place}"):
+                target = _places(world, host, f"{folder}/settings").get(place)
+                if target and _copy(world, host, target, host.files[f"{folder}/snapshots"]):
+                    return Completed(0, "", "")
+                return Completed(1, "", "unable to create lock in backend")
+    raise NotImplementedError(f"the simulator has no backup command {words}")
 
 
 def save(world: World, host: Host, volumes: Collection[str]) -> bool:
     """Back up the marked copies, as the timer does."""
+    maintain(world, host)
     keepers = [one for one in _places(world, host).values() if one is not host and host.running]
     time = f"{datetime.fromtimestamp(EPOCH + int(world.clock.now), UTC):%Y-%m-%dT%H:%M:%SZ}"
     for volume in volumes:
@@ -51,16 +112,27 @@ def run(ssh: Ssh, words: list[str]) -> Completed:
             output = "" if host.files.get(f"{FOLDER}/applied") == host.files[_SETTINGS] else "setup has not finished"
         case ["open"]:
             host.files.setdefault(REPOSITORY, b"[]")
+            host.files[f"{REPOSITORY}/config"] = b"config"
         case ["start"]:
             ssh.write(f"{FOLDER}/applied", host.files[_SETTINGS], mode=0o600)
         case ["remove"]:
-            host.files = {path: text for path, text in host.files.items() if not path.startswith(FOLDER)}
+            host.files = {path: text for path, text in host.files.items() if not path.startswith((FOLDER, _LACKS))}
         case ["attempts"]:
             output = "".join(f"{volume} {EPOCH} \n" for volume in host.volumes)
         case "list", place:
             if place not in _places(world, host):
                 return refused
             output = world.hosts[place].files[REPOSITORY].decode()
+            output += "\n" + host.files.get(f"{_LACKS}/.error", b"").decode()
+        case "job", _, _, "probe", place:
+            if place not in _places(world, host):
+                return refused
+        case "job", _, _, "fill":
+            with ssh.change("copy backups from the other keepers"):
+                if error := _fill(world, host):
+                    return Completed(1, "", error)
+        case ["fill_later"]:
+            maintain(world, host)
         case "job", _, _, "now", *volumes:
             if not save(world, host, volumes):
                 return refused

@@ -114,6 +114,10 @@ class Ssh:
                 output = "\n\n".join(map(self._unit, names))
             case "bash", "/etc/metalswarm-backup/backup.sh", *words:
                 return backups.run(self, words)
+            case "bash", script, *words if script.endswith("/backup.sh"):
+                return backups.run_staged(self, script.removesuffix("/backup.sh"), words)
+            case "rm", "-rf", folder:
+                host.files = {path: text for path, text in host.files.items() if not path.startswith(f"{folder}/")}
             case "cat", "/proc/sys/kernel/random/boot_id":
                 output = f"boot-{host.boots}"
             case "systemctl", "is-system-running":

@@ -21,7 +21,6 @@ HISTORIES = {
     "no host fits": ("timers; place a n2; up; die n2; heal n2; up", "error:", 0),
     "the disks are full": ("timers; die n2; heal n2; fill others; up", "are free", 0),
     "the next host dies before a backup": ("timers; die n2; heal n2; up; die n3; heal n3; up", "status: good", 2),
-    "the next host dies during the restore": ("timers; die n2; heal n2; up die=20:n3; heal n3; up", "n4: shop_db", 2),
     "the dead host returns and backs up": (
         "timers; die n2; heal n2; up; timers; die n3; repair; die n3; timers; heal n3; up; off n2",
         "status: good",
@@ -71,3 +70,13 @@ def test_a_restore_is_finished_or_undone_after_a_kill(steps):
 def test_the_database_of_a_dead_manager_returns_although_no_host_can_replace_it(later):
     trace = trace_of(f"place a n2; up; place a any; up; timers; die n2; heal n2; up{later}", "managers")
     assert (trace.count(RESTORED), trace.endswith("status: good")) == (1, True), trace
+
+
+def test_the_next_host_dies_during_the_restore():
+    """It dies later and later, until it has got the volume."""
+    for at in range(20, 80, 4):
+        trace = trace_of(f"timers; die n2; heal n2; up die={at}:n3; heal n3; up")
+        assert "n4: shop_db" in trace, trace
+        if trace.count(RESTORED) == 2:
+            return
+    pytest.fail(trace)

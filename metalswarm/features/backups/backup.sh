@@ -3,6 +3,8 @@
 set -euo pipefail
 shopt -s nullglob inherit_errexit
 export TZ=UTC LC_ALL=C RESTIC_CACHE_DIR=/var/cache/metalswarm-backup
+# A login must not reach more or less than the timer. The settings of a URL bring the proxy of the host.
+unset {http,https,all,no}_proxy {HTTP,HTTPS,ALL,NO}_PROXY
 here=${0%/*} name=metalswarm-backup
 state=/var/lib/$name
 
@@ -13,7 +15,7 @@ has_engine() { systemctl -q is-active docker.service; }
 enter() { root=$(docker info --format '{{.DockerRootDir}}'); cd -- "${root:?}/volumes"; }
 free_bytes() { echo $(($(stat -f -c '%a*%S' -- "$1"))); }
 modified() { stat -c %Y -- "$1" 2>/dev/null || echo 0; }
-brief() { sed -E 's|//[^/@ ]*:[^/@ ]*@|//|g; /^\s*$/d' | tail -n 4 | cut -c -300 | paste -sd ' '; }
+brief() { sed -E 's/\x1b\[[0-9;?]*[A-Za-z]//g; s|//[^/@ ]*:[^/@ ]*@|//|g; /^\s*$/d' | tail -n 4 | cut -c -300 | paste -sd ' '; }
 
 # guarded SECONDS COMMAND...: runs a command of this script. It is killed after that time, or before it fills the disk.
 guarded() {
@@ -59,7 +61,7 @@ do_remove() {
     rm -f /etc/systemd/system/{,*.wants/}$name{,-check,-keeper}.{service,timer}
     systemctl daemon-reload
     systemctl reset-failed "$name*"
-    rm -rf $RESTIC_CACHE_DIR $state/check.* "$here"
+    rm -rf $RESTIC_CACHE_DIR $state/{check.*,id-*,replaced-*,lacks} "$here"
 }
 
 # job NAME SECONDS COMMAND...: runs a command of this script as a unit, which replaces that of an interrupted run.
@@ -70,5 +72,5 @@ do_job() {
 }
 
 # A removal must also work after an installation that was interrupted.
-[ "$1" = remove ] || for part in settings repository.sh save.sh pins.sh; do . "$here/$part"; done
+[ "$1" = remove ] || for part in settings repository.sh history.sh save.sh pins.sh; do . "$here/$part"; done
 "do_$1" "${@:2}"

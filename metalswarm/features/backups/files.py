@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
-import base64
-import hashlib
 import shlex
 from collections.abc import Mapping
 from urllib.parse import quote, urlsplit
 
 from metalswarm.compose.volumes import NO_DATA
-from metalswarm.features.backups.keys import Login, keeper_certificate, keeper_password, repository_password
-from metalswarm.features.backups.scripts import SCRIPTS, UNITS
+from metalswarm.features.backups.keys import (
+    Login,
+    keeper_certificate,
+    keeper_login,
+    keeper_password,
+    repository_password,
+)
+from metalswarm.features.backups.scripts import REVISION, SCRIPTS, UNITS
+from metalswarm.host.packages import PROXY
 from metalswarm.host.service import UNIT_FOLDER
 from metalswarm.settings.access import with_port
 from metalswarm.settings.volume_backups import BackupRole, VolumeBackups
@@ -18,7 +23,7 @@ from metalswarm.ssh.session import File
 from metalswarm.volumes.backup_paths import FOLDER
 
 
-def render_files(role: BackupRole, host: str, seed: bytes, login: Login) -> list[File]:
+def render_files(role: BackupRole, host: str, seed: bytes, login: Login, folder: str = FOLDER) -> list[File]:
     wanted, password = role.settings, keeper_password(seed, role.cluster)
     pairs = {name: keeper_certificate(seed, role.cluster, role.addresses[name]) for name in wanted.keepers}
     ends = {name: with_port(role.addresses[name], wanted.port) for name in wanted.keepers}
@@ -37,27 +42,28 @@ def render_files(role: BackupRole, host: str, seed: bytes, login: Login) -> list
         "reserve": wanted.reserve,
         "excluded": " ".join(entry for entry in wanted.excluded if "/" not in entry),
     }
+    options = [*([f"--cacert={folder}/ca.pem"] if trusted else []), *_sftp_options(wanted, folder)]
     settings = [
+        f"# revision {REVISION}",
+        PROXY if wanted.url else "",  # keepers are reached directly
         *(f"{name}={shlex.quote(str(value))}" for name, value in values.items()),
-        f"options=({shlex.join([*([f'--cacert={FOLDER}/ca.pem'] if trusted else []), *_sftp_options(wanted)])})",
+        f"options=({shlex.join(options)})",
         f"skipped_paths=({shlex.join(_skipped_paths(wanted))})",
         _table("urls", urls or {wanted.server: _with_login(wanted.url, login)}),
         _table("dumps", {key.partition("/")[0]: command for key, command in wanted.dump.items()}),
         _table("dump_paths", dict(key.partition("/")[::2] for key in wanted.dump)),
     ]
-    # The password is random and long, so a slow hash would add nothing.
-    digest = base64.b64encode(hashlib.sha1(password.encode()).digest()).decode()
     texts = {
         **SCRIPTS,
         "ca.pem": trusted,
         "keeper.pem": "".join(pairs.get(host, ())),
-        "htpasswd": f"member:{{SHA}}{digest}\n",
+        "htpasswd": keeper_login(seed, role.cluster),
         "ssh_key": login.ssh_key,
         "known_hosts": f"repository {wanted.host_key}\n" if wanted.host_key else "",
         "settings": "\n".join([*settings, ""]),
     }
     return [
-        *(File(f"{FOLDER}/{name}", text, 0o600) for name, text in texts.items()),
+        *(File(f"{folder}/{name}", text, 0o600) for name, text in texts.items()),
         *(File(f"{UNIT_FOLDER}/{name}", text, 0o644) for name, text in UNITS.items()),
     ]
 
@@ -77,12 +83,12 @@ def _with_login(url: str, login: Login) -> str:
     return url.replace("//", f"//{user}:{password}@", 1) if user and url.startswith("rest:") else url
 
 
-def _sftp_options(wanted: VolumeBackups) -> list[str]:
+def _sftp_options(wanted: VolumeBackups, folder: str) -> list[str]:
     if not wanted.url.startswith("sftp:"):
         return []
     url = urlsplit(wanted.url)
     return [
-        f"--option=sftp.command=ssh -F /dev/null -i {FOLDER}/ssh_key -oUserKnownHostsFile={FOLDER}/known_hosts "
+        f"--option=sftp.command=ssh -F /dev/null -i {folder}/ssh_key -oUserKnownHostsFile={folder}/known_hosts "
         "-oHostKeyAlias=repository -oStrictHostKeyChecking=yes -oUpdateHostKeys=no -oBatchMode=yes "
         f"-oConnectTimeout=20 -oServerAliveInterval=15 -p {url.port or 22} -l {url.username} {url.hostname} -s sftp"
     ]

@@ -2,59 +2,150 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
+from contextlib import ExitStack
 
-from metalswarm.errors import HostError, HostFault
-from metalswarm.features.backups.files import render_files
-from metalswarm.features.backups.keys import read_login, repository_password
+from metalswarm.context import Context
+from metalswarm.errors import HostError
+from metalswarm.features.backups.guard import guard_host, guard_update
+from metalswarm.features.backups.history import CONFIG, FORMER_LOGIN, LOGIN, UNFILLED, History, histories
+from metalswarm.features.backups.keys import read_login
+from metalswarm.features.backups.peers import Erasures
+from metalswarm.features.backups.plan import gets_history
+from metalswarm.features.backups.programs import install_programs
+from metalswarm.features.backups.reach import prove_reach
+from metalswarm.features.backups.roles import is_in_service
+from metalswarm.features.backups.staging import files_of, passwords_of, staged
 from metalswarm.features.contract import OnHost
-from metalswarm.host.package_managers import packages_of
+from metalswarm.host.script import HostScript
 from metalswarm.locks import cluster_lock
+from metalswarm.settings.access import Access
+from metalswarm.settings.spec import Fleet
 from metalswarm.settings.volume_backups import BackupRole
-from metalswarm.ssh.session import File, Ssh
-from metalswarm.volumes.repositories import SCRIPT, run_script
-from metalswarm.wait import Deadline
+from metalswarm.ssh.session import File
+from metalswarm.volumes.backup_paths import FOLDER, SCRIPT
+from metalswarm.volumes.repositories import BACKUP, read_log
 
-_OLDEST = (0, 14)
+_UNVERIFIED = f"{FOLDER}/unverified"
 
 
 class Host(OnHost[BackupRole, Sequence[str]]):
     def observe(self) -> Sequence[str]:
         if self.spec is None:
             return ["installed; wanted: none"] if self.change.expected and self.ssh.read(SCRIPT) else []
-        files = self._files(self.spec)
-        found = self.ssh.read_all(*(file.path for file in files))
-        if not any(found):
+        files = files_of(self.ctx, self.spec, self.host)
+        unverified, *contents = self.ssh.read_all(_UNVERIFIED, *(file.path for file in files))
+        if not any(contents):
             return ["none; wanted: installed"]
-        other = [file.path for file, has in zip(files, found, strict=True) if has != str(file.content).encode()]
+        other = [file.path for file, has in zip(files, contents, strict=True) if has != str(file.content).encode()]
         if other:
             return [f"other content in {', '.join(other)}"]
-        return run_script(self.ssh, "observe", what="cannot read its volume backups").splitlines()
+        if unverified is not None:
+            return ["their setup has not finished"]
+        what = "cannot read its volume backups"
+        return BACKUP.run(self.ssh, "observe", what=what, next_step=read_log(self.host)).splitlines()
 
     def prepare(self) -> None:
-        if self.spec:
-            install_programs(self.ssh, self.ctx.run.deadline(self.ctx.fleet.deadlines.packages), keeps=self.spec.keeps)
+        """Open a URL while the timer still has its working settings."""
+        if not (role := self.spec):
+            return
+        install_programs(self.ssh, self.ctx.run.deadline(self.ctx.fleet.deadlines.packages), keeps=role.keeps)
+        if role.settings.url:
+            with staged(self.ctx, self.ssh, role, "trial") as script:
+                self._open(role, script)
 
     def apply(self) -> str:
-        role, seconds = self.spec, self.ctx.fleet.deadlines.job
-        if role is None:
-            run_script(self.ssh, "remove", what="cannot remove its volume backups", timeout=seconds)
-            return ""
-        self.ssh.write_all(self._files(role))
-        if role.keeps or role.settings.url:
-            self._open(role)
-        run_script(self.ssh, "start", what="cannot start its volume backups", timeout=seconds)
+        if self.spec:
+            self._install(self.spec)
+        else:
+            self._remove()
         return ""
 
-    def _open(self, role: BackupRole) -> None:
+    def verify(self) -> None:
+        if not (role := self.spec):
+            return
+        self._prove_reach(role)
+        history = History(self.ctx, self.ctx.fleet.clusters[role.cluster], role)
+        if self.ssh.read(UNFILLED) is not None:
+            history.collect()
+            if role.keeps:
+                self.warnings = [*self.warnings, *history.fill(self.ssh)]
+        may_have_kept = self.change.doubt or (self.change.old and self.change.old.keeps)
+        if may_have_kept and not role.keeps and history.is_on(self.ssh):
+            self._retire(history)
+        self.ssh.remove(UNFILLED, _UNVERIFIED)
+
+    def before_drain(self) -> None:
+        """A host that leaves hands over now, because the firewalls of the keepers will no longer admit it."""
+        if self.spec is None:
+            guard_host(self.ctx, self.access)
+
+    @classmethod
+    def before_update(cls, ctx: Context, old: Fleet, erased: Collection[str]) -> None:
+        guard_update(ctx, old, erased)
+
+    @classmethod
+    def before_erase(cls, ctx: Context, access: Access) -> None:
+        erasures = ctx.shared(Erasures)
+        erasures.pending.add(access.host)
+        if access.host not in erasures.cleared:
+            guard_host(ctx, access)
+
+    def _install(self, role: BackupRole) -> None:
+        marks = [_UNVERIFIED]
+        if gets_history(self.change.old, role) or (role.keeps and self.ssh.read(CONFIG) is None):
+            marks.append(UNFILLED)
+        self.ssh.write_all([*(File(path, "", 0o600) for path in marks), *files_of(self.ctx, role, self.host)])
+        if role.keeps:
+            self._open(role, BACKUP)
+        self.ctx.shared(Erasures).pending.discard(self.host)
+        self._run("start")
+
+    def _remove(self) -> None:
+        """The repository stays on the disk, but nothing lists it any more."""
+        erasures = self.ctx.shared(Erasures)
+        held = [history for history in histories(self.ctx, self.ctx.fleet) if history.is_on(self.ssh)]
+        for history in held:
+            if self.host in erasures.pending:
+                history.hand_over(self.ssh)
+            elif self.host not in (*history.cluster.hosts, *history.role.settings.keepers):
+                self._retire(history)
+            # Otherwise the configuration still has the host: the stack is destroyed, or `before_erase` follows.
+        config, login = self.ssh.read_all(CONFIG, LOGIN)
+        if config and login:
+            self.ssh.write(FORMER_LOGIN, login, mode=0o600)
+        with ExitStack() as locks:
+            for history in held:  # the removal would end a copy that a new keeper has asked for
+                locks.enter_context(history.locked(self.host))
+            self._run("remove")
+        if self.host in erasures.pending:
+            erasures.cleared.add(self.host)
+
+    def _retire(self, history: History) -> None:
+        """Hand over a repository that is no longer used, unless a new one is yet to come and collect its backups."""
+        old = self.change.old
+        expects_successor = old is None or {*history.role.settings.to} - {*old.settings.to}
+        if expects_successor and is_in_service(self.ctx.fleet, self.host) and not history.catalog().asked:
+            return
+        history.hand_over(self.ssh)
+
+    def _prove_reach(self, role: BackupRole) -> None:
+        try:
+            prove_reach(self.ctx, self.ssh, role)
+        except HostError as error:
+            if not self.ctx.fleet.limits.restore:
+                raise
+            # The restore may need this host, and can use another repository.
+            self.warnings = [*self.warnings, str(error)]
+
+    def _open(self, role: BackupRole, script: HostScript) -> None:
         """Create the repository, or give it the password of this seed. Two hosts must not create the same one."""
         ctx, seconds = self.ctx, self.ctx.fleet.deadlines.job
         given = read_login(ctx.credentials, role.settings.credentials).variables.get("RESTIC_PASSWORD", "")
-        revoked = [repository_password(ctx.credentials.seed(at), role.cluster) for at in range(1, role.seed_number)]
+        _, *revoked = passwords_of(ctx, role)
         place = role.settings.server or self.host
         with cluster_lock("backup repository", place, host=self.host, deadline=ctx.run.deadline(seconds)):
-            self.warnings = run_script(
+            self.warnings = script.run(
                 self.ssh,
                 "open",
                 stdin="\n".join([given, *revoked, ""]),
@@ -64,23 +155,6 @@ class Host(OnHost[BackupRole, Sequence[str]]):
                 "repository, add its password to that secret, as RESTIC_PASSWORD=...",
             ).splitlines()
 
-    def _files(self, role: BackupRole) -> list[File]:
-        secrets = self.ctx.credentials
-        login = read_login(secrets, role.settings.credentials)
-        return render_files(role, self.host, secrets.seed(role.seed_number), login)
-
-
-def install_programs(ssh: Ssh, deadline: Deadline, *, keeps: bool) -> None:
-    """Install the missing programs, and refuse a restic that predates the format of the repository."""
-    names = ("restic", "rsync", "tar", *(["rclone"] if keeps else []))
-    for name in ssh.script('for name; do command -v "$name" >/dev/null || echo "$name"; done', *names).stdout.split():
-        packages_of(ssh).ensure(name, "*", deadline, pin=False)
-    version = ssh.run(["restic", "version"]).stdout.strip()
-    if tuple(map(int, re.findall(r"\d+", version)[:2])) < _OLDEST:
-        raise HostError(
-            "volume backups need restic 0.14 or newer",
-            fault=HostFault.NOT_READY,
-            host=ssh.access.host,
-            seen=version,
-            next_step="install a newer restic as /usr/local/bin/restic",
-        )
+    def _run(self, verb: str) -> None:
+        what, seconds = f"cannot {verb} its volume backups", self.ctx.fleet.deadlines.job
+        BACKUP.run(self.ssh, verb, what=what, next_step=read_log(self.host), timeout=seconds)

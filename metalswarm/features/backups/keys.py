@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import base64
+import hashlib
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -27,6 +29,12 @@ def repository_password(seed: bytes, cluster: str) -> str:
 def keeper_password(seed: bytes, cluster: str) -> str:
     """Return the HTTP password with which members read a keeper's repository and add to it."""
     return derive(seed, cluster, "volume backups", "login").hex()
+
+
+def keeper_login(seed: bytes, cluster: str) -> str:
+    """Return the htpasswd file of a keeper. The password is random and long, so a slow hash would add nothing."""
+    digest = hashlib.sha1(keeper_password(seed, cluster).encode()).digest()
+    return f"member:{{SHA}}{base64.b64encode(digest).decode()}\n"
 
 
 def keeper_certificate(seed: bytes, cluster: str, address: str) -> tuple[str, str]:

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 
 from metalswarm.actions import Line
-from metalswarm.features.backups.scripts import SCRIPTS, UNITS
+from metalswarm.features.backups.history_plan import consent_to_drop
+from metalswarm.features.backups.scripts import REVISION
 from metalswarm.features.contract import Feature, Plan
-from metalswarm.host.script import revision_of
 from metalswarm.settings.spec import Fleet
 from metalswarm.settings.volume_backups import BackupRole
 
@@ -18,19 +18,18 @@ class Backups(Feature[BackupRole, Sequence[str]]):
     name = "backups"
     removable = True
     spec_type = BackupRole
-    revision = revision_of(*SCRIPTS.values(), *UNITS.values())
+    revision = REVISION
 
     def describe(self, old: BackupRole | None, new: BackupRole | None, *, first: bool) -> Line | None:
+        if new is None and old and old.keeps:
+            return Line("volume backups end; its repository stays on the disk, and is copied to any that remain in use")
         if new is None:
             return Line("volume backups end; existing backups are kept")
         wanted, parts = new.settings, [] if old else ["restic and rsync are installed"]
         if new.member:
             pause = f"containers pause for up to {wanted.max_pause:g} s"
             parts.append(f"volumes are backed up to {', '.join(wanted.to)} ({wanted.schedule}; {pause})")
-        if new.keeps:
-            parts.append(f"rclone serves a backup repository on port {wanted.port}")
-        elif old and old.keeps:
-            parts.append("its backup repository is no longer used, and stays on the disk")
+        parts += _describe_repositories(old, new)
         if new.maintains and wanted.prune:
             parts.append(f"backups are deleted after {wanted.keep} days")
         if old and old.seed_number != new.seed_number:
@@ -47,12 +46,29 @@ class Backups(Feature[BackupRole, Sequence[str]]):
             known = (new.facts(name) for name in (before.keepers if before else ()))
             # A host on hold may be dead, and then its own volumes exist only on the other keepers.
             keepers = [one.name for one in known if one and not one.given_up and (one.name in erased or not one.hold)]
-            if cluster.backup.volumes and keepers and {*keepers} <= {*erased}:
+            is_unconsented = {*keepers} - {*new.limits.drop_backups}
+            if cluster.backup.volumes and is_unconsented and {*keepers} <= {*erased}:
                 yield (
                     f"{cluster.name}: reinstalling {', '.join(keepers)} would erase all volume backups\n"
                     f"  next: undo that, add another host to `clusters.{cluster.name}.backup.volumes.to` in the stack "
-                    "file, and run `pulumi up` and `metalswarm volume backup`. Then repeat the edit"
+                    f"file, and run `pulumi up`. Then repeat the edit. {consent_to_drop(new.limits, keepers)}"
                 )
+
+
+def gets_history(old: BackupRole | None, new: BackupRole) -> bool:
+    """Return True if a host begins to maintain a repository, which may lack the earlier backups."""
+    return new.maintains and not (old and old.maintains and old.settings.url == new.settings.url)
+
+
+def _describe_repositories(old: BackupRole | None, new: BackupRole) -> Iterator[str]:
+    if new.keeps:
+        yield f"rclone serves a backup repository on port {new.settings.port}"
+    elif old and old.keeps:
+        yield "its backups are copied to the other repositories; its own is no longer used, and stays on the disk"
+    if gets_history(old, new):
+        yield "the repository gets any earlier backups that other hosts keep"
+    if old and old.settings.url not in ("", new.settings.url):
+        yield f"earlier backups stay at {old.settings.url}, and are NO LONGER LISTED OR RESTORED"
 
 
 FEATURE = Backups()

@@ -64,6 +64,7 @@ do_open() {
     cd /
     if [ -n "$listen" ]; then
         id $name &>/dev/null || useradd --system --user-group --home-dir $state --shell /usr/sbin/nologin $name
+        install -d -m 755 $state
         install -d -m 700 $state/repository
         chown -hR $name:$name $state/repository
     fi
@@ -125,6 +126,7 @@ do_unlock() { limit=120 own unlock --quiet >/dev/null; }
 
 do_maintain() {
     local day=$(($(date +%s) / 86400)) part said
+    do_fill || : # `list` reports it
     (($(modified $state/check.passed) / 86400 != day)) || return 0
     mkdir -p $state
     # A part that has failed is read again until it passes. Another part would pass, and hide the damage.
@@ -150,6 +152,7 @@ do_check() {
 do_list() {
     limit=45 at "$1" snapshots --no-lock --json
     [ -z "$listen" ] || ! is_full || echo "its disk has less free space than backup.volumes.reserve"
+    [ -z "$listen" ] || grep -s . $state/lacks/.error || :
     if [ -z "$maintains" ]; then
         return
     elif [ -e $state/check.error ]; then

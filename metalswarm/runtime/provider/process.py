@@ -163,6 +163,7 @@ class ProviderProcess:
                 self._ctx = replace(
                     opened,
                     before_erase=self._before_erase,
+                    saved_host_key=partial(self._saved_host_key, owner),
                     last_plans=partial(read_last_plans, owner),
                     revoked_keys=partial(self._revoked_keys, owner),
                 )
@@ -274,11 +275,22 @@ class ProviderProcess:
         self._guids[host] = guid
 
     def _before_erase(self, ctx: Context, host: str, access: Access | None) -> None:
+        from metalswarm.features.service import used_features
         from metalswarm.volumes.guard import before_erase
 
         # `on_destroy: reinstall` asks for exactly this, and the volumes have nowhere to go.
-        if self.leaving(host) is not DeleteReason.DESTROYED:
-            before_erase(ctx, host, access, Path.cwd())
+        if self.leaving(host) is DeleteReason.DESTROYED:
+            return
+        before_erase(ctx, host, access, Path.cwd())
+        if access:
+            for feature in used_features(ctx.fleet.hosts.values()).values():
+                feature.before_erase(ctx, access)
+
+    def _saved_host_key(self, owner: str, host: str) -> str | None:
+        from metalswarm.runtime.command.saved_state import read_state
+        from metalswarm.status.last_update import saved_host_keys
+
+        return saved_host_keys(read_state(owner)).get(host)
 
     def _known_guid(self, owner: str, host: str) -> str:
         from metalswarm.runtime.command.saved_state import read_state

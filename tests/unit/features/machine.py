@@ -143,7 +143,9 @@ class Machine:
         members = "".join(f"member {address}\n" for address in self.read(MEMBERS).decode().split())
         return f"{members}installed yes\nrules {hashlib.sha256(rules).hexdigest()}\nfiles {files}"
 
-    def _backups(self, ssh, verb, **_):
+    def _backups(self, verb, *_, **__):
+        if self.fails == f"backup.sh {verb}":
+            self._does(self.fails)
         if verb == "remove":
             self.script("rm -r /etc/metalswarm-backup /etc/systemd/system/metalswarm-backup*")
         return ""
@@ -169,7 +171,10 @@ class Machine:
             return SimpleNamespace()
 
         engine = SimpleNamespace(version="20.10.24", endpoint="", certificate="", not_after="", accepts_hosts=False)
-        imitated, run = {"firewall.sh": self._firewall, "floating.sh": self._floating}, HostScript.run
+        imitated, run = (
+            {"firewall.sh": self._firewall, "backup.sh": self._backups, "floating.sh": self._floating},
+            HostScript.run,
+        )
 
         def run_script(script, ssh, *arguments, **named):
             return imitated.get(script.name, partial(run, script, ssh))(*arguments, **named)
@@ -177,7 +182,6 @@ class Machine:
         monkeypatch.setattr(HostScript, "run", run_script)
         monkeypatch.setattr(Context, "ssh", self)
         for path, function in {
-            "features.backups.host.run_script": self._backups,
             "features.bios.host.read_bios": lambda ctx, bmc, wanted: {name: self.bios[name] for name in wanted},
             "features.bios.host.stage_bios": self._stage,
             "features.images.host.ensure_active": lambda *_, **__: self.write(TIMER, "yes"),

@@ -1,0 +1,49 @@
+"""The guards that keep an update from losing backups with the host that has them. Each raises PlanRefused."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from metalswarm.context import Context
+from metalswarm.errors import HostError
+from metalswarm.features.backups.history import History, histories
+from metalswarm.features.backups.peers import Erasures, connect_briefly, known_hosts
+from metalswarm.features.backups.roles import is_in_service
+from metalswarm.settings.access import Access
+from metalswarm.settings.spec import Fleet
+from metalswarm.volumes.census import in_parallel
+
+
+def guard_update(ctx: Context, old: Fleet, erased: Collection[str]) -> None:
+    """Save the backups of the hosts that will be erased, while all keepers still run with the old configuration."""
+    ctx.shared(Erasures).pending.update(erased)
+    continued = {history.cluster.id for history in histories(ctx, ctx.fleet)}
+    for history in histories(ctx, old):
+        if history.cluster.id in continued:
+            _guard_cluster(ctx, history, erased)
+
+
+def _guard_cluster(ctx: Context, history: History, erased: Collection[str]) -> None:
+    keepers = history.role.settings.keepers
+    leaving = [keeper for keeper in keepers if not is_in_service(ctx.fleet, keeper)]
+    hosts = known_hosts(ctx, sorted({*erased, *leaving}))
+
+    def guard(host: str) -> None:
+        try:
+            ssh = connect_briefly(ctx, hosts[host])
+            has_repository = history.is_on(ssh)
+        except HostError as error:
+            if host in keepers:
+                history.check_dispensable(host, error)
+            return
+        if has_repository and host in erased:  # a host that only leaves hands over later, also to new keepers
+            history.hand_over(ssh)
+
+    in_parallel(guard, hosts)
+
+
+def guard_host(ctx: Context, access: Access) -> None:
+    """Save the backups of a host that leaves or is erased now. :func:`guard_update` has judged a silent one."""
+    for history in histories(ctx, ctx.fleet):
+        if ssh := history.holder(access):
+            history.hand_over(ssh)

@@ -1,0 +1,53 @@
+"""A temporary copy of the scripts and settings on a host. The installed ones, of whichever release, stay untouched."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+from threading import Event
+
+from metalswarm.context import Context
+from metalswarm.errors import MetalError
+from metalswarm.features.backups.files import render_files
+from metalswarm.features.backups.keys import read_login, repository_password
+from metalswarm.host.script import HostScript
+from metalswarm.settings.volume_backups import BackupRole
+from metalswarm.ssh.session import File, Ssh
+from metalswarm.volumes.backup_paths import FOLDER
+from metalswarm.volumes.repositories import BACKUP
+from metalswarm.wait import LOOK_SECONDS
+
+
+def files_of(ctx: Context, role: BackupRole, host: str, folder: str = FOLDER) -> list[File]:
+    login = read_login(ctx.credentials, role.settings.credentials)
+    return render_files(role, host, ctx.credentials.seed(role.seed_number), login, folder)
+
+
+def seeds_of(ctx: Context, role: BackupRole) -> list[bytes]:
+    """Return the present seed, then the earlier ones."""
+    return [ctx.credentials.seed(number) for number in range(role.seed_number, 0, -1)]
+
+
+def passwords_of(ctx: Context, role: BackupRole) -> list[str]:
+    """Return the present password of the repositories, then the earlier ones."""
+    return [repository_password(seed, role.cluster) for seed in seeds_of(ctx, role)]
+
+
+@contextmanager
+def staged(ctx: Context, ssh: Ssh, role: BackupRole, purpose: str, **texts: str) -> Iterator[HostScript]:
+    """Yield the script of this release with the settings of a role.
+
+    :param texts: more files beside it, by name.
+    """
+    folder = f"/run/metalswarm-backup-{purpose}"
+    files = [file for file in files_of(ctx, role, ssh.access.host, folder) if file.path.startswith(folder)]
+    files += [File(f"{folder}/{name}", text, 0o600) for name, text in texts.items()]
+    try:
+        ssh.write_all(files)
+        yield replace(BACKUP, installed=f"{folder}/{BACKUP.name}")
+    finally:
+        # With a run of its own, because this one may be cancelled. A silent host loses the files at its next boot.
+        run = replace(ctx.run, cancel=Event())
+        with suppress(MetalError):
+            ctx.ssh.connect(ssh.access, deadline=run.deadline(LOOK_SECONDS)).run(["rm", "-rf", folder])
