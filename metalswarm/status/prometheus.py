@@ -76,6 +76,11 @@ def format_metrics(found: FleetStatus, stack: str) -> str:
             gauge("service_tasks_running", "Number of running tasks.", ((own, one.running) for own, one in services)),
             gauge("service_tasks_desired", "Number of desired tasks.", ((own, one.wanted) for own, one in services)),
             gauge(
+                "service_recent_restarts",
+                "Number of failed tasks that Swarm has replaced in the last hour.",
+                ((labels, service.restarts) for labels, service in services),
+            ),
+            gauge(
                 "volume_backup_age_seconds",
                 "Age of the volume's last backup.",
                 ((own, one.age) for own, one in backups if one.age is not None),

@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
 from typing import Any
 
-from metalswarm.advice import Problem
+from metalswarm.advice import Problem, on_host
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.verdict import Check
 from metalswarm.compose.names import WORKLOADS
 from metalswarm.status.last_update import DeployedService
 from metalswarm.status.next_step import UP
 from metalswarm.swarm.advice import SwarmServices, advise, missing_hosts
-from metalswarm.swarm.service_state import Phase, examine_service
+from metalswarm.swarm.restarts import count_restarts, find_crash_loop
+from metalswarm.swarm.service_state import Phase, changed_at, examine_service, is_job
 from metalswarm.swarm.shortage import Shortage, find_shortage
 from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
 
@@ -30,6 +32,7 @@ class ServiceStatus:
     :ivar by_hand: `changed` or `removed` if somebody did so since the last update.
     :ivar image: without its digest.
     :ivar shortage: None if its tasks have nodes.
+    :ivar restarts: failed tasks that Swarm has replaced in the last hour.
     """
 
     name: str
@@ -40,6 +43,7 @@ class ServiceStatus:
     by_hand: str = ""
     image: str = ""
     shortage: Shortage | None = None
+    restarts: int = 0
 
     def problems(self) -> Iterator[Problem]:
         if self.error:
@@ -49,7 +53,9 @@ class ServiceStatus:
 
     def to_dict(self) -> dict[str, Any]:
         known = {"name": self.name, "running": self.running, "wanted": self.wanted}
-        return known | {key: value for key in ("error", "next_step", "by_hand") if (value := getattr(self, key))}
+        return known | {
+            key: value for key in ("error", "next_step", "by_hand", "restarts") if (value := getattr(self, key))
+        }
 
 
 @dataclass(frozen=True)
@@ -117,19 +123,25 @@ class StackStatus:
 
 
 def compare_stacks(
-    cluster: str, wanted: Collection[str], seen: SwarmServices, deployed: Mapping[str, DeployedService] | None
+    cluster: str,
+    wanted: Collection[str],
+    seen: SwarmServices,
+    deployed: Mapping[str, DeployedService] | None,
+    now: datetime | None = None,
 ) -> tuple[StackStatus, ...]:
     """Return the Docker stacks of a cluster: those of the settings, then others.
 
     :param cluster: its name.
     :param wanted: names of the stacks in the settings.
     :param deployed: services after the last update, by name; empty if unknown, None while an update runs.
+    :param now: on the managers' clock; default: on this machine's.
     """
     updating, deployed = deployed is None, deployed or {}
     found: dict[str, list[ServiceStatus]] = {name: [] for name in sorted(wanted)}
     for entry in sorted(seen.entries, key=_name):
         if stack := _stack_of(entry):
-            found.setdefault(stack, []).append(_service(entry, seen, deployed))
+            status = _with_restarts(_service(entry, seen, deployed), entry, seen, now or datetime.now(UTC))
+            found.setdefault(stack, []).append(status)
     for name in sorted(deployed.keys() - {_name(entry) for entry in seen.entries}):
         # The name of a stack may have the character _ too.
         if owners := [stack for stack in wanted if name.startswith(f"{stack}_")]:
@@ -163,6 +175,21 @@ def _service(entry: Mapping[str, Any], seen: SwarmServices, deployed: Mapping[st
         image=str(_container(entry).get("Image") or "").partition("@")[0],
         shortage=find_shortage(entry, tasks, seen),
     )
+
+
+def _with_restarts(
+    status: ServiceStatus, entry: Mapping[str, Any], seen: SwarmServices, now: datetime
+) -> ServiceStatus:
+    """Add the number of restarts, and an error if a service runs only between its crashes."""
+    tasks = seen.tasks.get(str(entry["ID"]), ())
+    status = replace(status, restarts=count_restarts(tasks, now))
+    # A release may have cured earlier crashes. So may the return of any host, if it has the service's database.
+    since = max([changed_at(entry), *(node.changed for node in seen.nodes)])
+    loop = find_crash_loop(tasks, now, since)
+    if loop is None or status.error or is_job(entry):
+        return status
+    logs = on_host(seen.manager, f"docker service logs --tail 50 {status.name}")
+    return replace(status, error=str(loop), next_step=f"correct the cause of the crashes. {logs} shows the output")
 
 
 def _container(entry: Mapping[str, Any]) -> Mapping[str, Any]:

@@ -80,6 +80,7 @@ def _candidate(entry: Mapping[str, Any], leaving: Collection[str]) -> NodeCandid
         name=name,
         role=str(spec.get("Role", "")),
         open=takes,
+        changed=sortable(str(entry.get("UpdatedAt", ""))),
         address=str(status.get("Addr", "")),
         os=str(platform.get("OS", "")),
         arch=str(platform.get("Architecture", "")),

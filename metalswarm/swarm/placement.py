@@ -46,6 +46,7 @@ class NodeCandidate:
     :ivar engine_labels: of its engine.
     :ivar cpus: billionths of a processor, as in the API.
     :ivar memory: bytes.
+    :ivar changed: sortable time of its last change, such as the end of a drain or a reboot.
     """
 
     id: str
@@ -60,6 +61,7 @@ class NodeCandidate:
     engine_labels: Mapping[str, str] = field(default_factory=dict)
     cpus: int = 0
     memory: int = 0
+    changed: str = field(default="", compare=False)
 
     def meets(self, constraint: Constraint) -> bool:
         """Return True if the node meets a placement constraint. No node meets one with an unknown key."""

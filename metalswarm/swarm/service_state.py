@@ -13,6 +13,7 @@ from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.volumes import VOLUME_LABEL, bound_volumes
 from metalswarm.swarm.listing import service_of, sortable
 from metalswarm.swarm.placement import UNPLACED, NodeCandidate, Service, Task, cause_of, fits, has_exited, place_of
+from metalswarm.swarm.restarts import is_periodic, without_next_runs
 
 __all__ = [
     "ATTEMPTS",
@@ -146,10 +147,26 @@ def examine_service(
     service = service_of(entry)
     if is_job(entry):
         state = _job_state(entry, latest_run(entry, tasks), nodes)
+    elif is_periodic(entry):
+        state = _periodic_state(entry, without_next_runs(tasks), nodes, missing)
     else:
         update = entry.get("UpdateStatus") or {}
         state = state_of(service, update, tasks, nodes, since=changed_at(entry), missing=missing)
     return replace(state, awaited=_closed_home(service, nodes)) if "no suitable node" in state.cause else state
+
+
+def _periodic_state(
+    entry: Mapping[str, Any], tasks: Sequence[Task], nodes: Sequence[NodeCandidate], missing: Sequence[str]
+) -> ServiceState:
+    """Return the state of a service whose restart delay is its schedule."""
+    service, since, update = service_of(entry), changed_at(entry), entry.get("UpdateStatus") or {}
+    if update.get("State") == "paused":
+        # Swarm pauses an update when a new task ends, also with success. So the new tasks decide.
+        new_tasks = [task for task in tasks if task.created >= since]
+        state = state_of(service, {}, new_tasks, nodes, since=since, missing=missing)
+        if state.phase is Phase.RUNS:
+            return state
+    return state_of(service, update, tasks, nodes, since=since, missing=missing)
 
 
 def _closed_home(service: Service, nodes: Sequence[NodeCandidate]) -> str:

@@ -12,7 +12,7 @@ from metalswarm.swarm.placement import Task
 from metalswarm.swarm.replicas import Replicas, count_replicas
 from metalswarm.swarm.returning import is_global, restarted, steady_on
 
-__all__ = ["read_replicas", "read_steady", "read_steady_globals"]
+__all__ = ["read_clock", "read_replicas", "read_steady", "read_steady_globals"]
 
 
 def read_replicas(manager: DockerApi, node: str) -> tuple[Replicas, ...]:
@@ -20,7 +20,7 @@ def read_replicas(manager: DockerApi, node: str) -> tuple[Replicas, ...]:
     entries, tasks = _running_on(manager, node)
     crashing = {task.service for task in restarted(tasks) if task.node == node}
     if crashing:
-        crashing -= steady_on(tasks, node, _clock(manager))
+        crashing -= steady_on(tasks, node, read_clock(manager))
     services = [service_of(entry) for entry in entries if entry["ID"] not in crashing]
     everywhere = {str(entry["ID"]) for entry in entries if is_global(entry)}
     return count_replicas(services, tasks, read_candidates(manager), node, everywhere) if services else ()
@@ -29,7 +29,7 @@ def read_replicas(manager: DockerApi, node: str) -> tuple[Replicas, ...]:
 def read_steady(manager: DockerApi, node: str) -> frozenset[str]:
     """Read the IDs of the services that work on a node."""
     _, tasks = _running_on(manager, node)
-    return steady_on(tasks, node, _clock(manager)) if tasks else frozenset()
+    return steady_on(tasks, node, read_clock(manager)) if tasks else frozenset()
 
 
 def read_steady_globals(manager: DockerApi) -> tuple[str, ...]:
@@ -37,7 +37,7 @@ def read_steady_globals(manager: DockerApi) -> tuple[str, ...]:
     ids = [str(entry["ID"]) for entry in manager.services() if is_global(entry)]
     if not ids:
         return ()
-    tasks, now = read_tasks(manager, ids), _clock(manager)
+    tasks, now = read_tasks(manager, ids), read_clock(manager)
     by_node: dict[str | None, list[Task]] = {}
     for task in tasks:
         by_node.setdefault(task.node, []).append(task)
@@ -56,5 +56,5 @@ def _running_on(manager: DockerApi, node: str) -> tuple[list[Mapping[str, Any]],
         return _running_on(manager, node)  # one of them was removed meanwhile
 
 
-def _clock(manager: DockerApi) -> datetime:
+def read_clock(manager: DockerApi) -> datetime:
     return datetime.fromisoformat(manager.info()["SystemTime"])

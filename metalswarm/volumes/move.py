@@ -20,7 +20,8 @@ from metalswarm.docker.api import DockerApi
 from metalswarm.errors import Cancelled, HostError, MetalError
 from metalswarm.settings.requirements import spell_size
 from metalswarm.swarm.listing import read_tasks, service_of
-from metalswarm.swarm.placement import NodeCandidate, cause_of, fits
+from metalswarm.swarm.placement import NodeCandidate, Task, cause_of, fits
+from metalswarm.swarm.restarts import is_periodic, without_next_runs
 from metalswarm.volumes.census import take_census
 from metalswarm.volumes.census_spec import DATA, Census, Copy, Kind, Marker
 from metalswarm.volumes.copies import Volume, connect, off_limits
@@ -281,6 +282,11 @@ def _revive(record: Record, service: str) -> None:
         record.restart(service)
 
 
+def _runs_of(seen: Seen, service: str) -> list[Task]:
+    tasks = seen.tasks_of(service)
+    return without_next_runs(tasks) if is_periodic(seen.entries[service]) else tasks
+
+
 def await_running(record: Record, services: Collection[str], host: str) -> None:
     """Wait for the services, except those that also need a label or a volume that the host gets later."""
 
@@ -293,7 +299,7 @@ def await_running(record: Record, services: Collection[str], host: str) -> None:
             if node and name in seen.entries and (service := service_of(seen.entries[name])).replicas
             if node.open and fits(service, node)
             if not any(
-                task.node == node.id and task.state in ("running", "complete") for task in seen.tasks_of(name)[-1:]
+                task.node == node.id and task.state in ("running", "complete") for task in _runs_of(seen, name)[-1:]
             )
         ]
         return Pending("; ".join(waiting)) if waiting else True

@@ -33,6 +33,7 @@ class Node:
     version: int
     state: str = "ready"
     down_at: float | None = None
+    changed: str = ""
 
     @property
     def is_manager(self) -> bool:
@@ -145,6 +146,7 @@ class Swarm:
     def update_node(self, node: Node, spec: dict[str, Any]) -> None:
         self.world.ledger.check_node(node, spec)
         node.spec, node.version = {"Labels": {}, **spec}, self.next()
+        node.changed = self.stamp()
         self._enforce(node)
 
     def remove_node(self, node: Node) -> None:
@@ -216,6 +218,7 @@ class Swarm:
             node.down_at, host.manager = None, node.is_manager
             if node.state != "ready":
                 node.state, node.version = "ready", self.next()
+                node.changed = self.stamp()
                 self._enforce(node)
             for container in host.containers.values():
                 task = self.tasks.get(container.task)
@@ -372,6 +375,7 @@ class Swarm:
             self._set(task, state="shutdown")
         elif task.state == "running":
             self._set(task, state="failed", error="task: non-zero exit (255)", failures=0)
+            self.nodes[task.node].changed = self.stamp()  # its engine has registered again
         elif task.desired == "ready":
             if task.state != "ready":
                 self._set(task, state="ready")

@@ -14,7 +14,7 @@ from metalswarm.volumes.status import BackupStatus, VolumeStatus
 from tests.unit.docs.markdown import CHECKOUT
 
 N1 = HostStatus("n1", "10.0.0.1", "swarm", "blue", Check("off", False), *[NOT_ASKED] * 5, hardware=Check("unknown"))
-FOUND = FleetStatus({"n1": N1}, stacks=(StackStatus("shop", "blue", (ServiceStatus("shop_web", 2, 3),)),))
+FOUND = FleetStatus({"n1": N1}, stacks=(StackStatus("shop", "blue", (ServiceStatus("shop_web", 2, 3, restarts=4),)),))
 
 
 def samples(found: FleetStatus, stack: str = "dev") -> list[str]:
@@ -35,6 +35,7 @@ def test_hosts_and_services_have_a_sample_for_each_known_value() -> None:
         f'metalswarm_host_hardware_health{{{host},state="unknown"}} 1',
         f"metalswarm_service_tasks_running{{{service}}} 2",
         f"metalswarm_service_tasks_desired{{{service}}} 3",
+        f"metalswarm_service_recent_restarts{{{service}}} 4",
     ]
 
 

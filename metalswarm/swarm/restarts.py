@@ -1,0 +1,100 @@
+"""Restarts of a service's tasks: those that are its schedule, and crashes that keep coming. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from itertools import pairwise, takewhile
+from statistics import median
+from typing import Any
+
+from metalswarm.swarm.placement import Task, place_of
+
+_CRASHES = 3
+_LONGEST_LOOP = timedelta(days=1)
+_SHORTEST_SCHEDULE_NANOSECONDS = 60 * 10**9
+
+
+@dataclass(frozen=True)
+class CrashLoop:
+    """The latest crashes of one replica.
+
+    :ivar seconds: usual time from one to the next.
+    :ivar cause: of the last one, in Swarm's words.
+    """
+
+    crashes: int
+    seconds: int
+    cause: str
+
+    def __str__(self) -> str:
+        return f"keeps restarting ({self.crashes} crashes in a row, about every {self.seconds} s): {self.cause}"
+
+
+@dataclass(frozen=True)
+class _Restart:
+    """A task that has ended, and the time at which Swarm created its successor."""
+
+    task: Task
+    time: datetime
+
+
+def is_periodic(entry: Mapping[str, Any]) -> bool:
+    """Return True if a service, as the API lists it, uses a long restart delay as its schedule."""
+    policy = entry["Spec"]["TaskTemplate"].get("RestartPolicy") or {}
+    restarts_always = (policy.get("Condition") or "any") == "any"
+    return restarts_always and int(policy.get("Delay") or 0) >= _SHORTEST_SCHEDULE_NANOSECONDS
+
+
+def without_next_runs(tasks: Sequence[Task]) -> list[Task]:
+    """Return the tasks of a periodic service, without those that wait for their time after a successful run."""
+    kept: list[Task] = []
+    for history in _histories(tasks):
+        runs = [task for task in history if task.state in ("complete", "failed", "rejected")]
+        if history[-1].wanted == "ready" and runs and runs[-1].state == "complete":
+            kept += history[: history.index(runs[-1]) + 1]
+        else:
+            kept += history
+    return kept
+
+
+def count_restarts(tasks: Sequence[Task], now: datetime) -> int:
+    """Count the failed tasks that Swarm has replaced in the last hour. It remembers four for each replica."""
+    restarts = (restart for history in _histories(tasks) for restart in _restarts(history))
+    return sum(restart.task.state == "failed" and now - restart.time <= timedelta(hours=1) for restart in restarts)
+
+
+def find_crash_loop(tasks: Sequence[Task], now: datetime, since: str) -> CrashLoop | None:
+    """Return the crashes of a replica whose last tasks have all failed, unless its present task has outlived them.
+
+    :param since: tasks that were created before this time do not count.
+    """
+
+    def is_crash(restart: _Restart) -> bool:
+        return restart.task.state == "failed" and restart.task.created >= since and now - restart.time <= _LONGEST_LOOP
+
+    for history in _histories(tasks):
+        crashes = list(takewhile(is_crash, reversed(_restarts(history))))
+        if len(crashes) < _CRASHES or history[-1].state == "complete":
+            continue
+        lifetime = median((crash.time - _created(crash.task)).total_seconds() for crash in crashes)
+        if (now - crashes[0].time).total_seconds() < 2 * lifetime:
+            return CrashLoop(len(crashes), round(lifetime), crashes[0].task.message)
+    return None
+
+
+def _histories(tasks: Sequence[Task]) -> Iterable[list[Task]]:
+    """Return the tasks of each replica, the oldest first."""
+    histories: dict[tuple[int, str], list[Task]] = {}
+    for task in sorted(tasks, key=lambda task: task.created):
+        histories.setdefault(place_of(task), []).append(task)
+    return histories.values()
+
+
+def _restarts(history: Sequence[Task]) -> list[_Restart]:
+    return [_Restart(task, _created(successor)) for task, successor in pairwise(history)]
+
+
+def _created(task: Task) -> datetime:
+    return datetime.fromisoformat(task.created).replace(tzinfo=UTC)

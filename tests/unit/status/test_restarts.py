@@ -1,0 +1,95 @@
+"""Crashes that keep coming are a fault. Planned restarts and a schedule are not."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from typing import Any
+
+import pytest
+
+from metalswarm.status.stacks import ServiceStatus, SwarmServices, compare_stacks
+from metalswarm.swarm.listing import sortable
+from metalswarm.swarm.placement import Task
+from metalswarm.swarm.service_state import Phase, examine_service
+from tests.unit.status.test_stacks import NODES, service
+
+START = datetime(2026, 12, 23, 18, tzinfo=UTC)
+EXIT = "task: non-zero exit (1)"
+CRASHING = "failed failed failed failed running"
+
+
+def at(second: int) -> str:
+    return sortable(f"{START + timedelta(seconds=second):%Y-%m-%dT%H:%M:%S}")
+
+
+def history(states: str, every: int = 46, slot: int = 1) -> list[Task]:
+    tasks = []
+    for number, state in enumerate(states.split()):
+        wanted = state if state in ("running", "ready") else "shutdown"
+        error = EXIT if state == "failed" else ""
+        tasks.append(Task(f"{slot}-{number}", "id-shop_web", slot, "n4", state, wanted, at(number * every), error))
+    return tasks
+
+
+def status(tasks: list[Task], now: int, *, node_changed: int = 0, **changes: Any) -> ServiceStatus:
+    entry = service("shop_web", replicas=len({task.slot for task in tasks})) | changes
+    nodes = [NODES[0], replace(NODES[1], changed=at(node_changed))]
+    swarm = SwarmServices([entry], {entry["ID"]: tasks}, nodes, manager="n1")
+    (stack,) = compare_stacks("blue", ["shop"], swarm, {}, START + timedelta(seconds=now))
+    assert stack.tasks.good is not bool(stack.services[0].error)
+    return stack.services[0]
+
+
+@pytest.mark.parametrize("now", [186, 229])
+def test_a_service_that_crashes_every_45_seconds_is_a_fault_while_it_runs(now: int) -> None:
+    web = status(history(CRASHING), now)
+    assert (web.running, web.restarts) == (1, 4)
+    assert web.error == f"keeps restarting (4 crashes in a row, about every 46 s): {EXIT}"
+    assert "metalswarm ssh n1 'docker service logs --tail 50 shop_web'" in web.next_step
+
+
+def test_crashes_are_no_fault_once_a_task_outlives_them_and_leave_the_metric_after_an_hour() -> None:
+    soon, later = (status(history(CRASHING, every=6), now) for now in (40, 3700))
+    assert (soon.error, soon.restarts, later.restarts) == ("", 4, 0)
+
+
+def test_drains_are_no_restarts() -> None:
+    web = status(history("shutdown shutdown shutdown shutdown running"), 190)
+    assert (web.error, web.restarts) == ("", 0)
+
+
+def test_crashes_until_a_host_has_come_back_are_no_fault() -> None:
+    assert not status(history(CRASHING), 190, node_changed=180).error
+
+
+def test_one_crash_of_each_replica_is_no_fault() -> None:
+    web = status([task for slot in (1, 2, 3) for task in history("failed running", slot=slot)], 50)
+    assert (web.error, web.restarts) == ("", 3)
+
+
+def test_a_release_ends_the_fault() -> None:
+    assert not status(history(CRASHING), 190, UpdateStatus={"State": "completed", "StartedAt": at(183)}).error
+
+
+@pytest.mark.parametrize(
+    ("states", "delay", "paused_since", "phase"),
+    [
+        ("complete ready", 86400, None, Phase.RUNS),
+        ("failed complete shutdown ready", 86400, None, Phase.RUNS),
+        ("complete failed ready", 86400, None, Phase.STARTS),
+        ("ready", 86400, None, Phase.STARTS),
+        ("complete ready", 5, None, Phase.STARTS),
+        ("complete shutdown complete ready", 86400, 90, Phase.RUNS),
+        ("complete shutdown failed ready", 86400, 90, Phase.FAILS),
+        ("complete ready", 86400, 90, Phase.FAILS),
+    ],
+)
+def test_a_nightly_service_is_judged_by_its_last_run(
+    states: str, delay: int, paused_since: int | None, phase: Phase
+) -> None:
+    entry = service("shop_web")
+    entry["Spec"]["TaskTemplate"]["RestartPolicy"] = {"Condition": "any", "Delay": delay * 10**9}
+    if paused_since:
+        entry["UpdateStatus"] = {"State": "paused", "StartedAt": at(paused_since)}
+    assert examine_service(entry, history(states), NODES).phase is phase
