@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import pulumi
 
-from metalswarm.components.inputs import Secrets, rejoin, stacks_inputs
+from metalswarm.components.inputs import Secrets, cluster_inputs, rejoin, stacks_inputs
 from metalswarm.components.swarm_cluster import SwarmCluster
 from metalswarm.providers.docker_stacks import DockerStacks
+from metalswarm.providers.portainer_environment import PortainerEnvironment
 from metalswarm.settings.spec import ClusterSpec, Fleet
 
 __all__ = ["Workloads"]
@@ -29,10 +30,18 @@ class Workloads(pulumi.ComponentResource):
         if portainer := cluster.manager.portainer:
             # A reinstalled host has lost the server's data, so the swarm must be registered again.
             again = {**again, "manager_node": swarm.nodes[portainer.host].id}
-        DockerStacks(
+        stacks = DockerStacks(
             cluster.id,
             {**stacks_inputs(cluster, fleet, secrets), "parent_id": swarm.formed.id, **again},
             # With a deleted cluster, all of it is gone, and nobody could be asked to delete it.
             pulumi.ResourceOptions(parent=self, depends_on=[swarm.formed], deleted_with=swarm.formed),
         )
+        if portainer:
+            held = sorted(host.name for host in fleet.members(cluster.id) if host.hold)
+            roles = {"server": portainer.host, "managers": sorted(cluster.managers), "held": held}
+            PortainerEnvironment(
+                cluster.id,
+                {**cluster_inputs(cluster, fleet), **roles},
+                pulumi.ResourceOptions(parent=self, depends_on=[stacks, *swarm.nodes.values()]),
+            )
         self.register_outputs({})

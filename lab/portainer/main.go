@@ -46,7 +46,11 @@ func main() {
 	password := flag.String("admin-password-file", "", "file with the first password of the user admin")
 	flag.Parse()
 	if *agent {
-		log.Fatal(serve(cmp.Or(os.Getenv("AGENT_ADDR"), agentPort), &agentHandler{}))
+		handler, err := newAgent(os.Getenv("AGENT_CLUSTER_ADDR"))
+		if err != nil {
+			log.Fatal(err)
+		}
+		log.Fatal(serve(cmp.Or(os.Getenv("AGENT_ADDR"), agentPort), handler))
 	}
 	s, err := open(*data, *password, *business)
 	if err != nil {
@@ -71,27 +75,25 @@ func serve(address string, handler http.Handler) error {
 	return server.ListenAndServeTLS("", "")
 }
 
-// agentHandler obeys the first server that asks it, until it restarts.
-type agentHandler struct {
-	mu     sync.Mutex
-	server string
-}
+// agents reaches agents, whose certificates nobody can verify.
+var agents = &http.Client{Timeout: 3 * time.Second, Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 
-func (a *agentHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	w.Header().Set("Portainer-Agent", version)
-	w.Header().Set("Portainer-Agent-Platform", "1")
-	if r.URL.Path == "/ping" {
-		w.WriteHeader(http.StatusNoContent)
+// forward answers with the result of a GET request that has the signature of a server.
+func forward(w http.ResponseWriter, client *http.Client, url, server string) {
+	request, err := http.NewRequest(http.MethodGet, url, nil)
+	if err != nil {
+		refuse(w, http.StatusBadRequest, "Invalid request", err.Error())
 		return
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.server = cmp.Or(a.server, r.Header.Get(signature))
-	if a.server == "" || a.server != r.Header.Get(signature) {
-		refuse(w, http.StatusForbidden, "Invalid request signature", "Unauthorized")
+	request.Header.Set(signature, server)
+	answer, err := client.Do(request)
+	if err != nil {
+		refuse(w, http.StatusBadGateway, "Proxy failure", err.Error())
 		return
 	}
-	fmt.Fprintln(w, `{"Swarm":{"LocalNodeState":"active"}}`)
+	defer answer.Body.Close()
+	w.WriteHeader(answer.StatusCode)
+	io.Copy(w, answer.Body)
 }
 
 type environment struct {
@@ -114,6 +116,7 @@ type server struct {
 	Instance     string
 	Password     string // digest; empty without an administrator
 	Environments []environment
+	LastID       int
 	Licences     []licence
 }
 
@@ -163,6 +166,8 @@ func (s *server) handler() http.Handler {
 	api.HandleFunc("PUT /api/users/1/passwd", s.private(s.changePassword))
 	api.HandleFunc("GET /api/endpoints", s.private(func(w http.ResponseWriter, _ *http.Request) { reply(w, s.Environments) }))
 	api.HandleFunc("POST /api/endpoints", s.private(s.addEnvironment))
+	api.HandleFunc("DELETE /api/endpoints/{id}", s.private(s.deleteEnvironment))
+	api.HandleFunc("GET /api/endpoints/{id}/docker/{path...}", s.private(s.askEnvironment))
 	if s.business {
 		api.HandleFunc("GET /api/licenses", s.private(func(w http.ResponseWriter, _ *http.Request) { reply(w, s.Licences) }))
 		api.HandleFunc("POST /api/licenses/add", s.private(s.addLicence))
@@ -251,14 +256,36 @@ func (s *server) addEnvironment(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusInternalServerError, "Unable to initiate communications with environment", err.Error())
 		return
 	}
-	wanted.ID = len(s.Environments) + 1
+	s.LastID++
+	wanted.ID = s.LastID
 	s.Environments = append(s.Environments, wanted)
 	s.saved(w, wanted)
 }
 
+// find returns the index of the request's environment. Without one, it answers the request and returns -1.
+func (s *server) find(w http.ResponseWriter, r *http.Request) int {
+	i := slices.IndexFunc(s.Environments, func(e environment) bool { return fmt.Sprint(e.ID) == r.PathValue("id") })
+	if i < 0 {
+		refuse(w, http.StatusNotFound, "No such environment", "")
+	}
+	return i
+}
+
+func (s *server) deleteEnvironment(w http.ResponseWriter, r *http.Request) {
+	if i := s.find(w, r); i >= 0 {
+		s.Environments = slices.Delete(s.Environments, i, i+1)
+		s.saved(w, nil)
+	}
+}
+
+func (s *server) askEnvironment(w http.ResponseWriter, r *http.Request) {
+	if i := s.find(w, r); i >= 0 {
+		forward(w, agents, strings.Replace(s.Environments[i].URL, "tcp:", "https:", 1)+"/"+r.PathValue("path"), s.Instance)
+	}
+}
+
 // ask contacts an agent, first without a signature.
 func (s *server) ask(url string) error {
-	client := http.Client{Timeout: 3 * time.Second, Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	for _, path := range []string{"/ping", "/info"} {
 		request, err := http.NewRequest(http.MethodGet, strings.Replace(url, "tcp:", "https:", 1)+path, nil)
 		if err != nil {
@@ -267,7 +294,7 @@ func (s *server) ask(url string) error {
 		if path != "/ping" {
 			request.Header.Set(signature, s.Instance)
 		}
-		answer, err := client.Do(request)
+		answer, err := agents.Do(request)
 		if err != nil {
 			return err
 		}

@@ -5,7 +5,7 @@ from __future__ import annotations
 import ssl
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 import httpx
@@ -16,7 +16,7 @@ from metalswarm.logged_http import LoggedClient
 from metalswarm.portainer.console import WEB_PORT
 from metalswarm.ssh.session import Ssh
 
-__all__ = ["Environment", "PortainerApi", "PortainerRefused", "PortainerSilent", "open_api"]
+__all__ = ["Agent", "Environment", "PortainerApi", "PortainerRefused", "PortainerSilent", "open_api"]
 
 # The server takes a first snapshot of an environment before it answers.
 _SECONDS = 60.0
@@ -47,6 +47,15 @@ class Environment:
 
     name: str
     url: str
+    id: int = field(default=0, compare=False)
+
+
+@dataclass(frozen=True)
+class Agent:
+    """An agent, with the host name and the role that its node had when the agent started."""
+
+    node: str
+    role: str
 
 
 class PortainerApi:
@@ -93,7 +102,16 @@ class PortainerApi:
 
     def environments(self) -> tuple[Environment, ...]:
         found = self._list("/api/endpoints", params={"excludeSnapshots": "true"})
-        return tuple(Environment(str(one["Name"]), str(one["URL"])) for one in found)
+        return tuple(Environment(str(one["Name"]), str(one["URL"]), int(one["Id"])) for one in found)
+
+    def agents(self, environment: Environment) -> tuple[Agent, ...]:
+        """Return the agent that answers, and those that it has contact with."""
+        entries = self._list(f"/api/endpoints/{environment.id}/docker/v2/agents")
+        return tuple(Agent(str(entry["NodeName"]), str(entry["NodeRole"])) for entry in entries)
+
+    def nodes(self, environment: Environment) -> Sequence[Mapping[str, Any]]:
+        """Return the swarm's nodes, which only an agent on a manager can list."""
+        return self._list(f"/api/endpoints/{environment.id}/docker/nodes")
 
     def add_environment(self, name: str, url: str) -> None:
         """Add a swarm with its agents. The server connects to them first."""
@@ -138,7 +156,7 @@ class PortainerApi:
 
 
 @contextmanager
-def open_api(ssh: Ssh) -> Iterator[PortainerApi]:
+def open_api(ssh: Ssh, *, timeout: float = _SECONDS) -> Iterator[PortainerApi]:
     """Connect to the server on a host."""
     # The server signs its certificate itself. The SSH connection proves the host.
     tls = ssl.create_default_context()
@@ -149,7 +167,7 @@ def open_api(ssh: Ssh) -> Iterator[PortainerApi]:
             ssh.access.host,
             transport=httpx.HTTPTransport(uds=str(socket), verify=tls),
             base_url=f"https://localhost:{WEB_PORT}",
-            timeout=_SECONDS,
+            timeout=timeout,
             trust_env=False,
         ) as client,
     ):

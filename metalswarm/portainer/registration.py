@@ -14,10 +14,10 @@ from metalswarm.settings.spec import ClusterSpec, PortainerSpec
 from metalswarm.swarm.services import any_manager, replace_tasks
 from metalswarm.wait import Deadline, Pending, wait_until
 
-__all__ = ["is_registered", "register"]
+__all__ = ["AGENTS_URL", "is_registered", "log_in", "register", "restart_agents"]
 
 # Swarm resolves this name to the addresses of all agents.
-_AGENTS_URL = "tcp://tasks.agent:9001"
+AGENTS_URL = "tcp://tasks.agent:9001"
 # Source: Portainer's http/handler/endpoints/endpoint_create.go. An agent obeys the first server that asked it, until
 # the agent restarts. A server whose data was lost has a new key.
 _PAIRED = ("already paired", "Invalid request signature")
@@ -41,7 +41,7 @@ def register(ctx: Context, cluster: str) -> None:
         version = wait_until(
             "Portainer answers", api.version, deadline=deadline, host=wanted.host, passing=(PortainerSilent,)
         )
-        _log_in(ctx, api, wanted, spec)
+        log_in(ctx, api, wanted, spec)
         if spec.manager.key and (key := ctx.credentials.secret(spec.manager.key).strip()) not in api.licences():
             api.add_licence(key)
             ctx.run.progress(f"{wanted.host}: Portainer has its licence key")
@@ -55,7 +55,7 @@ def is_registered(environments: Collection[Environment], name: str) -> bool:
     :param name: for a new environment.
     :raises ClusterError: another environment has the name.
     """
-    if any(one.url == _AGENTS_URL for one in environments):
+    if any(one.url == AGENTS_URL for one in environments):
         return True
     if other := next((one for one in environments if one.name == name), None):
         raise ClusterError(
@@ -66,7 +66,7 @@ def is_registered(environments: Collection[Environment], name: str) -> bool:
     return False
 
 
-def _log_in(ctx: Context, api: PortainerApi, wanted: PortainerSpec, cluster: ClusterSpec) -> None:
+def log_in(ctx: Context, api: PortainerApi, wanted: PortainerSpec, cluster: ClusterSpec) -> None:
     # Portainer ignores one newline at the end of the file.
     if api.login(ctx.credentials.secret(wanted.password).removesuffix("\n")):
         return
@@ -91,12 +91,12 @@ def _add_environment(ctx: Context, api: PortainerApi, cluster: ClusterSpec, host
         if is_registered(api.environments(), cluster.name):
             return True
         try:
-            api.add_environment(cluster.name, _AGENTS_URL)
+            api.add_environment(cluster.name, AGENTS_URL)
         except PortainerRefused as error:
             seen = error.seen or ""
             if any(sign in seen for sign in _PAIRED) and not restarted:
                 ctx.run.progress(f"{cluster.name}: restarting Portainer's agents, which knew another server")
-                _restart_agents(ctx, cluster.id)
+                restart_agents(ctx, cluster.id)
                 restarted = True
             return Pending(seen)
         return True
@@ -111,6 +111,6 @@ def _add_environment(ctx: Context, api: PortainerApi, cluster: ClusterSpec, host
     )
 
 
-def _restart_agents(ctx: Context, cluster: str) -> None:
+def restart_agents(ctx: Context, cluster: str) -> None:
     with any_manager(ctx, cluster)() as api:
         replace_tasks(api, next(one for one in api.services() if one["Spec"]["Name"] == AGENTS))

@@ -112,6 +112,7 @@ def _wait_for_update(found: FleetStatus) -> str:
     parts += [f"the Docker stack{'s' if len(stacks) > 1 else ''} {names_in_short(stacks)}"] if stacks else []
     parts += [f"the volume {volume.name}" for volume in found.volumes if any(volume.problems())]
     parts += [feature.subject for feature in found.features if feature.problems()]
+    parts += ["Portainer"] if found.portainer else []
     parts += ["members that leave a cluster"] if found.strangers else []
     return f"wait until the running update ends; nothing else is to be done. Not finished yet: {'; '.join(parts)}"
 

@@ -29,6 +29,7 @@ from metalswarm.status.host_certificates import accepting_check, expired_check
 from metalswarm.status.last_update import DeployedService
 from metalswarm.status.next_step import UP, lost_majority
 from metalswarm.status.parallel import ask_all
+from metalswarm.status.portainer import PortainerStatus, observe_portainer
 from metalswarm.status.report import (
     NOT_ASKED,
     Check,
@@ -75,6 +76,7 @@ class _ClusterAnswers:
     manager: Answer[dict[str, RingNode]] = field(default_factory=Answer)
     stacks: tuple[StackStatus, ...] = ()
     settings: SwarmState | None = None
+    portainer: PortainerStatus = field(default_factory=PortainerStatus)
     volumes: tuple[VolumeStatus, ...] = ()
 
 
@@ -136,7 +138,8 @@ def observe_fleet(
     stacks = tuple(stack for name in clusters if name in answers for stack in answers[name].stacks)
     lost = {clusters[name].name: _lost_voters(clusters[name], hosts, seen) for name, seen in answers.items()}
     lost = {name: gone for name, gone in lost.items() if gone}
-    status = FleetStatus(found, tuple(strangers), stacks, lost=lost, updating=updating)
+    portainer = tuple(problem for answer in answers.values() for problem in answer.portainer.problems)
+    status = FleetStatus(found, tuple(strangers), stacks, portainer=portainer, lost=lost, updating=updating)
     for name in (name for name in clusters if name in answers):
         not_silent = _only(ctx, answering | (fleet.hosts.keys() - asked.keys()))
         volumes = answers[name].volumes
@@ -225,6 +228,7 @@ def _ask_cluster(
         consul=ask(cluster.consul_servers, lambda: catalogue(view.nodes if view else ())),
         swarm=Answer(view.nodes if view else None, asked.why, asked.error),
         manager=ask(cluster.container_managers, lambda: read_nodes(ctx, cluster.id)) if has_manager else Answer(),
+        portainer=observe_portainer(ctx, cluster, view.nodes if view else ()),
         stacks=stacks,
         volumes=volumes,
         settings=view.settings if view else None,
@@ -265,6 +269,7 @@ def _observe_host(
     swarm = _advised(swarm_check(host, node, nodes.why, own.moved), nodes)
     if host.cluster and own.engine and own.engine.value and own.engine.value.swarm == LocalState.LOCKED:
         swarm = locked_check(host.name, has_leader=nodes.value is not None)
+    manager = cluster.portainer.agents.get(host.name) or _advised(_container_manager_check(host, managed), managed)
     return HostStatus(
         host=host.name,
         address=host.access.address,
@@ -275,7 +280,7 @@ def _observe_host(
         engine=held or engine,
         consul=_unless_held(host, consul),
         swarm=_unless_held(host, swarm),
-        manager=_unless_held(host, _advised(_container_manager_check(host, managed), managed)),
+        manager=_unless_held(host, manager),
         hold=host.hold or "",
         versions=_versions(own, member),
         certificate=(engine_end or "")[:10],

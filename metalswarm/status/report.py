@@ -149,6 +149,7 @@ class FleetStatus:
     volumes: tuple[VolumeStatus, ...] = ()
     reminder: str = ""
     features: tuple[FeatureStatus, ...] = ()
+    portainer: tuple[Problem, ...] = ()
 
     @property
     def good(self) -> bool:
@@ -156,11 +157,11 @@ class FleetStatus:
 
     @property
     def problems(self) -> tuple[Problem, ...]:
-        """Problems of volumes, of host features, and of services in the settings."""
+        """Problems of volumes, of host features, of services in the settings, and of Portainer."""
         of_volumes = (problem for volume in self.volumes for problem in volume.problems())
         of_features = (problem for feature in self.features for problem in feature.problems())
         of_stacks = (problem for stack in self.stacks for problem in stack.problems())
-        return (*of_volumes, *of_features, *of_stacks)
+        return (*of_volumes, *of_features, *of_stacks, *self.portainer)
 
     @property
     def next_step(self) -> str:

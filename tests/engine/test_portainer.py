@@ -30,6 +30,7 @@ def test_portainer_is_registered_again_after_its_host_was_reinstalled(tmp_path: 
     want(stack, generation=1)
     stack.up().expect()
     assert "blue stacks are deployed: portainer" in steps.read_text()
+    assert steps.read_text().splitlines()[-1] == "blue Portainer is checked"
     steps.unlink()
     assert set(stack.up().expect().changes) == {"same"}
     want(stack, generation=2)

@@ -13,7 +13,9 @@ from typing import Any
 import httpx
 import pytest
 
+from lab.bmc.client import PowerAct
 from lab.mirror import ensure_program
+from tests.lab.advice import Person
 from tests.lab.labs import small_lab
 from tests.lab.stack import LabStack
 from tests.waiting import wait_for
@@ -23,11 +25,26 @@ COVERS = (
     "metalswarm/portainer",
     "metalswarm/compose/portainer.py",
     "metalswarm/compose/portainer.yml",
+    "metalswarm/status/portainer.py",
+    "providers/portainer_environment.py",
     "lab/portainer",
 )
 
 PASSWORD, NEXT_PASSWORD = "tests-only-first-password", "tests-only-next-password"
 VOLUME = "portainer_portainer_data"
+AGENT = "docker ps --quiet --filter label=com.docker.swarm.service.name=portainer_agent"
+# Whether agents miss each other after a power cut is a race. Overlay traffic that returns late decides it.
+SLOW_SWITCH = """
+[Unit]
+Before=docker.service
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=iptables -I INPUT -p udp --dport 4789 -j DROP
+ExecStop=iptables -D INPUT -p udp --dport 4789 -j DROP
+[Install]
+WantedBy=multi-user.target
+"""
 IMAGES = {"portainer/agent:2.45.3": ["/portainer", "--agent"], "portainer/portainer-ce:2.45.3": ["/portainer"]}
 
 
@@ -64,11 +81,16 @@ def write_images(stack: LabStack, archive: Path) -> None:
         subprocess.run([*stack._ssh_command("n1"), f"docker save {' '.join(IMAGES)}"], stdout=out, check=True)
 
 
-def ask(stack: LabStack, path: str, host: str = "n1", password: str = PASSWORD) -> Any:
+def ask(stack: LabStack, path: str, host: str = "n1", password: str = PASSWORD, method: str = "GET") -> Any:
     """Request a path of Portainer's API as its administrator, as a browser on another machine reaches it."""
     with httpx.Client(base_url=f"https://{stack.address(host)}:9443/api", verify=False, timeout=20) as client:
         login = client.post("/auth", json={"Username": "admin", "Password": password}).raise_for_status()
-        return client.get(path, headers={"Authorization": f"Bearer {login.json()['jwt']}"}).raise_for_status().json()
+        client.cookies.clear()
+        return (
+            client.request(method, path, headers={"Authorization": f"Bearer {login.json()['jwt']}"})
+            .raise_for_status()
+            .json()
+        )
 
 
 def tasks(stack: LabStack, service: str) -> set[str]:
@@ -137,10 +159,67 @@ def test_a_password_that_portainer_does_not_know_is_explained(stack: LabStack) -
     stack.up().expect()
 
 
+def console_nodes(stack: LabStack) -> dict[str, str]:
+    """Return the role of each node, as the console on n2 shows it."""
+    (environment,) = ask(stack, "/endpoints", "n2")
+    nodes = ask(stack, f"/endpoints/{environment['Id']}/docker/nodes", "n2")
+    return {node["Description"]["Hostname"]: node["Spec"]["Role"] for node in nodes}
+
+
+def cure(stack: LabStack, fault: str) -> None:
+    """Wait until `status` advises the repair of Portainer, and follow it."""
+    person = Person(stack)
+    wait_for(
+        "Portainer is the worst fault",
+        lambda: "restarts Portainer's agents" in " ".join(person.run("metalswarm status").stdout.split()),
+        seconds=180,
+    )
+    assert fault in stack.said[-1]
+    person.cure("metalswarm status", steps=1)
+
+
+def test_a_deleted_environment_is_registered_again_without_a_restart(stack: LabStack) -> None:
+    agent = stack.ssh("n3", AGENT)
+    (environment,) = ask(stack, "/endpoints", "n2")
+    ask(stack, f"/endpoints/{environment['Id']}", "n2", method="DELETE")
+    cure(stack, "Portainer has no environment")
+    assert len(console_nodes(stack)) == 3
+    assert stack.ssh("n3", AGENT) == agent
+
+
+def test_agents_that_stay_apart_after_a_power_cut_are_joined(stack: LabStack) -> None:
+    hosts = ("n1", "n2", "n3")
+    for host in hosts:
+        unit = f"echo '{SLOW_SWITCH}' >/etc/systemd/system/slow-switch.service"
+        stack.ssh(host, f"{unit} && systemctl enable slow-switch && sync")
+    for host in hosts:
+        stack.lab.host(host).kill()
+    for host in hosts:
+        stack.lab.host(host).power(PowerAct.ON)
+
+    def have_looked() -> bool:
+        logs = (stack.ssh(host, f"docker logs $({AGENT}) 2>&1", check=False) for host in hosts)
+        return all("looked up its peers" in log for log in logs)
+
+    wait_for("each agent has looked for the others", have_looked, seconds=240)
+    for host in hosts:
+        stack.ssh(host, "systemctl disable --now slow-switch")
+    cure(stack, "Portainer has no contact with its agent")
+    assert len(console_nodes(stack)) == 3
+
+
+def test_the_console_works_after_a_change_of_managers(stack: LabStack) -> None:
+    stack.fleet["clusters"]["blue"]["managers"] = ["n3"]
+    stack.up().expect()
+    assert console_nodes(stack) == {"n1": "worker", "n2": "worker", "n3": "manager"}
+    status = stack.metalswarm("status", "--stack", "dev", "--json")
+    assert status.returncode == 0, status.stdout
+    assert {host["manager"]["state"] for host in json.loads(status.stdout)["hosts"].values()} == {"agent"}
+
+
 def test_its_volume_stays_when_portainer_goes(stack: LabStack) -> None:
-    (host,) = tasks(stack, "portainer_portainer")
     stack.fleet["clusters"]["blue"]["manager"] = {"driver": "none"}
     assert "stack portainer is removed with its services; the hosts keep the volumes" in stack.preview().expect().output
     stack.up().expect()
-    assert stack.docker("/services") == []
-    assert VOLUME in stack.ssh(host, "docker volume ls --quiet")
+    assert stack.docker("/services", host="n3") == []
+    assert VOLUME in stack.ssh("n2", "docker volume ls --quiet")

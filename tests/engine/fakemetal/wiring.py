@@ -14,6 +14,7 @@ import metalswarm.features.host
 import metalswarm.machine.boot
 import metalswarm.machine.lifecycle
 import metalswarm.machine.power
+import metalswarm.portainer.environment
 import metalswarm.rollout.reinstall
 import metalswarm.rollout.rolling
 import metalswarm.rollout.successors
@@ -69,3 +70,4 @@ metalswarm.swarm.contents.observe_contents = cluster.observe_contents
 metalswarm.consul.formed.wait_formed = cluster.await_consul
 metalswarm.swarm.gates.wait_formed = cluster.await_managers
 metalswarm.stackengine.ring.wait_formed = cluster.await_ring
+metalswarm.portainer.environment.ensure_environment = lambda ctx, name: cluster.step(name, "Portainer is checked")
