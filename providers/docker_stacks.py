@@ -3,17 +3,21 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
 import pulumi
 from pulumi.dynamic import CheckFailure, CheckResult, Resource
 
-from metalswarm.cluster.diff import BEGUN, plain
+from metalswarm.cluster.diff import plain
 from metalswarm.compose.history import lost_dotenvs
+from metalswarm.deployment.record import Record, services_in
+from metalswarm.errors import MetalError, PlanRefused
 from metalswarm.machine.plan import OFF
 from metalswarm.providers.resource import HostResource
 from metalswarm.runtime.provider.process import process
+from metalswarm.runtime.server.unfinished import Unfinished
 from metalswarm.volumes.announce import describe_binding
 
 __all__ = ["DockerStacks"]
@@ -42,7 +46,6 @@ class DockerStacksProvider(HostResource):
 
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
         from metalswarm.compose.names import PORTAINER
-        from metalswarm.deployment.changed import LastDeployment
         from metalswarm.deployment.deploy import deploy_stacks
         from metalswarm.portainer.registration import register
         from metalswarm.portainer.update import prepare_update
@@ -52,24 +55,39 @@ class DockerStacksProvider(HostResource):
         if before.get("condition") == OFF:
             wait_formed(process.ctx(str(props["owner"])), str(props["cluster"]))
         volumes = ClusterVolumes(process.ctx(str(props["owner"])), str(props["cluster"]), Path.cwd(), process.warn)
-        services = deploy_stacks(
-            process.ctx(str(props["owner"])),
-            str(props["cluster"]),
-            props["stacks"],
-            root=Path.cwd(),
-            last=LastDeployment.of(before, props),
-            binding=lambda: volumes.deploying(before.get("deployed") or ()),
-            before={PORTAINER: prepare_update},
-            after={PORTAINER: register},
-        )
-        volumes.warn_of_unbound()
+        last = self._record(before, props)
+        record = last.beginning(props)
+
+        def note_release(stack: str, digests: Mapping[str, str]) -> None:
+            nonlocal record
+            record = record.with_release(stack, digests, props)
+
+        try:
+            services = deploy_stacks(
+                process.ctx(str(props["owner"])),
+                str(props["cluster"]),
+                props["stacks"],
+                root=Path.cwd(),
+                scope=last.scope(props),
+                binding=lambda: volumes.deploying(last.deployed),
+                record=note_release,
+                warn=process.warn,
+                before={PORTAINER: prepare_update},
+                after={PORTAINER: register},
+            )
+            volumes.warn_of_unbound()
+        except PlanRefused:
+            raise
+        except MetalError as error:
+            raise Unfinished(str(error), id_=self.identity(props), outputs=record.outputs()) from error
         return {"deployed": services, "services": services, "marked": True}
 
     def attempt(self, before: dict[str, Any], props: dict[str, Any]) -> dict[str, Any]:
-        services = (
-            name for plan in json.loads(props.get("plan") or "{}").values() for name in plan.get("services", ())
-        )
-        return {"tried": sorted({*before.get("tried", ()), *services})}
+        return self._record(before, props).beginning(props).outputs()
+
+    def _record(self, outputs: dict[str, Any], inputs: dict[str, Any]) -> Record:
+        killed = process.unsaved.earlier(str(inputs["owner"])).get(self.identity(inputs))
+        return Record.of(outputs, killed.props if killed else None)
 
     def refresh(self, props: dict[str, Any]) -> dict[str, Any]:
         from metalswarm.deployment.deploy import observe_services, own_services
@@ -84,21 +102,14 @@ class DockerStacksProvider(HostResource):
         return {"services": services, **{key: found for key, found in faults.items() if found or key in props}}
 
     def drift(self, olds: dict[str, Any], news: dict[str, Any]) -> tuple[str, ...]:
-        deployed, found = olds.get("deployed") or {}, olds.get("services") or {}
-        killed = process.unsaved.earlier(str(news["owner"])).get(self.identity(news))
-        unfinished = dict(killed.props) if killed else olds if olds.get(BEGUN) else None
-        tried = None if unfinished is None else self.attempt(unfinished, unfinished)["tried"]
-        drifted = [name for name in deployed if found.get(name) != deployed[name]]
-        # The removal of the last login starts no update by itself.
-        updates = bool("logins" in news or drifted or olds.get("stacks") != news["stacks"])
-        logins = updates and olds.get("logins") != news.get("logins")
-        process.preview.note_deployed(str(news["cluster"]), drifted, tried, logins=logins)
-        lines = list(describe_binding(olds, json.loads(str(news.get("plan") or "{}"))))
-        if deployed != found or olds.get("leftovers"):
+        record, plans = self._record(olds, news), json.loads(str(news.get("plan") or "{}"))
+        lines = list(describe_binding(olds, plans))
+        if record.drifted or record.leftovers:
             from metalswarm.deployment.drift import describe_drift, describe_leftovers
 
-            lines += describe_drift(deployed, found)
-            lines += describe_leftovers(olds.get("leftovers") or (), self.attempt({}, news)["tried"])
+            lines += describe_drift(record.finished, record.refreshed)
+            lines += describe_leftovers(record.leftovers, services_in(plans))
+        process.preview.note_deployed(str(news["cluster"]), record, logins=record.has_other_logins(news))
         for line in lines:
             process.preview.note_line(line.about([str(news["cluster"])], f"{news['cluster']}: {line}"))
         return ("services",) if lines else ()
@@ -118,8 +129,8 @@ class DockerStacks(Resource, module="metalswarm", name="DockerStacks"):
 
     Outputs: `deployed` and `services`, digests of the services after the last update and at the last refresh;
     `unsettled`, volumes whose binding needs a repair; `leftovers`, services of earlier updates that are back; `marked`,
-    which releases up to 0.3 lack, because they left no markers on the hosts; `tried`, the services of updates that
-    have failed since.
+    which releases up to 0.3 lack, because they left no markers on the hosts; `tried` and `unfinished`, the
+    services and stacks of updates that have failed since. :class:`Record` reads them.
     """
 
     def __init__(self, name: str, props: dict[str, Any], opts: pulumi.ResourceOptions | None = None) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -37,6 +37,7 @@ class SwarmNodeProvider(HostResource):
         return found
 
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
+        from metalswarm.deployment.turn import between_releases
         from metalswarm.features.service import enter_service, leave_service, returning_on_failure
         from metalswarm.rollout.rolling import Layer, rolling
         from metalswarm.swarm.join import ensure_node
@@ -67,8 +68,10 @@ class SwarmNodeProvider(HostResource):
         is_edited = any(before.get(key) != props.get(key) for key in ("availability", "labels", "role"))
         if known and not former and (is_edited or may_displace_tasks(before.get("membership") or "")):
             volumes.refit(spec.host, before.get("swarm_id"))
-        with returning_on_failure(ctx, spec.access, spec.cluster):
-            if known and spec.availability == "drain":
+        drains = known and spec.availability == "drain"
+        turn = between_releases(ctx, spec.cluster, spec.host) if drains else nullcontext()
+        with turn, returning_on_failure(ctx, spec.access, spec.cluster):
+            if drains:
                 leave_service(ctx, spec.access, spec.cluster)
             report = ensure_node(ctx, spec, record, disrupt=disrupt)
         enter_service(ctx, spec.access, spec.cluster)

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
 
@@ -36,6 +36,7 @@ class StacksUpdate:
     :ivar drifted: services that were changed or removed by hand.
     :ivar tried: services of deployments that did not finish; None if the last one did.
     :ivar logins: the logins of registries have changed, so all stacks are deployed.
+    :ivar unfinished: stacks whose last release did not finish, with the image that each service was to get.
     """
 
     last: Plans
@@ -45,6 +46,7 @@ class StacksUpdate:
     drifted: tuple[str, ...] = ()
     tried: tuple[str, ...] | None = None
     logins: bool = False
+    unfinished: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
 
     def losses(self) -> Iterator[Line]:
         """Describe what is removed or interrupted."""
@@ -73,15 +75,14 @@ class StacksUpdate:
             if service.ends:
                 yield Line(f"service {service.name} stops: scaled to 0 replicas", [*stops, *again])
             elif service.interrupted:
-                yield Line(f"service {service.name} stops, then starts again ({service.reasons})", [*stops, *again])
+                yield Line(f"{service.interruption} ({service.reasons})", [*stops, *again])
         for volume, options in old["volumes"].items():
             if options != new["volumes"].get(volume, options):
                 yield Line(f"volume {volume} keeps its old options on hosts that have it, until you remove it there")
 
     def additions(self) -> Iterator[Line]:
         """Describe rolling updates, new services, and stacks of which only the files are known."""
-        repaired = [stack for stack, plan in self.now.items() if {*plan.get("services", ())} & {*self.drifted}]
-        stacks = self.now if self.logins else (*self.changed, *repaired)
+        stacks = [name for name in self.now if self.logins or name in self.changed or name in self.unfinished]
         deployed = {name for stack in stacks for name in self.now[stack].get("services", ())}
         for service in self._kept_services:
             deploys = service.name in deployed
@@ -93,6 +94,7 @@ class StacksUpdate:
                 if names:
                     text = f"{_several(kind, names)} {verb}{'' if len(names) > 1 else 's'}"
                     yield Line(text, named(names, Verb.CREATE_SERVICE))
+        yield from self._jobs(stacks)
         for name in self.changed:
             hint = "" if "services" in self.now[name] else "; install the docker command here to see the changes"
             if name not in self.last and hint:
@@ -100,6 +102,36 @@ class StacksUpdate:
             elif not self._is_known(name):
                 yield Line(f"the files of stack {name} have changed{hint}", may=named([f"{name}_*"], *_SERVICE_VERBS))
         yield from (Line(note) for note in self.notes if self._shows(note))
+
+    def _jobs(self, released: Collection[str]) -> Iterator[Line]:
+        """Describe the jobs that a release waits for, and those that a repair runs."""
+        for stack, plan in self.now.items():
+            if stack not in released:
+                for name, service in plan.get("services", {}).items():
+                    if name in self.drifted and service["deploy.mode"].endswith("-job"):
+                        yield Line(f"job {name} runs again when it is restored")
+            elif jobs := plan.get("awaited"):
+                yield Line(f"the release of stack {stack} waits for {_several('job', jobs)}, and stops at a failure")
+            elif stack in self.last and not self._is_known(stack):
+                yield Line(f"if stack {stack} has jobs, they run again")
+
+    def repetitions(self) -> Iterator[Line]:
+        """Describe the releases that did not finish. Their services may be in any state between two versions."""
+        if self.tried is not None and not self.unfinished:
+            yield Line("the services are checked again, because the last deployment did not finish")
+        for stack, tried in sorted(self.unfinished.items()):
+            may = named([f"{stack}_*"], *_SERVICE_VERBS)
+            if stack not in self.now:
+                yield Line(f"services that are left of stack {stack} are removed", may=may)
+                continue
+            wanted = {name: service.get("image") for name, service in self.now[stack].get("services", {}).items()}
+            changes = {
+                f"image {image} to {wanted[name]}" for name, image in tried.items() if wanted.get(name, image) != image
+            }
+            images = f" ({', '.join(sorted(changes))})" if changes else ""
+            yield Line(
+                f"services of stack {stack} may restart{images}, because its last release did not finish", may=may
+            )
 
     def _shows(self, note: str) -> bool:
         stack = note.partition(":")[0]
@@ -138,9 +170,9 @@ class StacksUpdate:
         return tuple(name for name, one in self.now.items() if self.last.get(name, {}).get("digest") != one["digest"])
 
     @property
-    def deployed(self) -> tuple[str, ...]:
-        """Services of the last deployment."""
-        return tuple(self._old["services"])
+    def recreated(self) -> list[str]:
+        """Services that are removed and created again."""
+        return [service.name for service in self._kept_services if service.is_recreated]
 
     def restarted_host_ports(self) -> dict[str, set[str]]:
         """Return the TCP ports in host mode of each service whose tasks are replaced one after another."""
@@ -233,6 +265,10 @@ class _Service:
         at_once = not batch or (tasks is not None and batch >= int(tasks))
         stops = at_once and self.will["deploy.update_config.order"] == "stop-first"
         return self._restarts and stops and not self._is_job and not self._idle
+
+    @property
+    def interruption(self) -> str:
+        return f"job {self.name} runs again" if self._is_job else f"service {self.name} stops, then starts again"
 
     def describe(self, *, deploys: bool) -> str:
         """Describe a change that interrupts nothing. Return an empty string without one.

@@ -12,6 +12,7 @@ from metalswarm.compose.document import entries, read_document
 from metalswarm.compose.notes import SILENTLY
 from metalswarm.compose.objects import networks_in, object_name, used_networks
 from metalswarm.compose.source import Source
+from metalswarm.compose.stages import Dependencies
 from metalswarm.compose.volumes import consumers_in
 from metalswarm.settings.codec import encode
 
@@ -25,7 +26,7 @@ def plan_stack(source: Source, normal: Mapping[str, Any] | None, seed: bytes) ->
 
     `digest` is that of the files. `services`, `networks`, `volumes`, `secrets` and `configs` have the settings of each
     object by its name in Docker, as text or lists of texts. External objects are left out. `data` lists the
-    services that keep data on their hosts, if there are any.
+    services that keep data on their hosts, and `awaited` the jobs that others depend on, if there are any.
 
     :param normal: result of `docker stack config`. Without it, the plan has only `digest`, and `mounts` if a
         service has some.
@@ -38,7 +39,8 @@ def plan_stack(source: Source, normal: Mapping[str, Any] | None, seed: bytes) ->
         }
     plan = _Plan(source, normal, seed)
     data = list(plan.data())
-    return {"digest": source.digest(seed), **plan.objects(), **({"data": data} if data else {})}
+    optional = {"data": data, "awaited": sorted(Dependencies.of(source, normal).awaited_jobs)}
+    return {"digest": source.digest(seed), **plan.objects(), **{key: value for key, value in optional.items() if value}}
 
 
 class _Plan:

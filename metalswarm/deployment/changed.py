@@ -1,72 +1,53 @@
-"""Choice of the Docker stacks that an update deploys, with the constraints that bind their services to volumes."""
+"""The constraints that bind services to their volumes, and the actions of a deployment."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
-from typing import Any
+from dataclasses import replace
 
 from metalswarm.actions import Action, Verb
 from metalswarm.compose.deployment import Deployment
-from metalswarm.compose.volumes import UPDATE_KEYS, bound_volumes, consumers_in, with_volumes
+from metalswarm.compose.volumes import UPDATE_KEYS, bound_volumes, consumers_in, pin_of, with_volumes
 from metalswarm.deployment.drift import digest_services
-from metalswarm.deployment.objects import Entry, name_of
+from metalswarm.deployment.objects import Entry, name_of, written_by
 from metalswarm.swarm.listing import service_of
 from metalswarm.swarm.spec import OWNER_LABEL
 
-__all__ = ["Bound", "LastDeployment", "service_actions", "stacks_to_deploy"]
+__all__ = ["Bound", "rebound", "service_actions", "with_bindings"]
 
 Bound = Mapping[str, Collection[str]]
 """The volumes to which each service is bound, by the service's name."""
 
 
-@dataclass(frozen=True)
-class LastDeployment:
-    """The last deployment that succeeded.
-
-    :ivar same: stacks whose files, values and registry logins have not changed since.
-    :ivar services: digest of each service after it.
-    """
-
-    same: Collection[str] = ()
-    services: Mapping[str, str] = field(default_factory=dict)
-
-    @classmethod
-    def of(cls, before: Mapping[str, Any], now: Mapping[str, Any]) -> LastDeployment:
-        """Compare the outputs of `DockerStacks` with its new inputs."""
-        last = (before.get("stacks") or {}) if before.get("logins") == now.get("logins") else {}
-        same = [name for name, digest in now["stacks"].items() if last.get(name) == digest]
-        return cls(same, before.get("deployed") or {})
+_ORDERED = ("UpdateConfig", "RollbackConfig")
 
 
-def stacks_to_deploy(
-    stacks: Iterable[Deployment], bound: Bound, last: LastDeployment, services: Sequence[Entry], seed: bytes
-) -> Iterator[Deployment]:
-    """Yield the stacks whose files or services have changed. Each deployment runs the jobs of a stack again.
+def with_bindings(stack: Deployment, bound: Bound) -> Deployment:
+    """Return the stack with the constraints of its bound services. Those that write are updated stop-first."""
+    services = dict(stack.document["services"])
+    for name, consumer in zip(list(services), consumers_in(stack.name, stack.document), strict=True):
+        volumes = bound.get(consumer.name, ())
+        services[name] = _constrained(services[name], volumes)
+        if {*consumer.written} & {*volumes}:
+            services[name] = _stopping_first(services[name])
+    return replace(stack, document={**stack.document, "services": services})
 
-    :param services: as the API lists them, without those that have failed.
-    """
-    entries = {name_of(entry): entry for entry in services}
-    digests = digest_services(services, last.same, seed)
 
-    def is_same(name: str, writers: Collection[str]) -> bool:
-        if name not in digests or digests[name] != last.services.get(name):
-            return False
-        service = service_of(entries[name])
-        orders = {(entries[name]["Spec"].get(key) or {}).get("Order") for key in ("UpdateConfig", "RollbackConfig")}
-        if name in writers and "start-first" in orders:  # as release 0.3 has deployed it
-            return False
-        return service.replicas is None or bound_volumes(service.constraints) == {*bound.get(name, ())}
-
-    for stack in stacks:
-        own = stack.document.get("services") or {}
-        writers = {
-            one.name for one in consumers_in(stack.name, stack.document) if {*one.written} & {*bound.get(one.name, ())}
-        }
-        if stack.name not in last.same or not all(is_same(f"{stack.name}_{name}", writers) for name in own):
-            placed = {name: _constrained(one, bound.get(f"{stack.name}_{name}", ())) for name, one in own.items()}
-            placed |= {name: _stopping_first(one) for name, one in placed.items() if f"{stack.name}_{name}" in writers}
-            yield replace(stack, document={**stack.document, "services": placed})
+def rebound(entry: Entry, bound: Bound) -> Entry | None:
+    """Do the same to the spec of a running service. Return None without a change, and for a job, which would run."""
+    service, spec = service_of(entry), dict(entry["Spec"])
+    if service.replicas is None:
+        return None
+    volumes = {*bound.get(service.name, ())}
+    if bound_volumes(service.constraints) != volumes:
+        constraints = [*with_volumes(service.constraints, volumes)]
+        placement = {**(spec["TaskTemplate"].get("Placement") or {}), "Constraints": constraints}
+        spec["TaskTemplate"] = {**spec["TaskTemplate"], "Placement": placement}
+    writes = volumes & {*written_by(entry), pin_of(service.name)}
+    for key in _ORDERED:
+        if writes and (spec.get(key) or {}).get("Order") == "start-first":  # as release 0.3 has deployed it
+            spec[key] = {**spec[key], "Order": "stop-first"}
+    return None if spec == entry["Spec"] else spec
 
 
 def service_actions(

@@ -85,7 +85,7 @@ def normalise_on(ssh: Ssh) -> Callable[[Source], Mapping[str, Any]]:
 def deploy_on(
     ssh: Ssh, deployment: Deployment, *, engine: str, resolve: str, logins: Mapping[str, tuple[str, str]]
 ) -> Answer:
-    """Run `docker stack deploy`, which returns before the tasks run.
+    """Run `docker stack deploy`, which returns before the tasks run. Other services of the stack stay as they are.
 
     :param engine: version of the manager's engine.
     :param resolve: `changed` asks the registry for new images, `never` takes what the hosts have.
@@ -93,7 +93,7 @@ def deploy_on(
     """
     files = {f"stack/{path}": content for path, content in deployment.files.items()}
     files["stack/stack.json"] = write_document(versioned_document(deployment.document, engine)).encode()
-    options = ["--prune", f"--resolve-image={resolve}"]
+    options = [f"--resolve-image={resolve}"]
     if logins:
         files["client/config.json"] = client_settings(logins)
         options.append("--with-registry-auth")

@@ -8,10 +8,23 @@ from typing import Any
 from metalswarm.actions import Line, Verb, named
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.digest import digest_with
-from metalswarm.compose.volumes import with_volumes
+from metalswarm.compose.volumes import bound_volumes, with_volumes
+from metalswarm.deployment.images import has_hand_image
+from metalswarm.deployment.objects import Entry, labels_of, name_of
 from metalswarm.swarm.spec import NAMESPACE
 
-__all__ = ["describe_drift", "describe_leftovers", "digest_services"]
+__all__ = [
+    "FAILED_UPDATE",
+    "describe_drift",
+    "describe_left_alone",
+    "describe_leftovers",
+    "digest_service",
+    "digest_services",
+    "is_as_recorded",
+]
+
+FAILED_UPDATE = " after a failed update"
+"""A refresh adds this to the digest of a service whose last update was paused or rolled back."""
 
 
 def digest_services(services: Sequence[Mapping[str, Any]], stacks: Collection[str], seed: bytes) -> dict[str, str]:
@@ -20,12 +33,25 @@ def digest_services(services: Sequence[Mapping[str, Any]], stacks: Collection[st
     :param services: as the API lists them.
     :param stacks: Docker stacks whose services count.
     """
-    specs = (service["Spec"] for service in services)
-    return {
-        str(spec["Name"]): digest_with(seed, _settings(spec))
-        for spec in specs
-        if (spec.get("Labels") or {}).get(NAMESPACE) in stacks
-    }
+    own = (entry for entry in services if labels_of(entry).get(NAMESPACE) in stacks)
+    return {name_of(entry): digest_service(entry, seed) for entry in own}
+
+
+def digest_service(entry: Entry, seed: bytes) -> str:
+    settings = _settings(entry["Spec"])
+    # Releases up to 0.4 recorded a service with such an image as correct. It must not match that record.
+    return digest_with(seed, [settings, "image set by hand"] if has_hand_image(entry) else settings)
+
+
+def is_as_recorded(entry: Entry, recorded: str, seed: bytes) -> bool:
+    """Return True if nobody has changed a service. Its first binding may have made it stop-first."""
+    spec = entry["Spec"]
+    variants = [entry]
+    if bound_volumes((spec["TaskTemplate"].get("Placement") or {}).get("Constraints") or ()):
+        variants.append(
+            {"Spec": {**spec, "UpdateConfig": {**(spec.get("UpdateConfig") or {}), "Order": "start-first"}}}
+        )
+    return any(digest_service(variant, seed) == recorded for variant in variants)
 
 
 def _settings(spec: Mapping[str, Any]) -> Any:
@@ -49,7 +75,11 @@ def describe_drift(deployed: Mapping[str, str], seen: Mapping[str, str]) -> Iter
     :param deployed: digests after the last update.
     :param seen: digests at the last refresh.
     """
-    changed = sorted(name for name, digest in deployed.items() if seen.get(name, digest) != digest)
+    failed = sorted(name for name, digest in deployed.items() if seen.get(name) == digest + FAILED_UPDATE)
+    for name in failed:
+        text = f"service {name} is deployed again, because Swarm has paused or rolled back its last update"
+        yield Line(text, may=named([name], Verb.UPDATE_SERVICE, Verb.OUTAGE))
+    changed = sorted({name for name, digest in deployed.items() if seen.get(name, digest) != digest} - {*failed})
     removed = sorted(deployed.keys() - seen.keys())
     for names, what, verb in ((removed, "removed", Verb.CREATE_SERVICE), (changed, "changed", Verb.UPDATE_SERVICE)):
         if names:
@@ -58,6 +88,14 @@ def describe_drift(deployed: Mapping[str, str], seen: Mapping[str, str]) -> Iter
             was, them = ("were", "them") if several else ("was", "it")
             text = f"{subject} {was} {what} by hand; the next `pulumi up` restores {them}"
             yield Line(text, named(names, verb), named(names, Verb.OUTAGE))
+
+
+def describe_left_alone(services: Sequence[str]) -> str:
+    """Describe services that differ from their record, and that the preview has not named."""
+    return (
+        f"changed, rolled back or removed since the last release, and left alone: {names_in_short(services)}. "
+        "`pulumi up --refresh` restores what the files say"
+    )
 
 
 def describe_leftovers(found: Collection[str], wanted: Collection[str]) -> Iterator[Line]:

@@ -2,12 +2,38 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterable
 
 from metalswarm.compose.deployment import Deployment
+from metalswarm.deployment.objects import Entry, labels_of
 from metalswarm.docker.image import full_name
 
-__all__ = ["needed_registries", "resolve_rule"]
+__all__ = ["IMAGE_LABEL", "has_hand_image", "image_of", "is_image", "needed_registries", "resolve_rule"]
+
+IMAGE_LABEL = "com.docker.stack.image"
+"""Label in which `docker stack deploy` keeps the image as the file names it."""
+
+
+def image_of(entry: Entry) -> str:
+    return str(entry["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"])
+
+
+def is_image(running: str, written: str) -> bool:
+    """Return True if Swarm has the image that a file names. Docker adds a tag and a digest, and shortens the name."""
+    if "@" in written:
+        return running.partition("@")[2] == written.partition("@")[2]
+    return _short_name(running.partition("@")[0]) == _short_name(written)
+
+
+def _short_name(image: str) -> str:
+    return re.sub(r"^(index\.)?docker\.io/(library/)?", "", full_name(image))
+
+
+def has_hand_image(entry: Entry) -> bool:
+    """Return True if a service has got another image since its last deployment."""
+    written = labels_of(entry).get(IMAGE_LABEL)
+    return written is not None and not is_image(image_of(entry), written)
 
 
 def resolve_rule(stack: Deployment, pushed: Iterable[str]) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 
 from metalswarm.compose.deployment import Deployment
 from metalswarm.compose.volumes import bound_volumes, with_volumes
@@ -18,13 +18,19 @@ __all__ = ["images_before_deployment", "interrupted"]
 
 
 def images_before_deployment(
-    ctx: Context, cluster: str, managers: Managers, stacks: Sequence[Deployment], services: Sequence[Entry]
+    ctx: Context,
+    cluster: str,
+    managers: Managers,
+    stacks: Sequence[Deployment],
+    services: Sequence[Entry],
+    also: Collection[str] = (),
 ) -> None:
     """Supply the hosts while the services still run.
 
+    :param also: services that get their image even if they are not interrupted.
     :raises ImageMissing: a service would not start again.
     """
-    for entry, new_image in interrupted(stacks, services):
+    for entry, new_image in interrupted(stacks, services, also):
         image = entry["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"]
         with managers() as api:
             try:
@@ -41,7 +47,9 @@ def images_before_deployment(
                 raise
 
 
-def interrupted(stacks: Sequence[Deployment], services: Sequence[Entry]) -> Iterator[tuple[Entry, bool]]:
+def interrupted(
+    stacks: Sequence[Deployment], services: Sequence[Entry], also: Collection[str] = ()
+) -> Iterator[tuple[Entry, bool]]:
     """Yield the services that lose all tasks at once for a new image or place, with that image and those constraints.
 
     The flag tells whether the image is new. Any other update stops at its first failure, and old tasks keep running.
@@ -54,7 +62,8 @@ def interrupted(stacks: Sequence[Deployment], services: Sequence[Entry]) -> Iter
         update, volumes = deploy.get("update_config") or {}, bound_volumes(old.constraints)
         replicas = min(old.replicas or 0, int(deploy.get("replicas", 1)))
         at_once = 0 < replicas <= (int(update.get("parallelism", 1)) or replicas)
-        if not at_once or (update.get("order") == "start-first" and not volumes):
+        keeps_serving = not at_once or (update.get("order") == "start-first" and not volumes)
+        if keeps_serving and old.name not in also:
             continue
         constraints = with_volumes((deploy.get("placement") or {}).get("constraints") or (), volumes)
         image = template["ContainerSpec"]["Image"]

@@ -155,8 +155,4 @@ def _may_act(kind: str, host: str, last: Fleet, now: Fleet, built: Built) -> boo
 def describe_redeployments(now: Fleet, updates: Mapping[str, StacksUpdate]) -> Iterator[Line]:
     """Describe the repetition of deployments that did not finish. Their services may be in any state between."""
     for name, cluster in now.clusters.items():
-        if updates[name].tried is not None:
-            may = [Action(verb, name, "*") for verb in (Verb.CREATE_SERVICE, Verb.UPDATE_SERVICE, Verb.OUTAGE)]
-            may += [Action(Verb.REMOVE_SERVICE, name, service) for service in updates[name].deployed]
-            text = "services may restart and jobs may run again, because the last deployment did not finish"
-            yield Line(f"{cluster.name}: {text}", may=may)
+        yield from (line.about([name], f"{cluster.name}: {line}") for line in updates[name].repetitions())

@@ -9,6 +9,7 @@ from typing import Any
 
 from metalswarm.cluster.diff import BEGUN
 from metalswarm.compat.plan import stack_digests
+from metalswarm.deployment.record import stack_of
 from metalswarm.settings.codec import plain_values, unpack
 from metalswarm.settings.in_code import COMPONENT_TYPE
 from metalswarm.settings.spec import Fleet, HostFacts, HostSpec
@@ -31,7 +32,7 @@ __all__ = [
 
 # A changed role of a host is a difference of the host.
 _MEMBERS = ("managers", "workers", "consul_servers", "container_managers")
-_STACKS = ("stacks", "workloads")
+_STACKS = ("stacks", "workloads", "safe_updates")
 
 
 def applied_fleet(state: Mapping[str, Any]) -> Fleet | None:
@@ -137,18 +138,18 @@ class DeployedService:
 def deployed_services(state: Mapping[str, Any]) -> dict[str, dict[str, DeployedService]]:
     """Return the services that the last update has deployed, by cluster id and name.
 
-    Clusters whose services the last update has not reached are left out.
+    Docker stacks that it has not finished are left out.
 
     :param state: as in :func:`compared_fleet`.
     """
-    plan = next(_resources(state, "FleetPlan"), None)
-    planned = stack_digests(plan["inputs"]) if plan else {}
-    return {
-        stacks["inputs"]["cluster"]: _deployed(stacks)
-        for stacks in _resources(state, "DockerStacks")
-        if stacks["inputs"]["stacks"] == planned.get(stacks["inputs"]["cluster"])
-        and "deployed" in (stacks.get("outputs") or {})
-    }
+    clusters = {}
+    for stacks in _resources(state, "DockerStacks"):
+        cluster, outputs = stacks["inputs"]["cluster"], stacks.get("outputs") or {}
+        if "deployed" in outputs and (
+            services := _deployed(stacks, unfinished_stacks(state, cluster, outputs["stacks"]))
+        ):
+            clusters[cluster] = services
+    return clusters
 
 
 def unfinished_stacks(state: Mapping[str, Any], cluster: str, names: Collection[str]) -> set[str]:
@@ -162,15 +163,21 @@ def unfinished_stacks(state: Mapping[str, Any], cluster: str, names: Collection[
     outputs = next((one for one in resource_outputs(state, "DockerStacks") if one.get("cluster") == cluster), {})
     done = (outputs.get("stacks") or {}) if "deployed" in outputs else {}
     found = {name for name in names if name not in done or done[name] != planned.get(name, done[name])}
+    if "unfinished" in outputs:
+        return found | ({*outputs["unfinished"]} & {*names})
     return found or {*(names if outputs.get(BEGUN) else ())}
 
 
-def _deployed(stacks: Mapping[str, Any]) -> dict[str, DeployedService]:
+def _deployed(stacks: Mapping[str, Any], unfinished: Collection[str]) -> dict[str, DeployedService]:
     # An update without the `docker` command on its machine knows only the files.
     plans = json.loads(stacks["inputs"].get("plan") or "{}").values()
     planned = {name: service for plan in plans for name, service in plan.get("services", {}).items()}
     replicas = {name: int(count) for name, one in planned.items() if (count := one.get("deploy.replicas"))}
-    return {name: DeployedService(digest, replicas.get(name)) for name, digest in stacks["outputs"]["deployed"].items()}
+    return {
+        name: DeployedService(digest, replicas.get(name))
+        for name, digest in stacks["outputs"]["deployed"].items()
+        if stack_of(name, stacks["outputs"]["stacks"]) not in unfinished
+    }
 
 
 def _resources(state: Mapping[str, Any], kind: str) -> Iterator[Mapping[str, Any]]:

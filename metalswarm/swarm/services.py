@@ -133,8 +133,16 @@ class _Watch:
 class _Watches:
     """The common wait for several services."""
 
-    def __init__(self, ctx: Context, cluster: str, entries: Sequence[Mapping[str, Any]]) -> None:
+    def __init__(
+        self,
+        ctx: Context,
+        cluster: str,
+        entries: Sequence[Mapping[str, Any]],
+        give_way: Callable[[], bool] = lambda: False,
+    ) -> None:
         self._ctx = ctx
+        self._give_way = give_way
+        self._progress_at = ctx.run.clock()
         self._cluster = cluster
         self._errors = TaskErrors(ctx)
         self._services = {
@@ -174,11 +182,21 @@ class _Watches:
                 self._place(api, watch, entries[id_], nodes, now)
         left = [one for one in self._services.values() if not one.is_done and one.state.phase is not Phase.FAILS]
         _give_up_exits(left)
+        self._await_hosts(left, now, is_stopping=is_stopping)
         return [watch for watch in left if watch.state.phase is not Phase.FAILS]
 
     def failures(self) -> dict[str, ServiceState]:
         """Return the services that do not run, by name."""
         return {watch.name: watch.state for watch in self._services.values() if watch.state.problem}
+
+    def _await_hosts(self, left: Sequence[_Watch], now: float, *, is_stopping: bool) -> None:
+        """Let hosts be changed if all tasks wait for a node. They may need the new labels of such a host."""
+        is_stalled = left and all(watch.state.phase is Phase.WAITS or watch.awaits_node for watch in left)
+        if is_stopping or not is_stalled:
+            self._progress_at = now
+        elif now - self._progress_at >= _REPLACE_SECONDS and self._give_way():
+            for watch in left:
+                watch.phase_since = now
 
     def _note(self, watch: _Watch, state: ServiceState, now: float) -> None:
         if watch.phase_since < 0 or state.phase is not watch.state.phase:
@@ -237,7 +255,11 @@ def _give_up_exits(left: Collection[_Watch]) -> None:
 
 
 def await_services(
-    ctx: Context, cluster: str, managers: Managers, services: Collection[str]
+    ctx: Context,
+    cluster: str,
+    managers: Managers,
+    services: Collection[str],
+    give_way: Callable[[], bool] = lambda: False,
 ) -> dict[str, ServiceState]:
     """Wait until all tasks of the services run, and go on running for the time that updates are monitored.
 
@@ -245,6 +267,7 @@ def await_services(
     all jobs have ended, because services may wait for a migration.
 
     :param services: IDs.
+    :param give_way: called while all tasks wait for a node. Returns True if hosts are still being changed.
     :returns: the problem of each service that does not run, by name. The wait ends when no other attempt can help.
     """
     with managers() as api:
@@ -252,7 +275,7 @@ def await_services(
         nodes = len(api.nodes())
     if not entries:
         return {}
-    watched = _Watches(ctx, cluster, entries)
+    watched = _Watches(ctx, cluster, entries, give_way)
     whole = max(own_update_seconds(entry, nodes) for entry in entries)
 
     def has_workers() -> bool | Pending:

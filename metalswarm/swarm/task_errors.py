@@ -8,6 +8,7 @@ from dataclasses import replace
 
 from metalswarm.context import Context
 from metalswarm.errors import Cancelled, MetalError
+from metalswarm.host.script import HostScript
 from metalswarm.swarm.placement import NodeCandidate, Task, cause_of
 
 __all__ = ["TaskErrors"]
@@ -17,22 +18,11 @@ _LONGEST = 200
 # The answer of a registry may follow a name and a URL, each with a digest.
 _LONGEST_PULL = 500
 
-# Arguments: kind of error, ID of the task, port. Prints one line, or nothing.
-_SCRIPT = """
-case $1 in
-  image)
-    journalctl --quiet --no-pager --output=cat --unit=docker --lines=2000 |
-      grep -F 'pulling image failed' | grep -F "$2" | tail -n 1 | sed -En 's/.* error="(([^"\\\\]|\\\\.)*)".*/\\1/p' ;;
-  port)
-    container=$(docker ps --filter "publish=$3" --format '{{.Names}}' | head -n 1)
-    if [ -n "$container" ]; then echo "container $container"; exit; fi
-    pid=$(ss -Hltnup "sport = :$3" | sed -En 's/.*pid=([0-9]+).*/\\1/p' | head -n 1)
-    [ -z "$pid" ] || echo "$(ps -o comm= -p "$pid") ($(ps -o unit= -p "$pid"))" ;;
-  output)
-    container=$(docker ps --all --quiet --filter "label=com.docker.swarm.task.id=$2")
-    [ -z "$container" ] || docker logs --tail 5 "$container" 2>&1 | grep . | tail -n 1 ;;
-esac
-"""
+_OUTPUT_LINES = 10
+# Colours and other escape sequences, window titles, and control characters except tab and line ends.
+_CONTROLS = re.compile(r"\x1b\[[0-?]*[ -/]*[@-~]|\x1b\][^\x07\x1b\n]*(?:\x07|\x1b\\)|[\x00-\x08\x0b\x0c\x0e-\x1f\x7f]")
+
+_SCRIPT = HostScript.load(__package__, "task_errors.sh")
 _KINDS = (
     ("image", r"^No such image: [^\s()]+$"),
     ("port", r":(\d+)\b.*(address already in use|port is already allocated)$"),
@@ -65,6 +55,15 @@ class TaskErrors:
             for cause in [cause_of(own, overcome=overcome)]
         }
 
+    def last_output(self, tasks: Sequence[Task], nodes: Sequence[NodeCandidate]) -> list[str]:
+        """Return the last lines of the newest of these tasks that has exited or was unhealthy."""
+        hosts = {node.id: node.host for node in nodes}
+        ended = [task for task in tasks if _kind_of(task.message)[0] == "output" and task.node in hosts]
+        if not ended:
+            return []
+        newest = max(ended, key=lambda task: task.created)
+        return _plain_lines(self._ask(hosts[newest.node], "output", newest.id, ""))[-_OUTPUT_LINES:]
+
     def _explained(self, task: Task, hosts: Mapping[str, str]) -> Task:
         kind, port = _kind_of(task.message)
         host = hosts.get(task.node)
@@ -72,26 +71,34 @@ class TaskErrors:
             return task
         key = task.service, task.message
         if key not in self._known:
-            self._known[key] = "" if host in self._silent else self._ask(host, kind, task.id, port)
+            self._known[key] = _detail(self._ask(host, kind, task.id, port), kind, host)
         detail = self._known[key]
         return replace(task, message=f"{task.message} ({detail})") if detail else task
 
     def _ask(self, host: str, kind: str, task: str, port: str) -> str:
-        """Return the detail; empty if the host does not have one, or does not answer."""
+        """Return the output of the script; empty if the host does not answer."""
         facts = self._ctx.fleet.facts(host)
-        if facts is None or facts.hold:
+        if facts is None or facts.hold or host in self._silent:
             return ""
         try:
             access = self._ctx.access(host)
             ssh = self._ctx.ssh.connect(access, deadline=self._ctx.run.deadline(_SECONDS).look(_SECONDS))
-            said = ssh.script(_SCRIPT, kind, task, port, timeout=_SECONDS, check=False).stdout.strip()
+            return ssh.script(_SCRIPT.text, kind, task, port, timeout=_SECONDS, check=False).stdout
         except Cancelled:
             raise
         except MetalError:
             self._silent.add(host)
             return ""
-        found = said.replace('\\"', '"')[: _LONGEST_PULL if kind == "image" else _LONGEST]
-        return f"{found} on {host}" if found and kind == "port" else found
+
+
+def _plain_lines(output: str) -> list[str]:
+    return [line.rstrip() for line in _CONTROLS.sub("", output).splitlines() if line.strip()]
+
+
+def _detail(output: str, kind: str, host: str) -> str:
+    last = "".join(_plain_lines(output)[-1:]).strip()
+    detail = last.replace('\\"', '"')[: _LONGEST_PULL if kind == "image" else _LONGEST]
+    return f"{detail} on {host}" if detail and kind == "port" else detail
 
 
 def _kind_of(message: str) -> tuple[str, str]:

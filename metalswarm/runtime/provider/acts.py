@@ -45,7 +45,7 @@ MODULES = (
     "metalswarm.swarm.managers",
     "metalswarm.swarm.record",
     "metalswarm.deployment.deploy",
-    "metalswarm.deployment.changed",
+    "metalswarm.deployment.turn",
     "metalswarm.deployment.drift",
     "metalswarm.volumes.update",
 )

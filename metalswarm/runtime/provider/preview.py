@@ -10,6 +10,7 @@ from pathlib import Path
 from metalswarm.actions import Line
 from metalswarm.cluster.fleet_plan import FleetPlan
 from metalswarm.compose.changes import Plans, StacksUpdate
+from metalswarm.deployment.record import Record
 from metalswarm.review.quiet_settings import describe_quiet_settings
 from metalswarm.review.report import Report, changed_settings
 from metalswarm.rollout.change import Change, Installed, Operation
@@ -80,16 +81,11 @@ class Preview:
                 # The engine may have asked about the replacement with the old inputs.
                 self._changes[key] = replace(self._changes[key], disrupts=change.disrupts, settings=change.settings)
 
-    def note_deployed(
-        self, cluster: str, drifted: Collection[str], tried: Collection[str] | None, *, logins: bool
-    ) -> None:
+    def note_deployed(self, cluster: str, record: Record, *, logins: bool) -> None:
         """Add the fields of :class:`StacksUpdate` that only the outputs of the last update show."""
         with self._lock:
             if cluster in self._stacks:
-                unfinished = None if tried is None else tuple(tried)
-                self._stacks[cluster] = replace(
-                    self._stacks[cluster], drifted=tuple(drifted), tried=unfinished, logins=logins
-                )
+                self._stacks[cluster] = replace(record.completing(self._stacks[cluster]), logins=logins)
 
     def note_line(self, line: str) -> None:
         """Note a line for the end of the summary."""

@@ -1,43 +1,56 @@
-"""Docker stacks that an update deploys again."""
+"""Bindings of services that are deployed, and of those that are not."""
 
 from __future__ import annotations
 
 import pytest
 
 from metalswarm.compose.deployment import Deployment
-from metalswarm.deployment.changed import LastDeployment, stacks_to_deploy
-from metalswarm.deployment.drift import digest_services
-from metalswarm.swarm.spec import NAMESPACE
+from metalswarm.deployment.changed import rebound, with_bindings
+from metalswarm.deployment.drift import digest_service, is_as_recorded
+from metalswarm.deployment.images import is_image
 
 SEED, BINDING = b"s" * 32, "node.labels.metalswarm.volume.data == here"
+BOUND = {"shop_db": ["data"]}
 
 
-def service(*constraints, replicas=1):
-    spec = {"Name": "shop_db", "Labels": {NAMESPACE: "shop"}, "Mode": {"Replicated": {"Replicas": replicas}}}
-    return {"ID": "1", "Spec": {**spec, "TaskTemplate": {"Placement": {"Constraints": [*constraints]}}}}
+def service(*constraints, order="stop-first", mode="Replicated", replicas=1):
+    container = {"Mounts": [{"Type": "volume", "Source": "data"}]}
+    template = {"Placement": {"Constraints": [*constraints]}, "ContainerSpec": container}
+    spec = {"Name": "shop_db", "Mode": {mode: {"Replicas": replicas}}, "UpdateConfig": {"Order": order}}
+    return {"ID": "1", "Spec": {**spec, "TaskTemplate": template}}
 
 
-def deployed(services, inputs):
-    before = {"stacks": {"shop": "1"}, "deployed": digest_services([service()], ["shop"], SEED)}
-    last = LastDeployment.of(before, {"stacks": {"shop": "1", "other": "2"}, **inputs})
-    shop = Deployment("shop", {"services": {"db": {}}}, {})
-    return [*stacks_to_deploy([shop], {"shop_db": ["data"]}, last, services, SEED)]
+def test_a_stack_is_deployed_with_its_binding():
+    stack = with_bindings(Deployment("shop", {"services": {"db": {}}}, {}), BOUND)
+    assert stack.document["services"]["db"]["deploy"]["placement"]["constraints"] == [BINDING]
 
 
-def test_a_stack_that_was_only_bound_is_not_deployed_again():
-    assert not deployed([service(BINDING)], {})
+def test_a_running_service_is_bound_and_released_but_a_job_is_left_alone():
+    assert rebound(service(order="start-first"), BOUND) == service(BINDING)["Spec"]
+    assert rebound(service(BINDING), {}) == service()["Spec"]
+    assert rebound(service(BINDING), BOUND) is None
+    assert rebound(service(mode="ReplicatedJob"), BOUND) is None
+
+
+def test_a_binding_is_no_change_by_hand():
+    recorded = digest_service(service(order="start-first"), SEED)
+    assert is_as_recorded(service(BINDING), recorded, SEED)
+    assert not is_as_recorded(service(), recorded, SEED)
+    assert not is_as_recorded(service(BINDING, replicas=2), recorded, SEED)
 
 
 @pytest.mark.parametrize(
-    ("services", "inputs"),
+    ("running", "written", "same"),
     [
-        pytest.param([service(BINDING)], {"stacks": {"shop": "2"}}, id="files"),
-        pytest.param([service(BINDING)], {"logins": "new"}, id="login"),
-        pytest.param([service(BINDING, replicas=2)], {}, id="changed by hand"),
-        pytest.param([service()], {}, id="not bound"),
-        pytest.param([], {}, id="removed or failed"),
+        ("nginx:latest@sha256:1", "nginx", True),
+        ("nginx:1@sha256:1", "docker.io/nginx:1", True),
+        ("nginx:1", "index.docker.io/library/nginx:1", True),
+        ("r.test:5000/app:latest", "r.test:5000/app", True),
+        ("nginx@sha256:1", "docker.io/library/nginx@sha256:1", True),
+        ("nginx:1@sha256:2", "nginx:1@sha256:1", False),
+        ("nginx:2@sha256:1", "nginx:1", False),
+        ("r.test/nginx:1", "nginx:1", False),
     ],
 )
-def test_a_stack_that_differs_is_deployed_with_its_binding(services, inputs):
-    (stack,) = deployed(services, inputs)
-    assert stack.document["services"]["db"]["deploy"]["placement"]["constraints"] == [BINDING]
+def test_an_image_is_recognised_as_docker_has_completed_its_name(running, written, same):
+    assert is_image(running, written) is same

@@ -9,7 +9,7 @@ from metalswarm.compose.deployment import Deployment
 from metalswarm.compose.notes import find_notes
 from metalswarm.compose.plan import plan_stack
 from metalswarm.compose.source import Source
-from metalswarm.deployment.changed import LastDeployment, stacks_to_deploy
+from metalswarm.deployment.changed import with_bindings
 from metalswarm.volumes.announce import describe_binding, describe_limits, describe_new_volumes
 from metalswarm.volumes.known import Known
 from tests.unit.small_fleet import document, small_fleet
@@ -117,6 +117,6 @@ def test_notes_name_data_that_roams_and_an_order_that_is_changed(document, note)
 
 @pytest.mark.parametrize(("bound", "order"), [({"shop_db": ["shop_data"]}, "stop-first"), ({}, "start-first")])
 def test_only_a_bound_service_is_deployed_stop_first(bound, order):
-    (stack,) = stacks_to_deploy([Deployment("shop", normal(**START_FIRST), {})], bound, LastDeployment(), (), SEED)
+    stack = with_bindings(Deployment("shop", normal(**START_FIRST), {}), bound)
     deploy = stack.document["services"]["db"]["deploy"]
     assert (deploy["update_config"], deploy["rollback_config"]) == ({"order": order, "delay": "1s"}, {"order": order})

@@ -1,0 +1,72 @@
+"""The order within a release: what the awaited jobs need, then those jobs, then all other services."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from metalswarm.compose.source import Source
+
+__all__ = ["Dependencies", "Stage"]
+
+
+@dataclass(frozen=True)
+class Stage:
+    """Services that are deployed together, by their names in Docker.
+
+    :ivar awaited: those that must run, or have completed, before the next stage begins.
+    """
+
+    services: frozenset[str]
+    awaited: frozenset[str] = frozenset()
+
+
+@dataclass(frozen=True)
+class Dependencies:
+    """`depends_on` of each service of a Docker stack, and its jobs, by their names in Docker."""
+
+    needs: Mapping[str, frozenset[str]]
+    jobs: frozenset[str]
+
+    @classmethod
+    def of(cls, source: Source, normal: Mapping[str, Any]) -> Dependencies:
+        """Read them from the result of `docker stack config`."""
+        services = normal.get("services") or {}
+        needs, jobs = {}, set()
+        for name, service in services.items():
+            needed = source.depends.get(name) or service.get("depends_on") or ()
+            needs[f"{source.name}_{name}"] = frozenset(f"{source.name}_{other}" for other in services.keys() & needed)
+            if str((service.get("deploy") or {}).get("mode")).endswith("-job"):
+                jobs.add(f"{source.name}_{name}")
+        return cls(needs, frozenset(jobs))
+
+    @property
+    def awaited_jobs(self) -> frozenset[str]:
+        return self.jobs & self._needed_by(self.needs)
+
+    def stages(self, services: Collection[str], existing: Collection[str]) -> list[Stage]:
+        """Sort the services of a release into stages. Without an awaited job, there is only one.
+
+        :param existing: services that the swarm has. Unless a job needs them, they keep their version to the end.
+        """
+        left = frozenset(services)
+        # A job may need a new service without saying so, and Docker Compose would start that at once too.
+        new = {name for name in left - self.jobs if name not in existing and not self._needed_by([name]) & self.jobs}
+        stages = []
+        while jobs := self.awaited_jobs & left:
+            # `docker stack` accepts jobs that wait for each other. They run together.
+            ready = frozenset(job for job in jobs if not self._needed_by([job]) & jobs) or jobs
+            needed = (self._needed_by(ready) & left) - ready
+            if first := needed | (left & new):
+                stages.append(Stage(first, awaited=needed))
+            stages.append(Stage(ready, awaited=ready))
+            left -= first | ready
+        return [*stages, Stage(left)]
+
+    def _needed_by(self, services: Collection[str]) -> frozenset[str]:
+        """Return what these services depend on, directly or through others."""
+        needed: set[str] = set()
+        while services := {other for name in services for other in self.needs[name]} - needed:
+            needed.update(services)
+        return frozenset(needed)

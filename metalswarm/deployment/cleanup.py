@@ -1,0 +1,102 @@
+"""Removal of the services, ports, networks, secrets and configs that the files no longer have."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from functools import partial
+
+from metalswarm.actions import Action, Verb
+from metalswarm.advice import on_host
+from metalswarm.compose.deployment import Deployment
+from metalswarm.context import Context
+from metalswarm.deployment.manager import update_service
+from metalswarm.deployment.objects import Entry
+from metalswarm.deployment.plan import (
+    Contents,
+    StackPlan,
+    find_leftovers,
+)
+from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent, EngineUnready
+from metalswarm.errors import ClusterError
+from metalswarm.swarm.services import Managers, await_ended
+from metalswarm.wait import Pending, wait_until
+
+__all__ = ["make_way", "read_contents", "remove_unused"]
+
+_PASSING = (EngineSilent, EngineUnready)
+# Time in which the tasks of an update leave a network.
+_FREE_SECONDS = 30.0
+_IN_USE = ("in use", "active endpoints")
+
+
+def read_contents(api: DockerApi) -> Contents:
+    return Contents(api.services(), api.networks(), api.secrets(), api.configs())
+
+
+def make_way(ctx: Context, cluster: str, managers: Managers, plan: StackPlan) -> None:
+    """Remove what goes, before anything new needs its ports, names or subnets."""
+    for name in plan.kept:
+        ctx.run.progress(f"{cluster}: warning: service {name} is kept, because this Pulumi stack did not create it")
+    for id_, name in plan.services.items():
+        ctx.run.progress(f"{cluster}: removing service {name}")
+        ctx.run.record(Action(Verb.REMOVE_SERVICE, cluster, name))
+        with managers() as api:
+            api.service_remove(id_)
+    if plan.services:
+        await_ended(ctx, managers, plan.services)
+    for id_, name in plan.networks.items():
+        ctx.run.progress(f"{cluster}: removing network {name}")
+        _remove(ctx, cluster, managers, "networks", id_, name, seconds=ctx.fleet.deadlines.drain)
+    for id_, ports in plan.ports.items():
+        update_service(ctx, managers, id_, partial(_without_ports, ports))
+
+
+def remove_unused(ctx: Context, cluster: str, managers: Managers, wanted: Sequence[Deployment]) -> None:
+    """Remove networks, secrets and configs that no service uses any more."""
+    with managers() as api:
+        left = find_leftovers(wanted, read_contents(api), ctx.fleet.owner)
+    for kind, objects in (("networks", left.networks), ("secrets", left.secrets), ("configs", left.configs)):
+        for id_, name in objects.items():
+            one = f"{kind.removesuffix('s')} {name}"
+            ctx.run.progress(f"{cluster}: removing {one}")
+            try:
+                _remove(ctx, cluster, managers, kind, id_, name, seconds=_FREE_SECONDS)
+            except ClusterError as error:
+                ctx.run.progress(f"{cluster}: warning: {one} stays, because something still uses it ({error.seen})")
+
+
+def _remove(ctx: Context, cluster: str, managers: Managers, kind: str, id_: str, name: str, *, seconds: float) -> None:
+    """Remove an object as soon as the last task has left it."""
+
+    asked = ""
+
+    def probe() -> bool | Pending:
+        nonlocal asked
+        try:
+            with managers() as api:
+                asked = api.host
+                api.remove(kind, id_)
+        except EngineRefused as error:
+            if any(sign in (error.seen or "") for sign in _IN_USE):
+                return Pending(error.seen or "")
+            raise
+        return True
+
+    one = kind.removesuffix("s")
+    show = f"docker network inspect --verbose {name}" if kind == "networks" else "docker service ls"
+    wait_until(
+        f"{one} {name} is free",
+        probe,
+        deadline=ctx.run.deadline(seconds),
+        fail=lambda late, seen: ClusterError(
+            late, seen=seen, next_step=f"remove what uses the {one}. {on_host(asked, show)} shows it"
+        ),
+        passing=_PASSING,
+    )
+
+
+def _without_ports(ports: Collection[tuple[int, str]], entry: Entry) -> Entry:
+    """Return the spec of a service without the published ports that another one gets."""
+    endpoint = entry["Spec"]["EndpointSpec"]
+    kept = [port for port in endpoint["Ports"] if (port.get("PublishedPort"), port.get("Protocol", "tcp")) not in ports]
+    return {**entry["Spec"], "EndpointSpec": {**endpoint, "Ports": kept}}

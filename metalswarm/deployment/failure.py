@@ -1,0 +1,111 @@
+"""The error of a failed release: its cause, the task's last output, which version serves now, and the way back."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from metalswarm.compose.source import Source
+from metalswarm.compose.volumes import bound_volumes
+from metalswarm.context import Context
+from metalswarm.deployment.images import image_of, is_image
+from metalswarm.deployment.objects import Entry, id_of, name_of, written_by
+from metalswarm.deployment.release import Release
+from metalswarm.deployment.steps import Steps
+from metalswarm.deployment.verify import running_images
+from metalswarm.errors import ClusterError
+from metalswarm.swarm.advice import SwarmServices, advise, read_swarm
+from metalswarm.swarm.listing import service_of, task_of
+from metalswarm.swarm.service_state import is_job
+from metalswarm.swarm.task_errors import TaskErrors
+
+__all__ = ["explain_failures"]
+
+_LONGEST_LINE = 300
+_NEXT_LINE = "\n    "
+
+
+def explain_failures(steps: Steps, sources: Sequence[Source]) -> ClusterError:
+    """Return one error for all releases that have failed."""
+    ctx = steps.ctx
+    with steps.managers() as api:
+        swarm, tasks = read_swarm(api, ctx.fleet, steps.cluster), api.all_tasks()
+    # A task may print its secrets, and the state keeps this error.
+    masks = {source.name: source.masked for source in sources}
+    before = {name_of(entry): entry for entry in steps.before}
+    causes, details, cures, ways_back = list[str](), list[str](), list[str](), list[str]()
+    for release in steps.releases:
+        if release.has_failed:
+            failure = _Failure(ctx, release, swarm, tasks)
+            causes += map(masks[release.name], failure.causes())
+            details += (masks[release.name](line)[:_LONGEST_LINE] for line in (*failure.versions(), *failure.output()))
+            cures += failure.cures()
+            ways_back += failure.way_back(before)
+    cluster = ctx.fleet.clusters[steps.cluster].name
+    what = f"{cluster}: {causes[0]}"
+    if len(causes) > 1:
+        what, details = f"{len(causes)} of the stacks and services of {cluster} failed", causes + details
+    next_step = f".{_NEXT_LINE}".join([_NEXT_LINE.join(dict.fromkeys(cures)), *ways_back])
+    return ClusterError(what, seen=_NEXT_LINE.join(details) or None, next_step=next_step)
+
+
+class _Failure:
+    def __init__(self, ctx: Context, release: Release, swarm: SwarmServices, tasks: Sequence[Entry]) -> None:
+        self._release, self._swarm, self._tasks = release, swarm, tasks
+        self._errors = TaskErrors(ctx)
+        self._entries = {name_of(entry): entry for entry in swarm.entries if name_of(entry) in release.services}
+
+    def causes(self) -> Iterator[str]:
+        if self._release.refusal:
+            yield f"stack {self._release.name}: {self._release.refusal}"
+        for name, state in self._release.failures.items():
+            yield f"service {name}: {state}"
+
+    def cures(self) -> Iterator[str]:
+        stack = self._release.name
+        if self._release.refusal:
+            yield f"correct {self._swarm.files.get(stack, f'the files of {stack}')}"
+        for name, state in self._release.failures.items():
+            yield advise(self._swarm, name, state.cause)
+
+    def versions(self) -> Iterator[str]:
+        for name, entry in sorted(self._entries.items()):
+            if is_job(entry):
+                continue
+            counts = sorted(running_images(self._tasks, entry).items())
+            versions = " and ".join(f"{_short(image)} ({count} task{'s' * (count > 1)})" for image, count in counts)
+            serves = f"now serves {versions}" if versions else "has no running task"
+            yield f"{name} {serves}{self._fate(entry)}"
+
+    def _fate(self, entry: Entry) -> str:
+        if name_of(entry) in self._release.waiting:
+            return "; it was not updated"
+        if (entry.get("UpdateStatus") or {}).get("State") == "rollback_completed":
+            return "; it was rolled back"
+        return ""
+
+    def output(self) -> Iterator[str]:
+        for name, state in self._release.failures.items():
+            if name not in self._entries:
+                continue
+            own = (task_of(task) for task in self._tasks if task["ServiceID"] == id_of(self._entries[name]))
+            failed = [task for task in own if task.message and state.cause.startswith(task.message)]
+            if lines := self._errors.last_output(failed, self._swarm.nodes):
+                yield f"last output of {name}:"
+                yield from (f"  | {line}" for line in lines)
+
+    def way_back(self, before: Mapping[str, Entry]) -> Iterator[str]:
+        release = self._release
+        if not release.deployed or before.keys().isdisjoint(release.services):
+            return
+        yield f"To go back, revert the edit of stack {release.name} and run `pulumi up`"
+        for name in sorted(release.deployed & before.keys()):
+            old, new = before[name], str(release.services[name]["image"])
+            has_data = written_by(old) or bound_volumes(service_of(old).constraints)
+            if has_data and not is_image(image_of(old), new):
+                yield f"{new} may have changed the data of {name}, so check that {_short(image_of(old))} can read it"
+
+
+def _short(image: str) -> str:
+    """Leave out the digest, unless it is all that names the version."""
+    name = image.partition("@")[0]
+    return name if ":" in name.rpartition("/")[2] else image

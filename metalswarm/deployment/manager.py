@@ -1,0 +1,126 @@
+"""Changes of services through a manager, repeated while the managers elect a leader."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from metalswarm.compose.deployment import Deployment
+from metalswarm.context import Context
+from metalswarm.deployment.command import deploy_on
+from metalswarm.deployment.images import IMAGE_LABEL, has_hand_image, image_of, needed_registries
+from metalswarm.deployment.objects import Entry, id_of, labels_of, name_of
+from metalswarm.deployment.plan import (
+    newest_managers,
+)
+from metalswarm.docker.api import EngineRefused, EngineSilent, EngineUnready
+from metalswarm.errors import HostError
+from metalswarm.ssh.session import Ssh
+from metalswarm.swarm.service_state import is_job
+from metalswarm.swarm.services import Managers
+from metalswarm.wait import Pending, wait_until
+
+__all__ = ["deploy_stack", "forget_hand_image", "newest_manager", "update_service"]
+
+_PASSING = (EngineSilent, EngineUnready)
+_CONNECT_SECONDS = 8.0
+# Answers of managers that elect a leader, or that change the same service at the same time.
+_PASSING_SIGNS = ("out of sequence", "does not have a leader", "Unavailable", "DeadlineExceeded", "connection refused")
+
+
+@dataclass(frozen=True)
+class _Manager:
+    host: str
+    version: str
+    ssh: Ssh
+
+    @property
+    def major(self) -> int:
+        return int(self.version.partition(".")[0])
+
+
+def newest_manager(ctx: Context, cluster: str, managers: Managers) -> _Manager:
+    """Connect to the manager with the newest engine, because its command knows most keys.
+
+    :raises ClusterError: no manager answers by SSH.
+    """
+    with managers() as api:
+        ranked = newest_managers(api.nodes())
+    failures = []
+    for host, version in ranked:
+        facts = ctx.fleet.facts(host)
+        if facts is None or facts.hold:
+            continue
+        try:
+            deadline = ctx.run.deadline(_CONNECT_SECONDS).look(_CONNECT_SECONDS)
+            return _Manager(host, version, ctx.ssh.connect(ctx.access(host), deadline=deadline))
+        except HostError as error:
+            failures.append(f"{host}: {error.seen or error.what}")
+    raise EngineSilent(f"no manager of {cluster} answers by SSH", seen="; ".join(failures))
+
+
+def deploy_stack(ctx: Context, cluster: str, managers: Managers, stack: Deployment, resolve: str) -> str:
+    """Run `docker stack deploy`. Return its errors, or an empty string."""
+    registries = ctx.fleet.registries
+    logins = {name: ctx.credentials.registry(registries[name]) for name in needed_registries(stack, registries)}
+
+    def probe() -> str | Pending:
+        manager = newest_manager(ctx, cluster, managers)
+        answer = deploy_on(manager.ssh, stack, engine=manager.version, resolve=resolve, logins=logins)
+        if answer.status and any(sign in answer.errors for sign in _PASSING_SIGNS):
+            return Pending(answer.errors)
+        return (answer.errors or f"exit status {answer.status}") if answer.status else ""
+
+    return wait_until(
+        f"a manager of {cluster} accepts stack {stack.name}",
+        probe,
+        deadline=ctx.run.deadline(ctx.fleet.deadlines.swarm),
+        next_step="run `metalswarm status`, which names the cause",
+        passing=(*_PASSING, HostError),
+    )
+
+
+def update_service(ctx: Context, managers: Managers, service: str, edit: Callable[[Entry], Entry | None]) -> None:
+    """Change a service, if it still exists.
+
+    :param service: its name or ID.
+    :param edit: gets the service as the API lists it, and returns its new spec, or None for no change.
+    """
+
+    def probe() -> bool | Pending:
+        with managers() as api:
+            if (entry := api.service(service)) is None or (spec := edit(entry)) is None:
+                return True
+            try:
+                api.service_update(id_of(entry), int(entry["Version"]["Index"]), spec)
+            except EngineRefused as error:
+                if error.is_outdated:
+                    return Pending("another change of the service is under way")
+                raise
+        return True
+
+    wait_until(
+        f"a manager accepts the change of service {service}",
+        probe,
+        deadline=ctx.run.deadline(ctx.fleet.deadlines.swarm),
+        next_step="run `pulumi up` again, which continues",
+        passing=_PASSING,
+    )
+
+
+def forget_hand_image(ctx: Context, managers: Managers, entry: Entry, wanted: str) -> None:
+    """Make the next deployment replace an image that was set by hand.
+
+    `docker stack deploy` keeps a service's image as long as a label of the service names that of the file.
+    """
+    if not has_hand_image(entry) or labels_of(entry)[IMAGE_LABEL] != wanted:
+        return
+    if is_job(entry):  # a new label would run it again, with the wrong image
+        with managers() as api:
+            api.service_remove(id_of(entry))
+        return
+
+    def relabelled(current: Entry) -> Entry:
+        return {**current["Spec"], "Labels": {**labels_of(current), IMAGE_LABEL: image_of(current)}}
+
+    update_service(ctx, managers, name_of(entry), relabelled)

@@ -1,0 +1,185 @@
+"""What the state knows about each Docker stack. The preview and the update both take their scope from it."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from metalswarm.cluster.diff import BEGUN
+from metalswarm.compose.changes import Plans, StacksUpdate
+
+__all__ = ["Record", "Scope", "services_in", "stack_of"]
+
+_Props = Mapping[str, Any]
+# Key in a stack's plan for the images of its unfinished release. Pulumi encrypts that output if it holds a secret.
+_TRIED_IMAGES = "tried"
+
+
+@dataclass(frozen=True)
+class Scope:
+    """What the preview has named, and an update may therefore deploy.
+
+    :ivar stacks: all their services are deployed, and their jobs run.
+    :ivar repairs: services that a refresh has found to differ.
+    :ivar recorded: digest of each service after its last release.
+    :ivar may_be_empty: the swarm may have started anew, so missing services are created.
+    """
+
+    stacks: frozenset[str] = frozenset()
+    repairs: frozenset[str] = frozenset()
+    recorded: Mapping[str, str] = field(default_factory=dict)
+    may_be_empty: bool = False
+
+
+@dataclass(frozen=True)
+class Record:
+    """The outputs of `DockerStacks`.
+
+    :ivar stacks, plans: digest of the files, and plan, of each stack's last release that succeeded.
+    :ivar deployed, refreshed: digest of each service after that release, and at the last refresh.
+    :ivar leftovers: services of earlier releases that the last refresh has found.
+    :ivar unfinished: stacks whose last release failed or was killed, with the image that each service was to get.
+    :ivar tried: services in the files of those updates; None if the last update has succeeded.
+    """
+
+    stacks: Mapping[str, str]
+    plans: Plans
+    logins: str
+    rejoin: str
+    deployed: Mapping[str, str]
+    refreshed: Mapping[str, str]
+    leftovers: frozenset[str]
+    unfinished: Mapping[str, Mapping[str, str]]
+    tried: frozenset[str] | None
+
+    @classmethod
+    def of(cls, outputs: _Props, killed: _Props | None = None) -> Record:
+        """Read the outputs.
+
+        :param killed: properties in the journal of a killed update, which the state lacks.
+        """
+        plans, stacks, failed = _plans(outputs), outputs.get("stacks") or {}, bool(outputs.get(BEGUN))
+        # Releases up to 0.4 did not store which stacks had failed.
+        unfinished = outputs.get("unfinished", stacks if failed else ())
+        record = cls(
+            stacks=stacks,
+            plans=plans,
+            logins=outputs.get("logins") or "",
+            rejoin=outputs.get("rejoin") or "",
+            deployed=outputs.get("deployed") or {},
+            refreshed=outputs.get("services") or {},
+            leftovers=frozenset(outputs.get("leftovers") or ()),
+            unfinished={name: _images(plans.get(name, {})) for name in unfinished},
+            tried=frozenset([*outputs.get("tried", ()), *services_in(plans)]) if failed else None,
+        )
+        return record if killed is None else record.beginning(killed)
+
+    @property
+    def drifted(self) -> list[str]:
+        return [name for name, digest in self.deployed.items() if self.refreshed.get(name) != digest]
+
+    @property
+    def finished(self) -> dict[str, str]:
+        """`deployed` without the services that an unfinished release may have changed."""
+        return {
+            name: digest for name, digest in self.deployed.items() if stack_of(name, self.stacks) not in self.unfinished
+        }
+
+    def has_other_logins(self, inputs: _Props) -> bool:
+        """Return True if all stacks need new registry logins. The removal of the last one waits for an edit."""
+        is_due = "logins" in inputs or self.stacks != inputs["stacks"]
+        return is_due and self.logins != (inputs.get("logins") or "")
+
+    def scope(self, inputs: _Props) -> Scope:
+        """Return the scope of an update with these inputs."""
+        wanted = inputs["stacks"]
+        edited = {name for name in wanted if self.stacks.get(name) != wanted[name] or self.has_other_logins(inputs)}
+        return Scope(
+            stacks=frozenset(edited | (wanted.keys() & self.unfinished.keys())),
+            repairs=self.leftovers.union(self.drifted),
+            recorded=self.deployed,
+            may_be_empty=inputs.get("rejoin", self.rejoin) != self.rejoin,
+        )
+
+    def completing(self, update: StacksUpdate) -> StacksUpdate:
+        """Add this record to the preview's comparison of old and new inputs."""
+        update = replace(update, drifted=(*self.drifted, *sorted(self.leftovers)), unfinished=self.unfinished)
+        if self.tried is None:
+            return update
+        # The old inputs lack the releases that succeeded in an update that failed.
+        newer = {
+            name: plan for name, plan in self.plans.items() if plan["digest"] != update.last.get(name, {}).get("digest")
+        }
+        return replace(update, last={**update.last, **newer}, tried=tuple(sorted(self.tried)))
+
+    def beginning(self, inputs: _Props) -> Record:
+        """Return the record of an update that has begun: each stack that it may change is unfinished."""
+        plans, wanted = _plans(inputs), inputs["stacks"]
+        removed = self.stacks.keys() - wanted.keys()
+        # A stack's new network also stops the services of other stacks that use it.
+        recreated = {stack_of(name, wanted) for name in StacksUpdate(self.plans, plans).recreated}
+        names = {*self.scope(inputs).stacks, *removed, *recreated, *inputs.get("unfinished", ())}
+        return replace(
+            self,
+            unfinished={**self.unfinished, **{name: _images(plans.get(name, {})) for name in names}},
+            tried=frozenset([*(self.tried or ()), *inputs.get("tried", ()), *services_in(plans)]),
+        )
+
+    def with_release(self, stack: str, digests: Mapping[str, str], inputs: _Props) -> Record:
+        """Return the record after one stack's release has succeeded.
+
+        :param digests: of all its services.
+        """
+        known = {*self.stacks, *inputs["stacks"]}
+
+        def renewed(before: Mapping[str, str]) -> dict[str, str]:
+            return {**{name: digest for name, digest in before.items() if stack_of(name, known) != stack}, **digests}
+
+        return replace(
+            self,
+            stacks={**self.stacks, stack: inputs["stacks"][stack]},
+            plans={**self.plans, stack: _plans(inputs)[stack]},
+            logins=inputs.get("logins") or "",
+            deployed=renewed(self.deployed),
+            refreshed=renewed(self.refreshed),
+            leftovers=self.leftovers.difference(digests),
+            unfinished={name: images for name, images in self.unfinished.items() if name != stack},
+        )
+
+    def outputs(self) -> dict[str, Any]:
+        """Return the outputs of an update that does not finish. Pulumi then keeps none of the new inputs."""
+        plans = dict(self.plans)
+        for name in plans.keys() & self.unfinished.keys():
+            plans[name] = {**plans[name], _TRIED_IMAGES: self.unfinished[name]}
+        return {
+            "stacks": dict(self.stacks),
+            "plan": json.dumps(plans, sort_keys=True),
+            "logins": self.logins,
+            "deployed": dict(self.deployed),
+            "services": dict(self.refreshed),
+            "leftovers": sorted(self.leftovers),
+            "unfinished": sorted(self.unfinished),
+            "tried": sorted(self.tried or ()),
+        }
+
+
+def stack_of(service: str, stacks: Collection[str]) -> str:
+    """Return the stack that a service's name begins with. The name of a stack may have the character _ too."""
+    return max((stack for stack in stacks if service.startswith(f"{stack}_")), key=len, default="")
+
+
+def _plans(props: _Props) -> Plans:
+    plans: Plans = json.loads(str(props.get("plan") or "{}"))
+    return plans
+
+
+def services_in(plans: Plans) -> list[str]:
+    return [name for plan in plans.values() for name in plan.get("services", ())]
+
+
+def _images(plan: _Props) -> Mapping[str, str]:
+    """Return the image of each service in the latest attempt that a plan knows."""
+    released = {name: service.get("image", "") for name, service in plan.get("services", {}).items()}
+    return dict(plan.get(_TRIED_IMAGES, released))

@@ -1,0 +1,134 @@
+"""The release of one Docker stack: which of its services an update deploys, and how far it has come."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+
+from metalswarm.compose.deployment import Deployment
+from metalswarm.compose.objects import networks_in
+from metalswarm.compose.prepare import Prepared
+from metalswarm.compose.stages import Dependencies, Stage
+from metalswarm.deployment.objects import Entry, id_of, labels_of, name_of, networks_of
+from metalswarm.deployment.plan import StackPlan
+from metalswarm.deployment.record import Scope
+from metalswarm.swarm.service_state import ServiceState
+from metalswarm.swarm.spec import NAMESPACE
+
+__all__ = ["Release", "plan_releases"]
+
+
+@dataclass
+class Release:
+    """One Docker stack during an update.
+
+    :ivar stages: those that have not begun. A stack that the preview has not named has none.
+    :ivar removals: services that are removed only before the last stage, name by ID.
+    :ivar deployed: services of the stages that have begun.
+    :ivar awaited: those that the next stage waits for.
+    :ivar refusal: error of `docker stack deploy`.
+    """
+
+    stack: Deployment
+    stages: list[Stage]
+    removals: Mapping[str, str] = field(default_factory=dict)
+    deployed: frozenset[str] = frozenset()
+    awaited: frozenset[str] = frozenset()
+    refusal: str = ""
+    failures: dict[str, ServiceState] = field(default_factory=dict)
+
+    @property
+    def name(self) -> str:
+        return self.stack.name
+
+    @property
+    def services(self) -> dict[str, Entry]:
+        """Settings of all services in its files, by their names in Docker."""
+        return {f"{self.name}_{name}": service for name, service in self.stack.document["services"].items()}
+
+    @property
+    def waiting(self) -> frozenset[str]:
+        """Services of the stages that have not begun."""
+        return frozenset(name for stage in self.stages for name in stage.services)
+
+    @property
+    def untouched(self) -> set[str]:
+        return self.services.keys() - self.deployed - self.waiting
+
+    @property
+    def has_failed(self) -> bool:
+        return bool(self.refusal or self.failures)
+
+    @property
+    def continues(self) -> bool:
+        return bool(self.stages) and not self.has_failed
+
+    @property
+    def external_networks(self) -> set[str]:
+        networks = networks_in(self.stack.document).items()
+        return {entry.get("name") or name for name, entry in networks if entry.get("external")}
+
+    def part(self, services: Collection[str]) -> Deployment:
+        """Return the stack with only these services."""
+        document = self.stack.document
+        kept = {name: service for name, service in document["services"].items() if f"{self.name}_{name}" in services}
+        return replace(self.stack, document={**document, "services": kept})
+
+    def begin_stage(self) -> Stage:
+        stage = self.stages.pop(0)
+        self.deployed |= stage.services
+        self.awaited = stage.awaited
+        return stage
+
+    def note_failures(self, failures: Mapping[str, ServiceState]) -> None:
+        self.failures |= {name: failures[name] for name in self.services if name in failures}
+
+
+def plan_releases(prepared: Prepared, plan: StackPlan, scope: Scope, services: Sequence[Entry]) -> list[Release]:
+    """Return a release for each Docker stack, in the order of the plan.
+
+    :param services: of the swarm, as the API lists them.
+    """
+    sources = {source.name: source for source in prepared.sources}
+    existing = {name_of(entry) for entry in services}
+    lost = scope.recorded.keys() - existing if scope.may_be_empty else ()
+    releases = [Release(stack, []) for stack in plan.stacks]
+    for release in releases:
+        is_named = release.name in scope.stacks
+        chosen = set(release.services)
+        if not is_named:
+            chosen &= {*scope.repairs, *lost, *plan.services.values()}
+        if is_named or chosen:
+            dependencies = Dependencies.of(sources[release.name], prepared.normal[release.name])
+            release.stages = dependencies.stages(chosen, existing)
+    for release in releases:
+        if len(release.stages) > 1:
+            release.removals = dict(_late_removals(release, releases, plan, services))
+    return releases
+
+
+def _late_removals(
+    release: Release, releases: Sequence[Release], plan: StackPlan, services: Sequence[Entry]
+) -> Iterator[tuple[str, str]]:
+    """Yield the services that can serve until the jobs have passed, because nothing needs their place before."""
+    last_stage = release.stages[-1].services
+    earlier = {
+        name: service for other in releases for name, service in other.services.items() if name not in last_stage
+    }
+    ports = {str(port.get("published")) for service in earlier.values() for port in service.get("ports") or ()}
+    for entry in services:
+        if id_of(entry) not in plan.services or labels_of(entry).get(NAMESPACE) != release.name:
+            continue
+        is_in_the_way = name_of(entry) in earlier or _published(entry) & ports or networks_of(entry) & {*plan.networks}
+        if not (is_in_the_way or _writes_data(entry)):
+            yield id_of(entry), name_of(entry)
+
+
+def _published(entry: Entry) -> set[str]:
+    ports = (entry["Spec"].get("EndpointSpec") or {}).get("Ports") or ()
+    return {str(port["PublishedPort"]) for port in ports if port.get("PublishedPort")}
+
+
+def _writes_data(entry: Entry) -> bool:
+    mounts = entry["Spec"]["TaskTemplate"]["ContainerSpec"].get("Mounts") or ()
+    return any(mount.get("Type") != "tmpfs" and not mount.get("ReadOnly") for mount in mounts)

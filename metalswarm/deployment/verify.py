@@ -1,0 +1,121 @@
+"""Which version of a service runs, according to its tasks."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
+
+from metalswarm.context import Context
+from metalswarm.deployment.images import image_of, is_image
+from metalswarm.deployment.objects import Entry, id_of, name_of
+from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
+from metalswarm.errors import ClusterError
+from metalswarm.swarm.listing import read_candidates
+from metalswarm.swarm.service_state import STOPPED, Phase, ServiceState, examine_service
+from metalswarm.swarm.services import Managers, group_tasks, own_update_seconds
+from metalswarm.wait import Pending, wait_until
+
+__all__ = ["await_rollbacks", "failed_updates", "running_images", "wrong_versions"]
+
+_PASSING = (EngineSilent, EngineUnready)
+# Time in which Swarm begins an update, also if it elects a leader first.
+_NOTICE_SECONDS = 30.0
+
+
+class _Late(ClusterError):
+    """A wait has ended without its condition."""
+
+
+def running_images(tasks: Sequence[Entry], entry: Entry) -> Counter[str]:
+    """Count the tasks of a service that run and are meant to, by image."""
+    return Counter(
+        str(task["Spec"]["ContainerSpec"]["Image"])
+        for task in tasks
+        if task["ServiceID"] == id_of(entry) and task["Status"]["State"] == task["DesiredState"] == "running"
+    )
+
+
+def wrong_versions(ctx: Context, managers: Managers, images: Mapping[str, str]) -> dict[str, ServiceState]:
+    """Return the services that are missing, or that have another image than their file.
+
+    :param images: of the files, by service.
+    """
+    problems: dict[str, str] = {}
+
+    def probe() -> bool | Pending:
+        nonlocal problems
+        with managers() as api:
+            problems = _compare(api, images)
+        return Pending("; ".join(f"{name}: {what}" for name, what in problems.items())) if problems else True
+
+    try:
+        wait_until(
+            "the services run the images of their files",
+            probe,
+            deadline=ctx.run.deadline(_NOTICE_SECONDS),
+            fail=lambda late, seen: _Late(late, seen=seen, next_step="run `metalswarm status`, which names the cause"),
+            passing=_PASSING,
+        )
+    except _Late:
+        if not problems:  # no manager answered
+            raise
+    return {name: ServiceState(Phase.FAILS, problem) for name, problem in problems.items()}
+
+
+def _compare(api: DockerApi, images: Mapping[str, str]) -> dict[str, str]:
+    entries = {name_of(entry): entry for entry in api.services() if name_of(entry) in images}
+    # Swarm does not update the task of a global service on a paused node.
+    active = {node.id for node in read_candidates(api) if node.open}
+    tasks = [task for task in api.service_tasks([*map(id_of, entries.values())]) if task.get("NodeID") in active]
+    problems = dict.fromkeys(images.keys() - entries.keys(), "was removed during the update")
+    for name, entry in entries.items():
+        for image in (image_of(entry), *running_images(tasks, entry)):
+            if not is_image(image, images[name]):
+                problems[name] = f"has the image {image}, but its file says {images[name]}"
+    return problems
+
+
+def failed_updates(api: DockerApi, entries: Sequence[Entry]) -> set[str]:
+    """Return those of the services whose last update was paused or rolled back. Only a deployment ends that state."""
+    stopped = {id_of(entry): entry for entry in entries if _update_state(entry) in STOPPED}
+    if not stopped:
+        return set()
+    tasks, nodes = group_tasks(api, [*stopped]), read_candidates(api)
+    states = {name_of(entry): examine_service(entry, tasks.get(id_, ()), nodes) for id_, entry in stopped.items()}
+    return {name for name, state in states.items() if state.phase is Phase.FAILS}
+
+
+def await_rollbacks(ctx: Context, managers: Managers, services: Collection[str]) -> None:
+    """Wait while Swarm rolls these services back, or may still do so. One that hangs does not hold up its repair."""
+
+    def undecided(api: DockerApi) -> list[Entry]:
+        return [entry for entry in api.services() if name_of(entry) in services and _may_roll_back(entry)]
+
+    def probe() -> bool | Pending:
+        with managers() as api:
+            names = sorted(map(name_of, undecided(api)))
+        return Pending(f"not yet: {', '.join(names)}") if names else True
+
+    with managers() as api:
+        durations = [own_update_seconds(entry, len(api.nodes())) for entry in undecided(api)]
+    if not durations:
+        return
+    with suppress(_Late):
+        wait_until(
+            "Swarm has finished or rolled back its updates",
+            probe,
+            deadline=ctx.run.deadline(max(durations) + _NOTICE_SECONDS),
+            fail=lambda late, seen: _Late(late, seen=seen),
+            passing=_PASSING,
+        )
+
+
+def _may_roll_back(entry: Entry) -> bool:
+    action = (entry["Spec"].get("UpdateConfig") or {}).get("FailureAction")
+    state = _update_state(entry)
+    return state == "rollback_started" or (state == "updating" and action == "rollback")
+
+
+def _update_state(entry: Entry) -> str:
+    return str((entry.get("UpdateStatus") or {}).get("State", ""))
