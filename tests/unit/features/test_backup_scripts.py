@@ -27,7 +27,7 @@ PLACE, VOLUME, WEEK = "backups.example.net", "my.shop_data-1", 7 * 86400
 
 @dataclass
 class Host:
-    """A manager with one volume and no container. Its scripts write only below `root`."""
+    """A manager with one volume, and at first no container. Its scripts write only below `root`."""
 
     root: Path
 
@@ -42,9 +42,31 @@ class Host:
         with (self.root / "settings").open("a") as settings:
             settings.write(f"""
                 name=..$here/run state=$here/state RESTIC_CACHE_DIR=$here/cache urls[{PLACE}]=$here/{repository}
-                docker() {{ [ "$1" != info ] || echo "$here"; }}
+                paused=$here/paused
+                if [ -d $here/containers ]; then PATH=$here/client:$PATH
+                else docker() {{ [ "$1" != info ] || echo "$here"; }}; fi
                 systemctl() {{ :; }}
                 {more}\n""")
+
+    def start(self, service: str, *mounts: str | Path) -> None:
+        """Add a container that writes volumes, or directories of the host."""
+        for name in ("client", "containers"):
+            (self.root / name).mkdir(exist_ok=True)
+        shutil.copy(Path(__file__).with_name("containers.sh"), self.root / "client/docker")
+        lines = (f"- {mount}\n" if isinstance(mount, Path) else f"{mount} /volume\n" for mount in mounts)
+        (self.root / "containers" / service).write_text("".join(lines))
+
+    def bind(self, volume: str) -> Path:
+        """Add an empty volume with a marker, and return its data."""
+        data = self.root / "volumes" / volume / "_data"
+        data.mkdir(parents=True)
+        data.with_suffix(".marker").write_text(json.dumps({"lineage": ["first"]}))
+        return data
+
+    def pauses(self) -> list[str]:
+        """Return the containers of each pause. All pauses must have ended."""
+        assert not [*self.root.glob("paused*")]
+        return (self.root / "pauses").read_text().splitlines()
 
     def run(self, *words: str, stdin: str = "", check: bool = True) -> str:
         command = ["bash", self.root / "backup.sh", *words]
@@ -118,6 +140,49 @@ def test_a_restore_has_the_files_with_their_modes_and_links(host: Host) -> None:
     host.run("fetch", VOLUME, PLACE, host.snapshots()[0].id, "incoming-restore")
     compare = ["rsync", "-aHcni", "--delete", f"{host.data}/", host.data.with_name("incoming-restore")]
     assert subprocess.check_output(compare, text=True) == ""
+
+
+def test_the_volumes_of_a_stack_are_saved_in_one_pause_with_one_time(host: Host) -> None:
+    host.bind("shop_uploads")
+    host.start("shop_db", VOLUME)
+    host.start("shop_app", "shop_uploads")
+    host.start("shop_proxy")
+    # The database writes after each copy, unless it is paused. The `date` of uutils ignores the width of %N.
+    host.configure(
+        more=f"""rsync() {{ command rsync "$@"; [ -e $here/paused-shop_db ] || echo row >>{host.data}/rows; }}
+        date() {{ command date "${{@/\\%3N/%N}}"; }}"""
+    )
+    for _ in range(2):
+        host.run("due")
+    first, second = host.snapshots()
+    assert (first.taken, host.pauses()) == (second.taken, ["shop_app shop_db"])
+
+
+def test_a_backup_that_keeps_failing_pauses_its_service_ever_more_rarely(host: Host) -> None:
+    host.start("shop_db", VOLUME)
+    pauses = []
+    for minutes in (0, 1, 7, 14):
+        host.configure(more=f"rsync() {{ return 23; }}; date() {{ echo $((EPOCHSECONDS + {minutes} * 60)); }}")
+        host.run("due")
+        pauses.append(len(host.pauses()))
+    assert pauses == [1, 1, 2, 2]
+
+
+def test_a_volume_that_cannot_be_copied_leaves_the_rest_of_its_stack_a_backup(host: Host) -> None:
+    host.bind("shop_uploads")
+    host.start("shop_db", VOLUME)
+    host.start("shop_app", "shop_uploads")
+    host.configure(more='rsync() { [[ $PWD != */shop_uploads ]] || fail "bad sector"; command rsync "$@"; }')
+    assert "shop_uploads: bad sector" in host.run("now", VOLUME, "shop_uploads", check=False)
+    assert ([snapshot.volume for snapshot in host.snapshots()], host.status().error) == ([VOLUME], "")
+
+
+def test_the_timer_refills_a_repository_that_was_created_again(host: Host) -> None:
+    host.run("due")
+    shutil.rmtree(host.root / "repository")
+    host.run("open", stdin="\n")
+    host.run("due")
+    assert host.snapshots()
 
 
 def test_an_empty_volume_is_restored(host: Host) -> None:
