@@ -12,7 +12,7 @@ import typer
 
 from metalswarm.cli.interrupt import begin_run
 from metalswarm.cli.question import confirm
-from metalswarm.errors import HostError, InputError, PlanRefused
+from metalswarm.errors import HostError, InputError
 
 if TYPE_CHECKING:
     from metalswarm.context import Context
@@ -109,24 +109,19 @@ def restore(
     stack: _Stack = None,
 ) -> None:
     """Replace the data of volumes by a backup, and restart their services. The hosts keep the replaced data."""
-    from metalswarm.local_files import is_locked
+    from metalswarm.volumes.lock import locked_for_command
     from metalswarm.volumes.restore import check_replaceable
     from metalswarm.volumes.restore_plan import before_restore, named_copies, read_time
     from metalswarm.volumes.review import review
 
     _check_choice({"--time": bool(time), "--undo": undo, "--copy": bool(copy)}, beside=beside)
     moment = read_time(time or "latest")
-    with _opened(stack, cluster) as record:
-        ctx, seen = record.ctx, record.look()
-
-        def check() -> None:
-            if is_locked(ctx.fleet.data(ctx.folder).lock):
-                raise PlanRefused(
-                    "nothing is restored while an update runs", next_step="run `metalswarm status --watch`"
-                )
-
-        check()
-        now = review(ctx, record.cluster, seen, seen.managed())
+    with (
+        _opened(stack, cluster) as record,
+        locked_for_command(record.ctx, [record], "metalswarm volume restore") as check,
+    ):
+        seen = record.look()
+        now = review(record.ctx, record.cluster, seen, seen.managed())
         bound = [name for group in now.groups for name in group.volumes if name in seen.bindings]
         names = _expand(record, seen, volumes)
         _check_names(names, bound, "is not bound; deploy its service first, with `replicas: 0`")

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import posixpath
-from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 
 from metalswarm.compose.names import PORTAINER
 from metalswarm.compose.volumes import PINNED, Consumer, Mount, is_pin, pin_of
@@ -65,6 +65,30 @@ def with_anonymous(mounts: Sequence[Mount], targets: Collection[str]) -> list[Mo
     """Add those anonymous volumes of a container that its image has declared."""
     declared = {posixpath.normpath(mount.target) for mount in mounts}
     return [*mounts, *(Mount("volume", "", target) for target in targets if target not in declared)]
+
+
+def describe_new_pins(
+    before: Collection[Consumer], now: Collection[Consumer], exclude: Collection[str]
+) -> Iterator[str]:
+    """Announce the pinned services whose backups begin."""
+    passed_over = {*exclude, *(name for service in before for name in service.written)}
+    for service in now:
+        if service.is_bindable and pin_of(service.name) in {*service.written} - passed_over:
+            yield (
+                f"the directories of pinned service {service.name} are backed up, unless `exclude` lists them. "
+                "A copy of them takes space on Docker's disk"
+            )
+
+
+def describe_image_volumes(
+    services: Collection[Consumer], anonymous: Mapping[str, Collection[str]], exclude: Collection[str]
+) -> Iterator[str]:
+    """Name the anonymous volumes that the last update has seen, except those that a Compose file declares."""
+    for service in services:
+        for target in anonymous.get(service.name, ()):
+            gap = _describe_gap(service, Mount("volume", "", target), ())
+            if gap.what not in service.other_data and gap.exclude not in exclude:
+                yield replace(gap, reason="its image declares it, and only a named volume at that path gets one").note
 
 
 def _describe_gap(service: Consumer, mount: Mount, saved: Sequence[Mount]) -> Gap:

@@ -10,16 +10,25 @@ from metalswarm.volumes.coverage import Gap, find_gaps, with_anonymous
 from metalswarm.volumes.known import Known
 from metalswarm.volumes.mounts import with_devices
 from metalswarm.volumes.observe import Seen
-from metalswarm.volumes.service_mounts import mounts_of
+from metalswarm.volumes.record import Record
 from metalswarm.volumes.survey import survey
 
 
 def observe_gaps(ctx: Context, cluster: str, seen: Seen) -> list[Gap]:
     """Ask a host of each service."""
-    return gaps_in(ctx, cluster, seen, survey(ctx, cluster, seen, Known(), ask_hosts=True))
+    return _gaps(ctx, cluster, seen, survey(ctx, cluster, seen, Known(), ask_hosts=True))
 
 
-def gaps_in(ctx: Context, cluster: str, seen: Seen, known: Known) -> list[Gap]:
+def gaps_of_images(record: Record, known: Known) -> list[Gap]:
+    """Return the gaps that no Compose file shows, because an image declares the volume."""
+    if not known.anonymous:
+        return []
+    seen = record.look()
+    declared = _gaps(record.ctx, record.cluster, seen, replace(known, anonymous={}))
+    return [gap for gap in _gaps(record.ctx, record.cluster, seen, known) if gap not in declared]
+
+
+def _gaps(ctx: Context, cluster: str, seen: Seen, known: Known) -> list[Gap]:
     """Return the gaps of all services; none if the cluster has no volume backups."""
     backups = ctx.fleet.clusters[cluster].backup.volumes
     if backups is None:
@@ -33,7 +42,7 @@ def gaps_in(ctx: Context, cluster: str, seen: Seen, known: Known) -> list[Gap]:
 
 def _mounts(seen: Seen, known: Known, service: Consumer) -> list[Mount]:
     elsewhere = {*known.remote} - {*known.devices}
-    declared = with_devices(mounts_of(seen, service.name), known.devices)
+    declared = with_devices(seen.mounts_of(service.name), known.devices)
     mounts = [replace(mount, driver="other") if mount.source in elsewhere else mount for mount in declared]
     return with_anonymous(mounts, known.anonymous.get(service.name, ()))
 

@@ -83,6 +83,10 @@ class Seen:
         """Return the Docker stack of a service; empty without one."""
         return str((self.entries[service]["Spec"].get("Labels") or {}).get(NAMESPACE, ""))
 
+    def mounts_of(self, service: str) -> list[Mount]:
+        container = self.entries[service]["Spec"]["TaskTemplate"].get("ContainerSpec") or {}
+        return [*map(_mount, container.get("Mounts") or ())]
+
     def writers_of(self, volume: str) -> set[str]:
         return {one.name for one in self.consumers if volume in one.written}
 

@@ -15,7 +15,6 @@ from metalswarm.volumes.hosts import RunNotes
 from metalswarm.volumes.mounts import is_system_path, is_within, pinned_directories, with_devices
 from metalswarm.volumes.record import Record
 from metalswarm.volumes.repositories import BACKUP, run_job
-from metalswarm.volumes.service_mounts import mounts_of
 from metalswarm.wait import Pending, wait_until
 
 _SERVICE = "com.docker.swarm.service.name"
@@ -27,7 +26,7 @@ class Pin:
     def __init__(self, record: Record, host: str, name: str) -> None:
         ctx, seen = record.ctx, record.look()
         backups = ctx.fleet.clusters[record.cluster].backup.volumes
-        mounts = [mount for service in seen.entries if pin_of(service) == name for mount in mounts_of(seen, service)]
+        mounts = [mount for service in seen.entries if pin_of(service) == name for mount in seen.mounts_of(service)]
         self._ctx, self._host, self._name = ctx, host, name
         self._is_home = seen.bindings[name].host == host
         self._devices = read_stock(ctx, ctx.access(host)).devices

@@ -13,6 +13,7 @@ from metalswarm.compose.constraints import facts_of
 from metalswarm.compose.volumes import BY_HAND, Consumer, is_pin, pin_of
 from metalswarm.settings.spec import Availability, Fleet
 from metalswarm.volumes.announce import consumers_of
+from metalswarm.volumes.coverage import describe_image_volumes, describe_new_pins
 from metalswarm.volumes.doubts import describe_choices, give_up, is_abandoned
 from metalswarm.volumes.known import Known, digest_members
 from metalswarm.volumes.pinning import placement_edit
@@ -64,6 +65,10 @@ class VolumesUpdate:
             if host in self.erased and host in self.new.hosts and self._is_installed(host):
                 yield Line(f"the volume backups on {host} WILL BE ERASED, after they are copied to the other keepers")
         yield from self._unbound({name for group in groups for name in group.volumes})
+        if wanted := self.new.clusters[self.cluster].backup.volumes:
+            saved_before = consumers_of(self.stacks.last) if backups else []
+            yield from map(Line, describe_new_pins(saved_before, consumers_of(self.stacks.now), wanted.excluded))
+            yield from map(Line, describe_image_volumes(self._consumers, self.known.anonymous, wanted.excluded))
 
     @cached_property
     def _is_current(self) -> bool:

@@ -21,7 +21,7 @@ from metalswarm.volumes.record import Record
 from metalswarm.volumes.repositories import fetch
 from metalswarm.volumes.restore_plan import FromBackup, FromCopy, Source
 from metalswarm.volumes.review import Review, refuse
-from metalswarm.volumes.snapshots import Catalog, Snapshot
+from metalswarm.volumes.snapshots import Snapshot
 from metalswarm.volumes.spec import Binding, Group
 from metalswarm.volumes.transfer import Paths, Transfer, end_transfer
 
@@ -208,14 +208,3 @@ def _fetch(ctx: Context, host: str, snapshots: Sequence[Snapshot]) -> None:
             if snapshot is snapshots[-1] or error.fault is not HostFault.COMMAND:
                 raise
             ctx.run.progress(f"{host}: {error.what}: {error.seen}")
-
-
-def choose_backup(catalog: Catalog, volume: str, among: Sequence[Snapshot], time: str, setting: str) -> list[Snapshot]:
-    """Return the backup of a time, from each place that has it."""
-    if found := [one for one in among if one.time == time]:
-        return found
-    raise PlanRefused(
-        f"volume {volume} cannot be restored to {time}: no such backup of its data was found",
-        seen="; ".join([f"the newest one is from {among[-1].time}" if among else "there is none", *catalog.gaps]),
-        next_step=f"run `metalswarm volume snapshots {volume}`, and use one of its times in {setting}",
-    )

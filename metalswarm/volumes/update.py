@@ -23,6 +23,7 @@ from metalswarm.volumes.census import take_census
 from metalswarm.volumes.census_spec import DATA
 from metalswarm.volumes.copies import Volume
 from metalswarm.volumes.doubts import Doubt
+from metalswarm.volumes.gaps import gaps_of_images
 from metalswarm.volumes.guard import erased_data, roaming
 from metalswarm.volumes.hosts import RunNotes, is_busy, list_hosts, wanted_services
 from metalswarm.volumes.known import Known, write_known
@@ -201,10 +202,14 @@ class ClusterVolumes:
         return lines | {name: f"the move of volume {name} is finished or rolled back" for name in moving}
 
     def warn_of_unbound(self) -> None:
-        """Warn of data that cannot be bound, unless an earlier update has done so."""
+        """Warn of data that cannot be bound or has no backup, unless an earlier update has done so."""
         with volumes_lock(self._ctx, self._cluster):
             known = self._remember(ask_hosts=True)
-            write_known(self._ctx.fleet, self._cluster, self._root, replace(known, warned=tuple(known.unbound)))
+            gaps = [gap.note for gap in gaps_of_images(self._record, known)]
+            write_known(self._ctx.fleet, self._cluster, self._root, replace(known, warned=(*known.unbound, *gaps)))
+        for gap in gaps:
+            if gap not in known.warned:
+                self._warn(gap)
         if new := [what for what in known.unbound if what not in known.warned]:
             name = self._ctx.fleet.clusters[self._cluster].name
             self._warn("\n  ".join((f"{name}: this data stays behind when its task moves to another host:", *new)))

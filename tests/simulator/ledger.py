@@ -74,7 +74,7 @@ class Command:
     evicted: dict[str, Eviction] = field(default_factory=dict)
 
     def says(self, words: re.Pattern[str], *names: str) -> bool:
-        return any(words.search(line) and {*names} <= {*re.findall(r"[\w-]+", line)} for line in self.lines)
+        return any(words.search(line) and {*names} <= {*re.findall(r"[\w-]+(?:\.pinned)?", line)} for line in self.lines)
 
     def leaves(self, host: str, volume: str) -> bool:
         """Return True if the user has agreed that this data goes with its host."""

@@ -146,7 +146,7 @@ def test_the_abandoned_copy_of_a_host_that_has_returned_is_put_back(user):
 def test_a_pinned_service_is_announced_backed_up_and_healed(start):
     user = start("small")
     host = pin_wiki(user)
-    assert any("/srv/wiki" in line for line in user.succeeds("backups n1 n4; up").report.lines)
+    assert any("docs_wiki are backed up" in line for line in user.succeeds("backups n1 n4; up").report.lines)
     user.succeeds(f"timers; die {host}; heal {host}; up")
     assert user.db("docs_wiki")[0].name != host
 
