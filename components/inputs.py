@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import os
 from collections.abc import Mapping, Sequence
-from functools import partial
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -18,8 +17,8 @@ from metalswarm.compose.normal_form import has_docker, normalise_here
 from metalswarm.compose.prepare import prepare_stacks
 from metalswarm.deployment.values import digest_logins, read_values
 from metalswarm.errors import SettingsError
-from metalswarm.runtime.command.saved_plans import read_last_plans
 from metalswarm.runtime.program.emptied import hosts_registered
+from metalswarm.runtime.program.last_plans import last_plans_of
 from metalswarm.settings.codec import encode
 from metalswarm.settings.credentials import Credentials, secret_names
 from metalswarm.settings.spec import ClusterSpec, Fleet
@@ -118,7 +117,7 @@ class StackSecrets(dict[str, tuple[str, str]]):
         found = cls({name: (secret_name(name, value.encode(), seed), value) for name, value in values.items()})
         # A machine without the command leaves the check of the files to a manager.
         normalise = normalise_here if has_docker() else None
-        last_plans = partial(read_last_plans, fleet.owner, cluster.id)
+        last_plans = last_plans_of(fleet.owner, cluster.id)
         prepared = prepare_stacks(fleet, cluster.id, Path.cwd(), values, normalise=normalise, last_plans=last_plans)
         found.stacks, found.plan = prepared.digests(seed), prepared.plan(seed)
         found.notes = (*prepared.notes, *prepared.unguarded)

@@ -11,6 +11,7 @@ from metalswarm.actions import Line, Verb, named
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.names import WORKLOADS
 from metalswarm.compose.safe_updates import UNGUARDED
+from metalswarm.compose.volumes import STAYS_WITH
 
 __all__ = ["Plans", "StacksUpdate"]
 
@@ -23,7 +24,7 @@ _Objects = Mapping[str, Mapping[str, Mapping[str, Any]]]
 
 # Source: swarmkit, manager/orchestrator/task.go (IsTaskDirty). Changes of these settings restart no task.
 _OUTSIDE_TASKS = ("deploy.labels", "deploy.replicas", "deploy.update_config", "deploy.rollback_config")
-_CONSTRAINTS = "deploy.placement.constraints"
+_CONSTRAINTS = frozenset(("deploy.placement.constraints", STAYS_WITH))
 
 
 @dataclass(frozen=True)
@@ -283,7 +284,7 @@ class _Service:
         if self._restarts and not self._idle:
             pace = "all at once" if self._batch == "0" else f"{self._batch} at a time"
             return f"tasks of service {self.name} are replaced, {pace} ({self.reasons})"
-        if _CONSTRAINTS in self.keys and not self._idle:
+        if _CONSTRAINTS.intersection(self.keys) and not self._idle:
             return (
                 f"tasks of service {self.name} move if their host does not match the new constraints ({self.reasons})"
             )
@@ -306,7 +307,7 @@ class _Service:
     @property
     def _restarts(self) -> bool:
         """True if the tasks change. A new constraint only moves those that no longer fit."""
-        return any(not key.startswith(_OUTSIDE_TASKS) and key != _CONSTRAINTS for key in self.keys)
+        return any(not key.startswith(_OUTSIDE_TASKS) and key not in _CONSTRAINTS for key in self.keys)
 
 
 def _several(kind: str, names: Sequence[str]) -> str:

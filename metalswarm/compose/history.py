@@ -21,6 +21,11 @@ def remembered(source: Source) -> dict[str, Any]:
     return {key: value for key, value in facts.items() if value}
 
 
+def only_remembered(plan: Mapping[str, Any]) -> dict[str, Any]:
+    """Return those facts without the rest of a plan, which may hold a secret setting."""
+    return {key: plan[key] for key in (_ADAPTED, _DOTENV, _NO_DOTENV) if key in plan}
+
+
 def runs_unadapted(stack: str, last_plans: LastPlans) -> bool:
     """Return True if a Docker stack is deployed without the adaptations, as by release 0.4.
 

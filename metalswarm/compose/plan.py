@@ -13,7 +13,7 @@ from metalswarm.compose.notes import SILENTLY
 from metalswarm.compose.objects import networks_in, object_name, used_networks
 from metalswarm.compose.source import Source
 from metalswarm.compose.stages import Dependencies
-from metalswarm.compose.volumes import consumers_in
+from metalswarm.compose.volumes import STAYS_WITH, consumers_in
 from metalswarm.settings.codec import encode
 
 __all__ = ["plan_stack"]
@@ -113,6 +113,7 @@ class _Plan:
             "ports": list(map(_port, service.get("ports") or ())),
             "networks": sorted(networks),
             "deploy.placement.constraints": placement.get("constraints") or [],
+            STAYS_WITH: (deploy.get("labels") or {}).get(STAYS_WITH),
             "deploy.placement.preferences": [one.get("spread") for one in placement.get("preferences") or ()],
         }
         hidden = {

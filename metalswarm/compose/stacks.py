@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
-from functools import partial
 from pathlib import Path
 
 from metalswarm.compose.history import LastPlans
@@ -18,6 +18,8 @@ from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import ClusterSpec, Fleet
 
 __all__ = ["read_sources", "stack_names"]
+
+_COMPOSE_PROCESSES = 8
 
 
 def stack_names(cluster: ClusterSpec) -> frozenset[str]:
@@ -39,19 +41,35 @@ def read_sources(
     problems = Problems()
     spec = fleet.clusters[cluster]
     place: Place = ("clusters", spec.name)
-    found = [
-        portainer_stack(spec, fleet.docker, values, problems),
-        *(
-            (partial(read_project, last_plans=last_plans) if stack.compose else read_source)(
-                name, stack, root, values, problems, (*place, "stacks", name)
-            )
-            for name, stack in spec.stacks.items()
-        ),
-    ]
+    found = [portainer_stack(spec, fleet.docker, values, problems)]
+    projects = _read_projects(spec, root, values, problems, last_plans)
+    for name, stack in spec.stacks.items():
+        if stack.compose:
+            found.append(projects[name])
+        else:
+            found.append(read_source(name, stack, root, values, problems, (*place, "stacks", name)))
     if spec.workloads:
         found.append(translate_workloads(spec, root, values, problems))
     problems.raise_if_any()
     return tuple(_in_cluster(source, spec) for source in found if source is not None)
+
+
+def _read_projects(
+    cluster: ClusterSpec, root: Path, values: Mapping[str, str], problems: Problems, last_plans: LastPlans
+) -> dict[str, Source | None]:
+    """Read the stacks with `compose: true` in parallel, because most of the time goes into starting Compose."""
+    problems_of = {name: Problems() for name, stack in cluster.stacks.items() if stack.compose}
+    if not problems_of:
+        return {}
+
+    def read(name: str) -> Source | None:
+        place = ("clusters", cluster.name, "stacks", name)
+        return read_project(name, cluster.stacks[name], root, values, problems_of[name], place, last_plans=last_plans)
+
+    with ThreadPoolExecutor(_COMPOSE_PROCESSES) as pool:
+        sources = dict(zip(problems_of, pool.map(read, problems_of), strict=True))
+    problems.lines += [line for own in problems_of.values() for line in own.lines]
+    return sources
 
 
 def _in_cluster(source: Source, cluster: ClusterSpec) -> Source:

@@ -49,6 +49,7 @@ from metalswarm.swarm.managers import open_manager
 from metalswarm.swarm.plan import LocalState
 from metalswarm.swarm.services import group_tasks
 from metalswarm.swarm.state import Node, SwarmState, View
+from metalswarm.swarm.steady import read_clock
 from metalswarm.swarm.task_errors import TaskErrors
 from metalswarm.volumes.status import VolumeState, VolumeStatus, observe_volumes
 
@@ -217,9 +218,9 @@ def _ask_cluster(
     def swarm() -> tuple[View, tuple[StackStatus, ...], tuple[VolumeStatus, ...]]:
         wanted = stack_names(cluster)
         with open_manager(ctx, cluster.id) as (api, view):
-            seen = _read_services(ctx, fleet, cluster, api, wanted)
+            seen, now = _read_services(ctx, fleet, cluster, api, wanted), read_clock(api)
             volumes = observe_volumes(ctx, cluster, api)
-        return view, compare_stacks(cluster.name, wanted, seen, deployed), volumes
+        return view, compare_stacks(cluster.name, wanted, seen, deployed, now), volumes
 
     has_manager = cluster.manager.driver.on_hosts
     asked = ask(cluster.managers, swarm)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 
@@ -139,8 +139,7 @@ class VolumesUpdate:
         down = _DOWN if group.consumers else ""
         outage = _outage(group)
         if len(sources) > 1:
-            text = f"{group.describe()} will move from {', '.join(sources)} to one host{down}"
-            yield Line(text, outage, named(group.volumes, Verb.MOVE_VOLUME))
+            yield _gathering(group, bindings)
         if not sources and {*self._targets(group, "")} & {*self.drained, *self.repaired, *self.erased}:
             yield Line(f"{group.services} may be down after the start, while the new host is changed", may=outage)
         for source in sources:
@@ -241,6 +240,21 @@ class VolumesUpdate:
                 yield Line(f"{what} has data on {names_in_short(hosts)}, which DOES NOT MOVE")
             if others := [host for host in leaving if host not in hosts]:
                 yield Line(f"{what} may have data on {names_in_short(others)}, which does not move")
+
+
+def _gathering(group: Group, bindings: Mapping[str, Binding]) -> Line:
+    """Describe a group whose volumes are on several hosts."""
+    moves = named(group.volumes, Verb.MOVE_VOLUME)
+    pinned = sorted({binding.host for name, binding in bindings.items() if is_pin(name)})
+    if len(pinned) > 1:
+        return Line(
+            f"{group.services} need one host, but have directories on {', '.join(pinned)}, which do not move. "
+            "The update refuses until you have copied the files to one host, and `limits.abandon` names the other pins",
+            may=[*moves, *_outage(group)],
+        )
+    sources = sorted({binding.host for binding in bindings.values()})
+    text = f"{group.describe()} will move from {', '.join(sources)} to one host{_DOWN if group.consumers else ''}"
+    return Line(text, _outage(group), moves)
 
 
 def _outage(group: Group) -> list[Action]:

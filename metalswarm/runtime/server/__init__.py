@@ -6,6 +6,9 @@ CONTENTS = "pulumi-python:index:contents"
 DESTROY = "pulumi-python:index:destroy"
 """Token of the function that tells the program if this run is `pulumi destroy`."""
 
+LAST_PLANS = "pulumi-python:index:lastPlans"
+"""Token of the function that tells how the Docker stacks of an `owner` and `cluster` were last deployed."""
+
 LOAD = "pulumi-python:index:load"
 """Token of the function that a program calls first. It watches the program's `lock`. While the program starts, it reads
 the state of `owner` for the summary of a `preview`, or else imports the modules for a look at the living clusters.

@@ -259,6 +259,7 @@ def test_a_service_counts_hosts_that_are_off(tmp_path, monkeypatch) -> None:
     placement = {"Placement": {"Constraints": ["node.role == worker"]}}
     spec = {"Name": "hello_web", "Labels": {NAMESPACE: "hello"}, "TaskTemplate": placement, "Mode": {"Global": {}}}
     api = SimpleNamespace(
+        info=lambda: {"SystemTime": "2026-12-23T18:00:00Z"},
         host="n1",
         services=lambda: [{"ID": "web", "Spec": spec, "CreatedAt": "2026-12-23T18:00:00Z"}],
         nodes=lambda: [listed("n1", "manager", "ready"), listed("n2", "worker", "down")],

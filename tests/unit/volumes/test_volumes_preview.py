@@ -92,3 +92,15 @@ def test_data_is_named_on_a_host_that_a_failed_update_has_not_removed(lines):
     assert lines(plans(replicas=2), overdue=["n3"])[-1] == (
         f"{WHAT} (several replicas) may have data on n3, which does not move"
     )
+
+
+def test_pinned_services_on_two_hosts_are_not_promised_a_move(tmp_path):
+    def pinned(**labels):
+        service = {"deploy": {"labels": {"metalswarm.pinned": "true", **labels}}}
+        return {"shop": plan_stack(Source("shop", {}), {"services": {"a": service, "b": service}}, b"s" * 32)}
+
+    fleet = small_fleet(tmp_path)
+    known = Known(digest_members(fleet, "blue"), {"shop_a.pinned": "n1", "shop_b.pinned": "n2"})
+    stacks = StacksUpdate(pinned(), pinned(**{"metalswarm.stays-with": "shop_a.pinned"}))
+    (line,) = VolumesUpdate(fleet, fleet, "blue", stacks, known).lines()
+    assert "have directories on n1, n2, which do not move. The update refuses" in line
