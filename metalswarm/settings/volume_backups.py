@@ -59,7 +59,7 @@ class VolumeBackups(Setting):
     :ivar prune: delete older backups; false for a URL that is append-only.
     :ivar max_pause: longest pause of a volume's containers.
     :ivar dump: by volume, a command for its container that prints its files as a tar archive, without a pause.
-    :ivar exclude: volumes without backups.
+    :ivar exclude: volumes, paths of hosts, and SERVICE:PATH of anonymous volumes that need no backup.
     :ivar reserve: disk space that backups and restores leave free.
     :ivar port: at which the hosts in `to` accept backups.
     :ivar credentials: profile of the secret with the login for the URL.

@@ -59,12 +59,12 @@ group_of() {
 
 # Prints a name that the groups with a common pause share. A dump needs no pause.
 application_of() {
-    local filter=volume=$1 stack=''
+    local filter=volume=$1 stack
+    [ -z "${dumps[$1]:-}" ] || { echo "dump of $1"; return; }
     ! is_pin "$1" || filter=label=com.docker.swarm.service.name=${1%.pinned}
-    if [ -z "${dumps[$1]:-}" ]; then
-        stack=$(docker ps --all --format '{{.Label "com.docker.stack.namespace"}}' --filter "$filter" | sort | tail -n 1)
-    fi
-    echo "${stack:-volume $1}"
+    stack=$(docker ps --all --format '{{.Label "com.docker.stack.namespace"}}' --filter "$filter" | sort | tail -n 1)
+    # Without a container, only the volume's name tells its stack.
+    echo "${stack:-${1%%_*}}"
 }
 
 # is_due VOLUME PLACE
@@ -240,7 +240,10 @@ do_save() {
     copies=("${volumes[@]/%//staging}")
     trap '(($(free_bytes .) >= reserve)) || rm -rf --one-file-system -- "${copies[@]}"' EXIT
     needed=$(($(size "${sources[@]}") - $(size "${copies[@]}") + reserve))
-    ((needed < $(free_bytes .))) || fail "needs $(numfmt --to=iec-i $needed)B free in $PWD (backup.volumes.reserve)"
+    if ((needed >= $(free_bytes .))); then
+        postpone $first_delay "${volumes[@]}" # measuring reads all directories
+        fail "needs $(numfmt --to=iec-i $needed)B free in $PWD (backup.volumes.reserve)"
+    fi
     # In advance, because this process may be killed.
     back_off "${volumes[@]}"
     containers=$(writers "${volumes[@]}")

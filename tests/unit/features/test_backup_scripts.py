@@ -147,6 +147,7 @@ def test_the_volumes_of_a_stack_are_saved_in_one_pause_with_one_time(host: Host)
     host.start("shop_db", VOLUME)
     host.start("shop_app", "shop_uploads")
     host.start("shop_proxy")
+    host.bind("shop_idle")
     # The database writes after each copy, unless it is paused. The `date` of uutils ignores the width of %N.
     host.configure(
         more=f"""rsync() {{ command rsync "$@"; [ -e $here/paused-shop_db ] || echo row >>{host.data}/rows; }}
@@ -154,8 +155,17 @@ def test_the_volumes_of_a_stack_are_saved_in_one_pause_with_one_time(host: Host)
     )
     for _ in range(2):
         host.run("due")
-    first, second = host.snapshots()
-    assert (first.taken, host.pauses()) == (second.taken, ["shop_app shop_db"])
+    times = [snapshot.taken for snapshot in host.snapshots()]
+    assert (times, host.pauses()) == (3 * times[:1], ["shop_app shop_db"])
+
+
+def test_a_backup_of_release_0_4_is_restored(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(host.root / "volumes")
+    shutil.copytree(host.data, f"{VOLUME}/staging")
+    assert host.restic("backup", "--host", f"{VOLUME}.first", f"{VOLUME}/staging").returncode == 0
+    (snapshot,) = Catalog(tuple(host.snapshots())).current(VOLUME, "first")
+    host.run("fetch", VOLUME, PLACE, snapshot.id, "incoming-restore")
+    assert (host.data.with_name("incoming-restore") / "rows").read_text() == "1\n"
 
 
 def test_a_backup_that_keeps_failing_pauses_its_service_ever_more_rarely(host: Host) -> None:
