@@ -45,7 +45,7 @@ def test_directories_and_files_are_saved_in_a_pause_of_all_writers_and_restored(
     host.start("shop_wiki", wiki, file, cache)
     host.start("shop_cron", wiki / "jobs")
     host.start("shop_monitor", Path("/"))
-    host.configure(more=f"skipped_paths+=({cache})")
+    host.configure(exclude=(f"{cache}/",))
     back_up_and_fetch(host)
     assert host.pauses() == ["shop_cron shop_wiki"]
     for path in (file, wiki / "page", wiki / "new"):

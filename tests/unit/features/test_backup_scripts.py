@@ -35,8 +35,10 @@ class Host:
     def data(self) -> Path:
         return self.root / "volumes" / VOLUME / "_data"
 
-    def configure(self, *, repository: str = "repository", seed: int = 1, more: str = "") -> None:
-        wanted = VolumeBackups((f"rest:https://{PLACE}/",), schedule="weekly", reserve=2**20)
+    def configure(
+        self, *, repository: str = "repository", seed: int = 1, exclude: tuple[str, ...] = (), more: str = ""
+    ) -> None:
+        wanted = VolumeBackups((f"rest:https://{PLACE}/",), schedule="weekly", reserve=2**20, exclude=exclude)
         for file in render_files(BackupRole("blue", wanted, maintains=True), "n1", bytes([seed]) * 32, Login()):
             (self.root / Path(file.path).name).write_text(str(file.content))
         with (self.root / "settings").open("a") as settings:
