@@ -1,5 +1,6 @@
 #!/bin/bash
 # Volume backups of Metalswarm: backup.sh COMMAND [ARGUMENT...] runs the function do_COMMAND.
+# shellcheck disable=SC2154,SC1090 # the settings and the other parts are read in the last lines
 set -euo pipefail
 shopt -s nullglob inherit_errexit
 export TZ=UTC LC_ALL=C RESTIC_CACHE_DIR=/var/cache/metalswarm-backup
@@ -39,7 +40,7 @@ units() { echo ${member:+$name.timer} ${maintains:+$name-check.timer} ${listen:+
 
 do_observe() {
     [[ -e $here/applied && $(<"$here/applied") == "$(<"$here/settings")" ]] || echo "their setup has not finished"
-    for program in restic rsync ${listen:+rclone}; do command -v $program >/dev/null || echo "$program is missing"; done
+    for program in restic rsync ${listen:+rclone}; do command -v "$program" >/dev/null || echo "$program is missing"; done
     for unit in $(units); do
         systemctl -q is-enabled "$unit" && systemctl -q is-active "$unit" || echo "$unit is stopped or disabled"
     done
@@ -49,6 +50,7 @@ do_observe() {
 do_start() {
     systemctl daemon-reload
     systemctl -q disable --now $name.timer $name-check.timer $name-keeper.service
+    # shellcheck disable=SC2046 # one word for each unit
     systemctl -q enable --now $(units)
     [ -z "$listen" ] || await_server
     cp -p "$here/settings" "$here/applied"

@@ -1,6 +1,7 @@
 # The commands of backup.sh for repositories.
+# shellcheck shell=bash disable=SC2154,SC2164,SC2015 # backup.sh sets the variables and -e; `A && B || fail` is meant
 
-as_keeper=(setpriv --reuid=$name --regid=$name --clear-groups)
+as_keeper=(setpriv "--reuid=$name" "--regid=$name" --clear-groups)
 
 # at PLACE ARGUMENT...: runs restic, for at most $limit seconds. After SIGINT, it removes its lock.
 at() { RESTIC_REPOSITORY=${urls[$1]} timeout --foreground -v -s INT -k 3 "${limit:-0}" restic "${options[@]}" "${@:2}"; }
@@ -8,7 +9,7 @@ at() { RESTIC_REPOSITORY=${urls[$1]} timeout --foreground -v -s INT -k 3 "${limi
 # Runs restic with the right to delete: on a keeper's own directory, or on the URL.
 own() {
     if [ -n "$listen" ]; then
-        "${as_keeper[@]}" restic --no-cache --repo $state/repository "$@"
+        "${as_keeper[@]}" restic --no-cache --repo "$state/repository" "$@"
     else
         at "${!urls[@]}" "$@"
     fi
@@ -63,10 +64,10 @@ do_open() {
     mapfile -t passwords
     cd /
     if [ -n "$listen" ]; then
-        id $name &>/dev/null || useradd --system --user-group --home-dir $state --shell /usr/sbin/nologin $name
-        install -d -m 755 $state
-        install -d -m 700 $state/repository
-        chown -hR $name:$name $state/repository
+        id "$name" &>/dev/null || useradd --system --user-group --home-dir "$state" --shell /usr/sbin/nologin "$name"
+        install -d -m 755 "$state"
+        install -d -m 700 "$state/repository"
+        chown -hR "$name:$name" "$state/repository"
     fi
     said=$(own init 2>&1) || [[ $said == *already* ]] || fail "$(brief <<<"$said")"
     key=$(key_of "$RESTIC_PASSWORD")
@@ -94,9 +95,9 @@ do_open() {
 # On a disk that is nearly full, the server cannot write any file. Restores take no lock, so they still work.
 do_serve() {
     cd "$RUNTIME_DIRECTORY"
-    install -m 400 -o $name "$here/keeper.pem" "$here/htpasswd" .
-    env -i "PATH=$PATH" HOME=$state "${as_keeper[@]}" rclone --config '' serve restic --append-only \
-        --cache-objects=false --addr "$listen" --cert keeper.pem --key keeper.pem --htpasswd htpasswd $state/repository &
+    install -m 400 -o "$name" "$here/keeper.pem" "$here/htpasswd" .
+    env -i "PATH=$PATH" HOME="$state" "${as_keeper[@]}" rclone --config '' serve restic --append-only \
+        --cache-objects=false --addr "$listen" --cert keeper.pem --key keeper.pem --htpasswd htpasswd "$state/repository" &
     local server=$! size was=unlimited locks flushed=
     while sleep 1 && kill -0 $server; do
         if is_full; then size=0; else size=unlimited; fi
@@ -104,19 +105,19 @@ do_serve() {
         was=$size
         # rclone flushes nothing, and an index that a power cut has emptied blocks all backups and restores. Each
         # backup ends with the removal of its lock.
-        locks=$(stat -c %y $state/repository/locks 2>&1) || :
-        [ "$locks" = "$flushed" ] || { sync -f $state/repository & }
+        locks=$(stat -c %y "$state/repository/locks" 2>&1) || :
+        [ "$locks" = "$flushed" ] || { sync -f "$state/repository" & }
         flushed=$locks
     done
     wait $server
 }
 
-is_full() { (($(free_bytes $state/repository) < reserve)); }
+is_full() { (($(free_bytes "$state/repository") < reserve)); }
 
 await_server() {
     local limit=60 said end=$((SECONDS + 60))
     until said=$(at "$self" cat config --no-lock 2>&1); do
-        ((SECONDS < end)) || fail "$(brief <<<"$said"); $(journalctl -qu $name-keeper -n 4 -o cat | brief)"
+        ((SECONDS < end)) || fail "$(brief <<<"$said"); $(journalctl -qu "$name-keeper" -n 4 -o cat | brief)"
         sleep 1
     done
 }
@@ -127,17 +128,17 @@ do_unlock() { limit=120 own unlock --quiet >/dev/null; }
 do_maintain() {
     local day=$(($(date +%s) / 86400)) part said
     do_fill || : # `list` reports it
-    (($(modified $state/check.passed) / 86400 != day)) || return 0
-    mkdir -p $state
+    (($(modified "$state/check.passed") / 86400 != day)) || return 0
+    mkdir -p "$state"
     # A part that has failed is read again until it passes. Another part would pass, and hide the damage.
-    part=$(grep -sx '[0-9]\+' $state/check.part) || part=$((day % 30 + 1))
-    if ! said=$(bash "$0" check $part 2>&1); then
-        echo $part >$state/check.part
-        [[ $said == *"locked"* || $said == *"lock was created"* ]] || brief <<<"failed: $said" >$state/check.error
+    part=$(grep -sx '[0-9]\+' "$state/check.part") || part=$((day % 30 + 1))
+    if ! said=$(bash "$0" check "$part" 2>&1); then
+        echo "$part" >"$state/check.part"
+        [[ $said == *"locked"* || $said == *"lock was created"* ]] || brief <<<"failed: $said" >"$state/check.error"
         fail "$said"
     fi
-    touch $state/check.passed
-    rm -f $state/check.error $state/check.part
+    touch "$state/check.passed"
+    rm -f "$state/check.error" "$state/check.part"
 }
 
 # Nothing is deleted from a damaged repository. Each series has its own host name, and so its own retention.
@@ -152,12 +153,12 @@ do_check() {
 do_list() {
     limit=45 at "$1" snapshots --no-lock --json
     [ -z "$listen" ] || ! is_full || echo "its disk has less free space than backup.volumes.reserve"
-    [ -z "$listen" ] || grep -s . $state/lacks/.error || :
+    [ -z "$listen" ] || grep -s . "$state/lacks/.error" || :
     if [ -z "$maintains" ]; then
         return
-    elif [ -e $state/check.error ]; then
-        echo "its daily check $(<$state/check.error)"
-    elif [ -z "$(find $state/check.passed "$here/settings" -mtime -3 2>/dev/null)" ]; then
+    elif [ -e "$state/check.error" ]; then
+        echo "its daily check $(<"$state/check.error")"
+    elif [ -z "$(find "$state/check.passed" "$here/settings" -mtime -3 2>/dev/null)" ]; then
         echo "it was not checked for 3 days"
     fi
 }

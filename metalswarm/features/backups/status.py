@@ -118,6 +118,9 @@ def compare_backups(
     if late and (error or since < limit):
         fault = f"its backup on {', '.join(late)} is overdue"
     status = BackupStatus(fault=fault, error=error, unasked=tuple(sorted({*catalog.silent} - {volume.home})))
+    if not places and status.unasked:
+        cure = f"bring {' or '.join(status.unasked)} back into service"
+        status = replace(status, next_step=f"{cure}, or name another place in backup.volumes.to of {volume.cluster}")
     if own and own[-1].taken > now + _GRACE_SECONDS:  # it would pass for the latest one, whatever comes after it
         status = replace(
             status,

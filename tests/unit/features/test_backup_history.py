@@ -10,10 +10,12 @@ import pytest
 from metalswarm.errors import HostError
 from metalswarm.features.backups.history_plan import lacking, plan_fill
 from metalswarm.features.backups.programs import check_version
+from metalswarm.features.backups.status import compare_backups
 from metalswarm.runtime.server.unfinished import Unfinished
 from metalswarm.settings.feature_ports import FeaturePort, feature_ports
 from metalswarm.settings.volume_backups import VolumeBackups
 from metalswarm.volumes.snapshots import Catalog, Snapshot
+from metalswarm.volumes.status import VolumeStatus
 from tests.unit.features.test_backup_scripts import PLACE, VOLUME, empty_repository, host, password  # noqa: F401
 from tests.unit.features.test_backups import fleet_with
 
@@ -43,6 +45,12 @@ def test_a_backup_that_two_keepers_have_is_copied_once():
     places = {name: name for name in ("n1", "n2", "n3")}
     catalog = Catalog((*backups("n1", 1, 2), *backups("n2", 2, 3), *backups("n3", 1)), places)
     assert plan_fill(catalog, "n3", VolumeBackups((*places,))) == {"n1": backups("n1", 2), "n2": backups("n2", 3)}
+
+
+def test_the_advice_names_the_keeper_without_which_no_backup_can_work():
+    catalog = Catalog(asked={"n2": "n2"}, silent={"n3": "n3 is on hold"})
+    backup = compare_backups(VolumeStatus("data", "blue", ("n2",), home="n2", copy="a"), catalog, 3600, 10**6, 0, "")
+    assert backup.next_step.startswith("bring n3 back into service")
 
 
 def test_a_port_range_admits_the_members_to_a_keeper(tmp_path):
