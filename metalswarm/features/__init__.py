@@ -6,6 +6,7 @@ NAMES = (
     "firewall",
     "backups",
     "floating",
+    "watchdog",
     "network",
     "upgrade",
     "bios",

@@ -50,7 +50,13 @@ objection() {
         [ "$(served "$own" 1 2)" -gt "$(best_peer)" ] || echo 'Docker Engine does not answer'
         return
     fi
-    case $said in *'Swarm: active'*) ;; *Swarm:*) echo 'it is not in the swarm'; return ;; esac # Docker 23 and later
+    # A node that its swarm has removed stays active until the watchdog makes it leave.
+    case $said in
+    *'Swarm: active'*) ;;
+    *Swarm:*) echo 'it is not in the swarm'; return ;;
+    *) # Docker before 23 lacks that header, but only a member has the gossip port open
+        [ -n "$(ss -Hltn 'sport = :7946')" ] || { echo 'it is not in the swarm'; return; } ;;
+    esac
     [ "$api" = 0 ] || [ -n "$(ss -Hltn "sport = :$api")" ] || { echo 'it does not serve the API'; return; }
     set -- $ports
     # Not 127.0.0.1, where docker-proxy accepts every connection. In ingress mode, an attempt may reach a dead task.

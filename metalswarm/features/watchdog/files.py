@@ -1,0 +1,18 @@
+"""The files of the watchdog on a host."""
+
+from metalswarm.host.script import HostScript
+
+SCRIPT = HostScript.load(__package__, "watchdog.sh", installed="/var/lib/metalswarm/watchdog.sh")
+UNIT = "metalswarm-watchdog.service"
+SERVICE = f"""\
+[Unit]
+Description=Stop the tasks of this host if its swarm has removed it
+
+[Service]
+ExecStart=/bin/sh {SCRIPT.installed}
+Restart=always
+RestartSec=5
+
+[Install]
+WantedBy=multi-user.target
+"""
