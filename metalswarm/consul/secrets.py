@@ -29,6 +29,7 @@ __all__ = [
     "discard_stale_keyring",
     "ensure_management",
     "ensure_tokens",
+    "has_agent_token",
     "has_stale_keyring",
     "holder",
     "is_stale",
@@ -82,6 +83,11 @@ def ensure_tokens(api: ConsulApi, spec: MemberSpec, secrets: ClusterSecrets) -> 
         "Policies": [{"Name": _policy_name(spec, secrets)}],
     }
     return _ensure_token(api, agent) | _ensure_token(api, swarm)
+
+
+def has_agent_token(api: ConsulApi, spec: MemberSpec, secrets: ClusterSecrets) -> bool:
+    """Return False for a host that Consul has removed."""
+    return _token(api, secrets.agent_accessor(spec.host)) is not None
 
 
 def create_user_token(api: ConsulApi, policy: str, owner: str, *, hours: int) -> str:

@@ -14,6 +14,7 @@ from metalswarm.consul.api import ConsulRefused, ConsulSilent
 from metalswarm.consul.connect import find_leader, leader_api
 from metalswarm.consul.plan import Voters, decide_restart
 from metalswarm.consul.register import SERF_CHECK, SWARM_CHECK
+from metalswarm.consul.secrets import has_agent_token
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.consul.state import node_checks, read_voters
 from metalswarm.consul.stopped import start_stopped
@@ -195,6 +196,8 @@ class NodeHealth:
         if isinstance(asked, Pending):
             return asked
         checks, voters = asked
+        if SWARM_CHECK not in checks and self._is_removed_from_consul(spec):
+            return True  # its eviction was taken back half-way, and a later step lets it join again
         for check in (SERF_CHECK, *((SWARM_CHECK,) if self.in_swarm else ())):
             if checks.get(check) != "passing":
                 start_stopped(self._ctx, self.ssh())
@@ -203,6 +206,13 @@ class NodeHealth:
         if self._is_server and self._host in (voters.all | voters.settling) - voters.healthy:
             return Pending("not a healthy voter yet")
         return True
+
+    def _is_removed_from_consul(self, spec: MemberSpec) -> bool:
+        try:
+            with leader_api(self._ctx, spec, deadline=self._consul_deadline()) as api:
+                return not has_agent_token(api, spec, spec.secrets(self._ctx))
+        except (ConsulSilent, ConsulRefused):
+            return False
 
     def _ask_consul(self, spec: MemberSpec) -> tuple[dict[str, str], Voters] | Pending:
         """Return the states of the host's checks, and the voters."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import StrEnum
 
 from metalswarm.bmc.interface import Power
-from metalswarm.cluster.eviction import end_eviction, undo_heal
+from metalswarm.cluster.eviction import end_eviction
 from metalswarm.cluster.verdict import Check
 from metalswarm.context import Context
 from metalswarm.machine.eviction import answers_ssh, observe_power
@@ -35,7 +35,7 @@ def running_check(fleet: Fleet, host: HostSpec, sign: SignOfLife, node: Node | N
     """
     repaired = f"If it is repaired, {end_eviction(fleet, host)}, and run `pulumi up`"
     if node and node.ready:
-        step = undo_heal(fleet, host)
+        step = f"{host.name} is still a working node of its swarm, so {end_eviction(fleet, host)}"
     elif sign is SignOfLife.SSH:
         step = f"disconnect the power of {host.name}. {repaired}"
     elif node and host.fence is Fence.BMC:

@@ -132,7 +132,7 @@ def observe_fleet(
         for host in shown
     }
     for host in shown:
-        nodes = answers.get(host.cluster or "", too_late).swarm.value or ()
+        nodes = answers.get(host.cluster or "", too_late).swarm.value
         found[host.name] = _with_doubts(fleet, found[host.name], hosts.get(host.name), nodes)
     found |= {name: replace(found[name], hardware=check) for name, check in hardware.result().items()}
     strangers = [] if names else [one for name, seen in answers.items() for one in _strangers(fleet, name, seen)]
@@ -151,11 +151,14 @@ def observe_fleet(
     return status
 
 
-def _with_doubts(fleet: Fleet, status: HostStatus, own: HostAnswers | None, nodes: tuple[Node, ...]) -> HostStatus:
+def _with_doubts(
+    fleet: Fleet, status: HostStatus, own: HostAnswers | None, nodes: tuple[Node, ...] | None
+) -> HostStatus:
     """Correct the status of a host that may run although it seems to be gone: a slow one, or an evicted one."""
     if own is None and not status.hold:
         return _unexamined(status)
-    if own and own.sign_of_life:
+    # Without a manager, it is unknown whether the eviction has happened.
+    if own and own.sign_of_life and nodes is not None:
         node = _incarnation_of(status.host, nodes)
         return replace(status, power=running_check(fleet, fleet.hosts[status.host], own.sign_of_life, node))
     return status

@@ -112,7 +112,7 @@ def test_heal_and_up_bring_back_every_row_up_to_the_last_backup(db):
         stack.ssh("n2", "docker pause $(docker ps -qf name=shop_db)")  # as in the next backup
         stack.lab.host("n2").unplug()
         stack.lab.host("n2").kill()
-    assert "LATER WRITES ARE LOST" in says(stack, "heal n2")
+    assert "LATER WRITES ARE LOST" in says(stack, "heal n2 --powered-off")
     stack.fleet = yaml.safe_load((stack.project.folder / "Pulumi.dev.yaml").read_text())["config"]["metalswarm:fleet"]
     (backup,) = (entry.removeprefix(f"n2/{VOLUME}@") for entry in stack.fleet["limits"]["restore"])
     stack.up(timeout=1200).expect()

@@ -37,7 +37,7 @@ def test_the_upgrade_restarts_nothing_and_the_database_moves_afterwards(pulumi_b
         use_checkout(stack)
         before, stack.compares = running(), True
         assert "docker.refuse_host_certificates" in stack.preview().expect().output
-        assert stack.up().expect().changes["update"] == 1
+        assert stack.up().expect().changes["update"] == 1 + len(HOSTS), "each host gets the watchdog"
         stack.up("--refresh").expect()
         assert (running(), db.copies()) == (before, {("n2", "current")})
 

@@ -62,6 +62,7 @@ def test_a_dead_host_is_refused_until_its_data_is_given_up_and_no_stale_copy_is_
     said = stack.up().expect(ok=False).output
     assert f"volume {VOLUME} of service shop_db cannot move from {dead}" in said
     stack.fleet.setdefault("limits", {})["abandon"] = [f"{dead}/{VOLUME}"]
+    stack.lab.host(dead).kill()
     stack.up().expect()
     assert db.host() == other
     assert db.rows()[0] != first

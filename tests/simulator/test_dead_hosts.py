@@ -31,7 +31,7 @@ def test_a_host_that_is_cut_off_is_powered_off_before_its_database_is_restored()
 
 
 def test_an_evicted_host_that_runs_is_a_fault_but_its_repair_is_not_interrupted():
-    trace = trace_of("cut n2; heal n2; up; repair; label n3; label n3; image a; up refresh; status")
+    trace = trace_of("cut n2; heal n2; up; repair; image a; up refresh; status")
     assert "status: run `metalswarm power n2 off`" in trace
     assert "power off" not in trace.partition("\nrepair\n")[2]
 
@@ -121,3 +121,17 @@ def test_consent_from_an_earlier_failure_restores_no_outdated_backup():
     newest = refused.partition("its newest backup is from ")[2].split()[0]
     assert RESTORED not in refused
     assert_order(cured, f"is restored to {newest}", GREEN)
+
+
+def test_no_advice_powers_off_the_only_manager_whose_eviction_was_refused():
+    assert "power n1 off" not in trace_of("hold n1 evict; up; status")
+
+
+def test_a_restored_host_that_a_lost_state_has_left_in_the_swarm_is_taken_back():
+    trace = trace_of("lose-state; die n2; heal n2; up; repair; status; follow; status")
+    assert_order(trace, RESTORED, "n2 is still a working node", "is set aside on n2", GREEN)
+
+
+def test_a_host_whose_eviction_has_failed_half_way_can_be_patched_on_its_return():
+    trace = trace_of("cut n2; heal n2; fill others; up; repair; unhold; patch web; up; status")
+    assert_order(trace, "n2: leave Consul", "error:", "n2: upgrade packages", "n2: join Consul", GREEN)

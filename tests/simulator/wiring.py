@@ -31,7 +31,7 @@ from metalswarm.settings.credentials import Credentials
 from metalswarm.swarm.task_errors import TaskErrors
 from metalswarm.volumes.transfer import Transfer
 from metalswarm.wait import Pending, Run, wait_until
-from tests.simulator import docker, locks, volumes
+from tests.simulator import docker, locks, volumes, watchdog
 from tests.simulator.connections import BmcPool, Consul, Ssh, SshPool
 from tests.simulator.swarm import EPOCH, VERSION
 
@@ -77,6 +77,10 @@ _FUNCTIONS |= {
     "cli.interrupt.begin_run": lambda: Run(),
     "compose.normal_form.normalise_here": lambda source: json.loads(next(iter(source.files.values()))),
     "host.lock.try_lock": locks.try_lock,
+    "consul.secrets.has_agent_token": lambda api, spec, secrets: spec.host in now.world.consul,
+    "features.watchdog.host.install": watchdog.install,
+    "features.watchdog.host.read_state": watchdog.read_state,
+    "features.watchdog.host.uninstall": watchdog.uninstall,
     "project.stack.open_stack": lambda stack=None: now.simulation.open_stack(),
     "project.stack.project_folder": Path.cwd,
     "runtime.command.saved_state._export": lambda owner: now.simulation.engine.export(),

@@ -8,6 +8,7 @@ from typing import Any
 
 from pulumi.output import Unknown
 
+from metalswarm.features.plan import revision_outputs
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.providers.boot_device import BootDeviceProvider
 from metalswarm.providers.boot_service import BootServiceProvider
@@ -132,6 +133,8 @@ def _outputs(kind: str, inputs: dict[str, Any], installed: dict[str, int]) -> di
         return {**made, "system": system}
     if kind == "DockerEngine":
         return {"engine_version": f"{inputs['version'].rstrip('*')}+dfsg1"}
+    if kind == "HostReady":
+        return revision_outputs(kind, inputs)
     if kind == "DockerStacks":
         return {"marked": True}
     if kind == "SwarmNode":

@@ -9,7 +9,7 @@ import pytest
 from metalswarm.cluster.diff import BEGUN
 from metalswarm.components.inputs import hook_inputs, host_inputs
 from metalswarm.docker.spec import EngineSpec
-from metalswarm.features.host import change_features
+from metalswarm.features.host import change_features, remove_features
 from metalswarm.host.spec import ReadySpec, ReadyStatus
 from metalswarm.rollout.system import change_system
 from metalswarm.runtime.provider.process import process
@@ -99,6 +99,7 @@ class Stack:
 def machine(begin, tmp_path, monkeypatch):
     monkeypatch.setattr("metalswarm.rollout.system.change_system", change_system)
     monkeypatch.setattr("metalswarm.features.host.change_features", change_features)
+    monkeypatch.setattr("metalswarm.features.host.remove_features", remove_features)
     machine = Machine(tmp_path / "n2")
     machine.install(monkeypatch)
     return machine

@@ -99,7 +99,9 @@ CASES = {
     ),
 }
 
-pytestmark = pytest.mark.parametrize("feature", FEATURES, ids=lambda feature: feature.name)
+# The watchdog has no value to edit; see test_watchdog.py.
+CONFIGURABLE = [feature for feature in FEATURES if feature.name != "watchdog"]
+pytestmark = pytest.mark.parametrize("feature", CONFIGURABLE, ids=lambda feature: feature.name)
 
 
 @pytest.fixture
@@ -158,6 +160,8 @@ def test_a_removal_leaves_nothing_or_changes_nothing(stack, machine, feature, ca
     change(stack, case, case.values[0])
     wanted = without if feature.removable else machine.snapshot()
     stack.up({}) if how == "edit" else stack.destroy()
+    if how == "destroy":
+        wanted = {path: content for path, content in wanted.items() if "watchdog" not in path}
     assert machine.snapshot() == wanted
 
 

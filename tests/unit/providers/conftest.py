@@ -12,7 +12,7 @@ from unittest.mock import MagicMock, create_autospec
 
 import pytest
 
-from metalswarm.features.host import change_features
+from metalswarm.features.host import change_features, remove_features
 from metalswarm.machine.lifecycle import find_end
 from metalswarm.rollout.state.disrupt import at_once
 from metalswarm.rollout.system import change_system
@@ -58,6 +58,7 @@ def begin(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, told: Told) -> Callab
     monkeypatch.setattr("metalswarm.rollout.rolling.rolling", lambda ctx, host, access, layer: nullcontext(at_once))
     monkeypatch.setattr("metalswarm.rollout.system.change_system", create_autospec(change_system, return_value=[]))
     monkeypatch.setattr("metalswarm.features.host.change_features", create_autospec(change_features))
+    monkeypatch.setattr("metalswarm.features.host.remove_features", create_autospec(remove_features))
     monkeypatch.setattr("metalswarm.machine.lifecycle.find_end", create_autospec(find_end, return_value=""))
     monkeypatch.setattr("metalswarm.machine.observe.is_off", lambda ctx, bmc: False)
     monkeypatch.setattr("metalswarm.volumes.update.ClusterVolumes", create_autospec(ClusterVolumes))
