@@ -128,6 +128,7 @@ class _Case:
             (r"unhealthy container", lambda _: self._edit("correct `healthcheck`, or what it checks,") + self._logs),
             (r"non-zero exit \(137\)", lambda _: self._edit("raise `resources.limits.memory`") + self._logs),
             (r"non-zero exit", lambda _: self._edit("correct the configuration") + self._logs),
+            (r"^(manually requested )?rollback( completed)?$", self._rolled_back),
             (r"No such image: ([^\s()]+)(?: \((.*)\))?", self._image),
             (r"port already in use", self._port),
             (r"(?:address already in use|port is already allocated)(?: \((.*)\))?", self._taken_port),
@@ -158,6 +159,10 @@ class _Case:
     @property
     def _logs(self) -> str:
         return f". {self._docker(f'service logs --tail 100 {self.name}')} shows its output"
+
+    def _rolled_back(self, found: re.Match[str]) -> str:
+        keep = self._edit("first change the settings")
+        return f"run `pulumi up --refresh`, which deploys {self.name} as its file says. To keep the rollback, {keep}"
 
     def _image(self, found: re.Match[str]) -> str:
         image, answer = found[1], found[2] or ""

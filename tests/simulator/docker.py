@@ -14,6 +14,7 @@ if TYPE_CHECKING:
 
 ROOT = "/var/lib/docker"
 NAMESPACE = "com.docker.stack.namespace"
+IMAGE_LABEL = "com.docker.stack.image"
 NO_LEADER = "rpc error: code = Unknown desc = The swarm does not have a leader."
 
 
@@ -214,7 +215,7 @@ def _node(swarm: Swarm, node: Node) -> dict[str, Any]:
     return entry
 
 
-def deploy_stack(swarm: Swarm, stack: str, document: dict[str, Any], *, prune: bool = False) -> None:
+def deploy_stack(swarm: Swarm, stack: str, document: dict[str, Any]) -> None:
     """Run `docker stack deploy` for a document in the long syntax. Source: docker/cli, cli/compose/convert."""
     document, own = _received(document), {NAMESPACE: stack}
     network = f"{stack}_default"
@@ -222,22 +223,18 @@ def deploy_stack(swarm: Swarm, stack: str, document: dict[str, Any], *, prune: b
         labels = {**((document.get("networks") or {}).get("default") or {}).get("labels", {}), **own}
         swarm.networks[network] = {"Id": network, "Name": network, "Scope": "swarm", "Labels": labels}
     specs = {f"{stack}_{name}": service for name, service in document["services"].items()}
-    for entry in [*swarm.services.values()] if prune else ():
-        if entry["Spec"]["Labels"].get(NAMESPACE) == stack and entry["Spec"]["Name"] not in specs:
-            swarm.remove_service(entry["ID"])
     for name, service in specs.items():
         deploy, old = service.get("deploy") or {}, swarm.service(name)
         container = {
-            "Image": service["image"],
+            "Image": _image(service["image"], old),
             "Labels": own,
             "Env": [f"{key}={value}" for key, value in sorted(service.get("environment", {}).items())],
             "Mounts": [_mount(stack, document, mount) for mount in service.get("volumes") or ()],
         }
-        is_global, order = deploy.get("mode") == "global", (deploy.get("update_config") or {}).get("order")
         spec = {
             "Name": name,
-            "Labels": {**deploy.get("labels", {}), **own},
-            "Mode": {"Global": {}} if is_global else {"Replicated": {"Replicas": deploy.get("replicas", 1)}},
+            "Labels": {**deploy.get("labels", {}), **own, IMAGE_LABEL: service["image"]},
+            "Mode": _mode(deploy),
             "TaskTemplate": {
                 "ContainerSpec": container,
                 "Placement": {"Constraints": (deploy.get("placement") or {}).get("constraints") or []},
@@ -245,7 +242,25 @@ def deploy_stack(swarm: Swarm, stack: str, document: dict[str, Any], *, prune: b
                 "ForceUpdate": old["Spec"]["TaskTemplate"]["ForceUpdate"] if old else 0,
             },
         }
-        swarm.put_service({**spec, "UpdateConfig": {"Parallelism": 1, "Order": order}} if order else spec)
+        if condition := deploy.get("restart_policy", {}).get("condition"):
+            spec["TaskTemplate"]["RestartPolicy"] = {"Condition": condition}
+        for key, field in (("update_config", "UpdateConfig"), ("rollback_config", "RollbackConfig")):
+            if config := deploy.get(key):
+                order, action = config.get("order", "stop-first"), config.get("failure_action", "pause")
+                spec[field] = {"Parallelism": 1, "Order": order, "FailureAction": action}
+        swarm.put_service(spec)
+
+
+def _image(written: str, old: dict[str, Any] | None) -> str:
+    """The command keeps the image of a service, with its digest, until the file names another one."""
+    if old and old["Spec"]["Labels"].get(IMAGE_LABEL) == written:
+        return old["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"]
+    return written
+
+
+def _mode(deploy: dict[str, Any]) -> dict[str, Any]:
+    modes = {"global": {"Global": {}}, "replicated-job": {"ReplicatedJob": {"MaxConcurrent": 1, "TotalCompletions": 1}}}
+    return modes.get(deploy.get("mode"), {"Replicated": {"Replicas": deploy.get("replicas", 1)}})
 
 
 def _mount(stack: str, document: dict[str, Any], given: dict[str, Any]) -> dict[str, Any]:

@@ -21,6 +21,7 @@ from tests.simulator.engine import Outcome
 from tests.simulator.hosts import DATA, MIB, Host
 from tests.simulator.ledger import Command
 from tests.simulator.simulation import Simulation, database
+from tests.simulator.site import SiteSteps, check_applied
 from tests.simulator.swarm import replicas_of
 
 WEB = "node.labels.tier == web"
@@ -56,7 +57,7 @@ def started(shape: str = "small") -> Simulation:
     return _started(shape).copy()
 
 
-class Operator:
+class Operator(SiteSteps):
     """A person with a running simulation. Each public method but :meth:`do` is a step.
 
     :ivar outcome: of the last update.
@@ -422,6 +423,7 @@ class Operator:
     def status(self) -> None:
         found = self.simulation.status()
         self.world.log(f"status: {'good' if found.good else found.next_step}")
+        check_applied(self.world, found, self._tried)
         invariants.check_status(self.simulation, found, self._tried)
         self._advice = "" if found.good else found.next_step
 

@@ -13,6 +13,7 @@ from functools import cache, lru_cache
 from typing import TYPE_CHECKING, Any
 
 from tests.simulator.hosts import DATA, Container, Directory, Host
+from tests.simulator.site import CRASHING, UNMIGRATABLE, check_change, image_in
 
 if TYPE_CHECKING:
     from tests.simulator.world import World
@@ -20,8 +21,10 @@ if TYPE_CHECKING:
 EPOCH = 1_767_225_600
 VERSION = "26.1.5"
 ENDED = frozenset({"complete", "failed", "shutdown", "rejected", "orphaned"})
+_UPDATING = ("updating", "rollback_started")
 _LIVE = ("ready", "running")
 _DOWN_SECONDS, _RESTART_SECONDS, _STOP_SECONDS, _START_SECONDS = 15.0, 5.0, 4.0, 1.0
+_JOB_SECONDS = 10.0
 _HISTORY = 5
 
 
@@ -68,6 +71,7 @@ class Task:
     :ivar ends: tasks that are stopped when it runs.
     :ivar updates: an update of its service waits for it.
     :ivar failures: of its predecessors in a row.
+    :ivar done_at: when the task of a job ends.
     """
 
     id: str
@@ -84,6 +88,7 @@ class Task:
     ends: tuple[Task, ...] = ()
     updates: bool = False
     failures: int = 0
+    done_at: float = 0.0
     changed: str = ""
 
     def entry(self) -> dict[str, Any]:
@@ -100,7 +105,7 @@ class Task:
 
 
 def replicas_of(spec: dict[str, Any]) -> int | None:
-    """Return None for a global service."""
+    """Return None for a global service and for a job."""
     return spec["Mode"]["Replicated"]["Replicas"] if "Replicated" in spec["Mode"] else None
 
 
@@ -109,6 +114,7 @@ class Swarm:
 
     :ivar index: grows with each change.
     :ivar services, networks: entries of the API by ID.
+    :ivar migrated: images with which a job has completed.
     """
 
     def __init__(self, world: World) -> None:
@@ -119,6 +125,8 @@ class Swarm:
         self.services: dict[str, dict[str, Any]] = {}
         self.networks: dict[str, dict[str, Any]] = {}
         self.tasks: dict[str, Task] = {}
+        self._job_runs: set[str] = set()
+        self.migrated: set[str] = set()
         self.leader = ""
 
     def next(self) -> int:
@@ -155,13 +163,23 @@ class Swarm:
 
     def put_service(self, spec: dict[str, Any]) -> None:
         """Create a service, or update the one with this name."""
+        check_change(self, spec)
         old, now = self.service(spec["Name"]), self.stamp()
         entry = {"Version": {"Index": self.index}, "UpdatedAt": now, "Spec": spec}
         if old:
             entry |= {"ID": old["ID"], "CreatedAt": old["CreatedAt"], "PreviousSpec": old["Spec"]}
         else:
             entry |= {"ID": self.world.new_id("service"), "CreatedAt": now}
+        if "ReplicatedJob" in spec["Mode"]:
+            entry["JobStatus"] = {"LastExecution": now}
         self.services[entry["ID"]] = entry
+
+    def roll_back(self, entry: dict[str, Any]) -> dict[str, Any]:
+        before = {key: value for key, value in entry.items() if key != "PreviousSpec"} | {"Spec": entry["PreviousSpec"]}
+        return self._note_update(before, "rollback_started", "update rolled back")
+
+    def has_running_job(self) -> bool:
+        return any(task.done_at and task.state == "running" for task in self.tasks.values())
 
     def remove_service(self, id_: str) -> None:
         del self.services[id_]
@@ -204,7 +222,10 @@ class Swarm:
             for node in self.nodes.values():
                 self._watch(node)
             for entry in [*self.services.values()]:
-                self._orchestrate(entry)
+                if "JobStatus" in entry:
+                    self._orchestrate_job(entry)
+                else:
+                    self._orchestrate(entry)
             for task in [*self.tasks.values()]:
                 self._advance(task)
 
@@ -241,6 +262,24 @@ class Swarm:
         node = self.nodes.get(task.node)
         return bool(task.node) and (node is None or node.state == "down" or node.spec["Availability"] == "drain")
 
+    def _orchestrate_job(self, entry: dict[str, Any]) -> None:
+        """Run one task after each update of the service, without restarts."""
+        tasks = [task for task in self.tasks.values() if task.service == entry["ID"]]
+        latest = [task for task in tasks if task.created > entry["JobStatus"]["LastExecution"]]
+        for task in tasks:
+            if task.desired in _LIVE and task.state not in ENDED and (task not in latest or self._is_evicted(task)):
+                self._set(task, desired="shutdown")
+        if not latest and entry["JobStatus"]["LastExecution"] not in self._job_runs:
+            self._job_runs.add(entry["JobStatus"]["LastExecution"])
+            self._add(entry, 1)
+
+    def _fail_update(self, entry: dict[str, Any]) -> dict[str, Any]:
+        if _update_state(entry) == "rollback_started":
+            return self._note_update(entry, "rollback_paused", "rollback paused due to failure of a task")
+        if entry["Spec"].get("UpdateConfig", {}).get("FailureAction") == "rollback" and "PreviousSpec" in entry:
+            return self.roll_back(entry)
+        return self._note_update(entry, "paused", "update paused due to failure of a task")
+
     def _orchestrate(self, entry: dict[str, Any]) -> None:
         replicas, template = replicas_of(entry["Spec"]), entry["Spec"]["TaskTemplate"]
         places: dict[int | str, list[Task]] = {}
@@ -251,8 +290,8 @@ class Swarm:
             for task in [one for one in tasks if one.state in ENDED or self._is_evicted(one)]:
                 tasks.remove(task)
                 self._set(task, desired="shutdown")
-                if task.updates and task.state in ENDED and _update_state(entry) == "updating":
-                    entry = self._note_update(entry, "paused", "update paused due to failure of a task")
+                if task.updates and task.state in ENDED and _update_state(entry) in _UPDATING:
+                    entry = self._fail_update(entry)
                 if not tasks and (task.slot or not self._is_evicted(task)):
                     tasks.append(self._restart(entry, place, task))
         places = {place: tasks for place, tasks in places.items() if tasks}
@@ -269,7 +308,7 @@ class Swarm:
         for place in wanted:
             if place not in places:
                 places[place] = [self._add(entry, place)]
-        if _update_state(entry) != "paused":
+        if not _update_state(entry).endswith("paused"):
             self._update(entry, places)
 
     def _restart(self, entry: dict[str, Any], place: int | str, old: Task) -> Task:
@@ -285,10 +324,11 @@ class Swarm:
         if any(tasks[-1].updates for place, tasks in places.items() if place not in outdated):
             return
         if outdated:
-            if _update_state(entry) != "updating":
+            if _update_state(entry) not in _UPDATING:
                 entry = self._note_update(entry, "updating", "update in progress")
             old = tuple(places[outdated[0]])
-            if entry["Spec"].get("UpdateConfig", {}).get("Order") == "start-first":
+            config = "RollbackConfig" if _update_state(entry) == "rollback_started" else "UpdateConfig"
+            if entry["Spec"].get(config, {}).get("Order") == "start-first":
                 self._add(entry, outdated[0], updates=True, ends=old)
             else:
                 for task in old:
@@ -296,6 +336,8 @@ class Swarm:
                 self._add(entry, outdated[0], updates=True, after=(*old, *(one for task in old for one in task.after)))
         elif _update_state(entry) == "updating":
             self._note_update(entry, "completed", "update completed")
+        elif _update_state(entry) == "rollback_started":
+            self._note_update(entry, "rollback_completed", "rollback completed")
 
     def _is_outdated(self, task: Task, template: dict[str, Any]) -> bool:
         """Return True unless only the placement differs, and the task's node meets the new one."""
@@ -373,6 +415,8 @@ class Swarm:
                 self._set(task, state="running")
         elif task.desired not in _LIVE:
             self._set(task, state="shutdown")
+        elif task.done_at:
+            self._finish_job(task)
         elif task.state == "running":
             self._set(task, state="failed", error="task: non-zero exit (255)", failures=0)
             self.nodes[task.node].changed = self.stamp()  # its engine has registered again
@@ -382,6 +426,10 @@ class Swarm:
         elif image not in host.images and not self.world.registry:
             self._set(task, state="rejected", error=f"No such image: {image}")
             self.world.ledger.check_rejected(host, self.services[task.service]["Spec"]["Name"], image)
+        elif "JobStatus" in self.services[task.service]:
+            self._set(task, state="running", done_at=self.world.clock.alarm(_JOB_SECONDS))
+        elif image.endswith(CRASHING):
+            self._set(task, state="failed", error="task: non-zero exit (1)")
         elif error := self._start(task, host):
             self._set(task, state="failed", error=f"starting container failed: {error}")
         else:
@@ -389,6 +437,15 @@ class Swarm:
             for old in task.ends:
                 self._set(old, desired="shutdown")
             task.ends = ()
+
+    def _finish_job(self, task: Task) -> None:
+        if task.done_at > self.world.clock.now:
+            return
+        if image_in(task.template).endswith(UNMIGRATABLE):
+            self._set(task, state="failed", desired="shutdown", error="task: non-zero exit (1)")
+        else:
+            self._set(task, state="complete", desired="complete")
+            self.migrated.add(image_in(task.template))
 
     def _start(self, task: Task, host: Host) -> str:
         """Start a container. Return Docker's error, or an empty string."""

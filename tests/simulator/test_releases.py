@@ -1,0 +1,192 @@
+"""Releases of an application: their order, their scope, and what a failed one leaves."""
+
+from __future__ import annotations
+
+import copy
+from dataclasses import replace
+
+import pytest
+
+from metalswarm.deployment import drift, steps
+from tests.simulator import test_guards
+from tests.simulator.site import MIGRATE, WEB, image_in, site
+from tests.simulator.test_guards import Start, User
+
+start = test_guards.start
+STACKS = "DockerStacks blue"
+
+
+@pytest.fixture
+def user(start: Start) -> User:
+    user = start("small")
+    user.succeeds("safe-updates; version; up")
+    return user
+
+
+def running(user: User, service: str = WEB) -> list[str]:
+    return [image_in(container.template) for _, container in user.world.containers(service)]
+
+
+def containers(user: User) -> set[str]:
+    return {task for host in user.world.hosts.values() for task in host.containers}
+
+
+def last_run(user: User, job: str = MIGRATE) -> dict:
+    return user.world.swarm.service(job)["JobStatus"]
+
+
+def states(user: User) -> dict[str, str]:
+    return {stack.name: stack.settings.state for stack in user.simulation.status().stacks}
+
+
+def record_live_services(user: User) -> None:
+    """Store the services as correct, as releases up to 0.4 did after each deployment."""
+    state, seed = user.simulation.engine.state, user.simulation.open_stack()[1].seed()
+    specs = [entry["Spec"] for entry in user.world.swarm.services.values()]
+    digests = {spec["Name"]: drift.digest_with(seed, drift._settings(spec)) for spec in specs}
+    state[STACKS] = replace(state[STACKS], outputs={**state[STACKS].outputs, "deployed": digests, "services": digests})
+
+
+def test_a_failed_migration_changes_no_service_and_its_revert_names_the_images(user: User) -> None:
+    before = containers(user)
+    error = user.fails("version unmigratable; up")
+    assert "the release of stack site waits for job site_migrate" in user.outcome.output
+    assert "site_web now serves app:1 (2 tasks); it was not updated" in error
+    assert states(user) == {"shop": "applied", "site": "not finished"}
+    assert "image app:2-unmigratable to app:1" in user.succeeds("revert; up").output
+    assert containers(user) == before
+    assert user.simulation.status().good
+
+
+def test_a_renamed_service_serves_until_the_migration_has_passed(user: User) -> None:
+    for flaw, left in (("unmigratable", ["app:1"] * 2), ("", [])):
+        user.version(flaw)
+        services = user.simulation.stacks["site"]["services"]
+        services["front"] = services.pop("web")
+        user.play("up")
+        assert running(user) == left
+    assert running(user, "site_front") == ["app:3"] * 2
+
+
+def test_no_migration_runs_for_an_image_that_is_missing(user: User) -> None:
+    before = last_run(user)
+    user.simulation.stacks["site"]["services"]["web"]["image"] = "web:2"
+    assert "nothing was deployed" in user.fails("registry-fails; up")
+    assert last_run(user) == before
+
+
+def test_a_version_that_crashes_stops_no_old_task(user: User) -> None:
+    before = containers(user)
+    error = user.fails("version crashing; up")
+    assert "site_web now serves app:1 (2 tasks); it was rolled back" in error
+    assert "To go back, revert the edit of stack site and run `pulumi up`" in error
+    assert containers(user) == before
+
+
+def test_a_database_is_not_rolled_back_and_other_stacks_are_not_released_twice(user: User) -> None:
+    database = user.simulation.stacks["shop"]["services"]["db"]
+    database["image"] = "db:2-crashing"
+    error = user.fails("version; up")
+    assert "shop_db has no running task" in error
+    assert "check that db:1 can read it" in error
+    assert states(user) == {"shop": "not finished", "site": "applied"}
+    database["image"], before = "db:3", last_run(user)
+    assert "site" not in user.succeeds("up").output
+    assert (last_run(user), running(user)) == (before, ["app:2"] * 2)
+
+
+def test_a_rollback_by_hand_outlasts_edits_of_another_stack(user: User) -> None:
+    user.succeeds("version; up; roll-back")
+    for _ in range(2):
+        assert "left alone: site_web" in user.succeeds("image a; up").output
+        assert running(user) == ["app:1"] * 2
+    assert states(user)["site"] == "changed by hand"
+
+
+@pytest.mark.parametrize("recorded_by_0_4", [False, True])
+def test_a_refresh_replaces_an_image_that_was_set_by_hand_and_runs_no_job(user: User, recorded_by_0_4: bool) -> None:
+    before = last_run(user)
+    user.play("hotfix")
+    if recorded_by_0_4:
+        record_live_services(user)
+    assert states(user)["site"] == "changed by hand"
+    user.succeeds("up refresh; status")
+    assert (last_run(user), running(user), states(user)["site"]) == (before, ["app:1"] * 2, "applied")
+
+
+def test_a_job_with_an_image_set_by_hand_is_restored(user: User) -> None:
+    user.succeeds(f"hotfix {MIGRATE}; up refresh; status")
+    assert states(user)["site"] == "applied"
+
+
+def test_an_update_fails_if_docker_keeps_another_image(user: User, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(steps, "forget_hand_image", lambda *given: None)
+    assert "site_web: has the image app:hotfix, but its file says app:1" in user.fails("hotfix; up refresh; status")
+
+
+def test_a_refresh_ends_the_fault_of_an_update_by_hand_that_was_rolled_back(user: User) -> None:
+    user.play("hotfix; roll-back")
+    assert not user.simulation.status().good
+    before = containers(user)
+    user.succeeds("follow")
+    assert user.simulation.status().good
+    assert containers(user) == before
+
+
+def test_a_database_of_release_0_3_becomes_stop_first_without_its_migration(user: User) -> None:
+    services = user.simulation.stacks["shop"]["services"]
+    services["migrate"] = {"image": "db:1", "deploy": {"mode": "replicated-job"}}
+    user.succeeds("start-first a; up")
+    spec = copy.deepcopy(user.world.swarm.service("shop_db")["Spec"])
+    spec["UpdateConfig"]["Order"] = "start-first"
+    user.world.swarm.put_service(spec)
+    record_live_services(user)
+    before = containers(user), last_run(user, "shop_migrate")
+    user.succeeds("release 0.3; up")
+    assert user.world.swarm.service("shop_db")["Spec"]["UpdateConfig"]["Order"] == "stop-first"
+    assert (containers(user), last_run(user, "shop_migrate")) == before
+    assert user.simulation.status().good
+
+
+def test_the_warning_names_an_edit_that_restarts_nothing(start: Start) -> None:
+    user = start("mixed")
+    assert "Set `clusters.blue.safe_updates: true` in the stack file" in user.succeeds("image b; up").output
+    before = containers(user)
+    assert "warning" not in user.succeeds("safe-updates; up").output
+    assert containers(user) == before
+
+
+@pytest.mark.parametrize("edit", ["daemon", "patch web", "availability n2 drain"])
+@pytest.mark.parametrize("seed", range(2))
+def test_no_host_is_drained_during_a_release(user: User, edit: str, seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    swarm, collisions = user.world.swarm, []
+    act = swarm.act
+
+    def watch() -> None:
+        act()
+        if swarm.service(WEB).get("UpdateStatus", {}).get("State") == "updating" or swarm.has_running_job():
+            drained = {node.host for node in swarm.nodes.values() if node.spec["Availability"] == "drain"}
+            collisions.extend(host for host in drained if user.world.hosts[host].containers)
+
+    monkeypatch.setattr(swarm, "act", watch)
+    user.world.clock.random.seed(seed)
+    user.succeeds(f"version; image a; {edit}; up")
+    assert not collisions
+    assert (running(user), running(user, "shop_db")) == (["app:2"] * 2, ["db:2"])
+
+
+def test_a_release_lets_a_host_go_first_whose_new_label_it_needs(user: User) -> None:
+    user.version()
+    user.simulation.stacks["site"]["services"]["web"]["deploy"]["placement"] = {
+        "constraints": ["node.labels.tier == other"]
+    }
+    user.succeeds("label n1; daemon; up")
+    assert {host.name for host, _ in user.world.containers(WEB)} == {"n1"}
+
+
+@pytest.mark.parametrize("boundary", range(1, 8))
+def test_a_killed_release_can_be_reverted(user: User, boundary: int) -> None:
+    user.play(f"version; up kill={boundary}; status")
+    user.simulation.stacks["site"] = site("app:1")
+    user.succeeds("up; status")
+    assert (running(user), states(user)["site"]) == (["app:1"] * 2, "applied")
