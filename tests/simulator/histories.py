@@ -93,6 +93,20 @@ _WITH_BACKUPS = (
     (10, "volume-restore S"),
     (8, "volume-restore S K"),
 )
+# For every fourth hundred of seeds, from 200.
+_WITH_RELEASES = (
+    *_MOVES,
+    (25, "version, up"),
+    (15, "version, up!"),
+    (15, "version crashing, up, status"),
+    (15, "version unmigratable, up, status"),
+    (10, "version crashing, image S, up, revert, up"),
+    (10, "version, image S, daemon, up"),
+    (10, "hotfix, image S, up, status"),
+    (10, "hotfix, follow C"),
+    (10, "roll-back, image S, up, status"),
+    (5, "safe-updates, up"),
+)
 
 
 def generate(seed: int) -> list[str]:
@@ -101,7 +115,9 @@ def generate(seed: int) -> list[str]:
     steps = [f"start {pick.choice(['small'] * 5 + ['mixed'] * 2 + ['large'])} {seed}"]
     if pick.random() < 0.25:
         steps.append(f"release {pick.choice(['0.2', '0.3'])}")
-    moves = _WITH_BACKUPS if seed // 100 % 4 == 1 else _MOVES
+    moves = {1: _WITH_BACKUPS, 2: _WITH_RELEASES}.get(seed // 100 % 4, _MOVES)
+    if moves is _WITH_RELEASES:
+        steps += [*pick.choice([["safe-updates"], []]), "version", "up"]
     if moves is _WITH_BACKUPS:
         steps += [f"backups n1 n{pick.randint(2, 4)}", "up", "timers"]
 

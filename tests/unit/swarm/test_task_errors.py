@@ -81,6 +81,12 @@ def test_the_last_output_of_a_container_is_shown(ask: Callable[..., tuple[str, i
     )
 
 
+def test_colour_codes_do_not_crowd_out_the_reason(ask: Callable[..., tuple[str, int]]) -> None:
+    coloured = r"\033[90m\033[0m" * 30 + r"\033[1;31mFTL\033[0m no database\n\033[0m\n"
+    docker = f"""case "$1" in ps) echo c1 ;; logs) printf '{coloured}' ;; esac"""
+    assert ask(task("task: non-zero exit (1)", "failed"), programs={"docker": docker})[0].endswith("(FTL no database)")
+
+
 def test_a_service_that_runs_again_and_a_silent_host_are_left_alone(ask: Callable[..., tuple[str, int]]) -> None:
     error = task("task: non-zero exit (1)", "failed")
     assert ask(error, task("", "running", number=2), programs={}) == (error.message, 0)
