@@ -102,6 +102,9 @@ class StacksUpdate:
                 yield Line(f"stack {name} is new{hint}", named([f"{name}_*"], Verb.CREATE_SERVICE))
             elif not self._is_known(name):
                 yield Line(f"the files of stack {name} have changed{hint}", may=named([f"{name}_*"], *_SERVICE_VERBS))
+            elif name in self.last and self.last[name]["services"] == self.now[name]["services"]:
+                text = f"stack {name} is deployed again, which undoes changes by hand, because its files have changed"
+                yield Line(text, may=named([f"{name}_*"], Verb.CREATE_SERVICE, Verb.UPDATE_SERVICE))
         yield from (Line(note) for note in self.notes if self._shows(note))
 
     def _jobs(self, released: Collection[str]) -> Iterator[Line]:

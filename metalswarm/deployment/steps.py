@@ -86,12 +86,13 @@ class Steps:
 
     def await_stages(self) -> None:
         """Wait for the jobs, or for the services that they need."""
-        self._await({name for release in self.releases if release.continues for name in release.awaited})
+        awaited = {name for release in self.releases if release.continues for name in release.awaited}
+        self._await(awaited, "a stage of the deployment")
 
     def await_services(self) -> None:
         """Wait for what was deployed, and for the intact services of other stacks. Their jobs ended long ago."""
         old_jobs = {name_of(entry) for entry in self.before if is_job(entry)}
-        self._await({*self._candidates(), *(self._intact - old_jobs)})
+        self._await({*self._candidates(), *(self._intact - old_jobs)}, "the deployment")
         await_rollbacks(self.ctx, self.managers, {name for release in self.releases for name in release.failures})
 
     def compare_with_files(self) -> None:
@@ -135,9 +136,9 @@ class Steps:
         # Taken now, so that a change by hand during the wait does not become part of the record.
         self._note_digests(stage.services)
 
-    def _await(self, services: Collection[str]) -> None:
+    def _await(self, services: Collection[str], step: str) -> None:
         ids = [id_of(entry) for entry in self._entries(services)]
-        failures = await_services(self.ctx, self.cluster, self.managers, ids, self.give_way)
+        failures = await_services(self.ctx, self.cluster, self.managers, ids, self.give_way, step)
         for release in self.releases:
             release.note_failures(failures)
 

@@ -268,6 +268,7 @@ def await_services(
 
     :param services: IDs.
     :param give_way: called while all tasks wait for a node. Returns True if hosts are still being changed.
+    :param step: subject of the progress messages.
     :returns: the problem of each service that does not run, by name. The wait ends when no other attempt can help.
     """
     with managers() as api:
@@ -301,7 +302,7 @@ def await_services(
         for what, probe, seconds in (
             (f"the nodes for the services of {cluster} have joined", has_workers, timeout(ctx, cluster)),
             *([(f"the jobs of {cluster} have ended", has_run_jobs, limits.job)] if jobs else []),
-            (f"the deployment to {cluster} has finished", is_stable, limits.swarm + whole),
+            (f"{step} to {cluster} has finished", is_stable, limits.swarm + whole),
         ):
             wait_until(
                 what,

@@ -6,7 +6,7 @@ import copy
 import re
 from typing import TYPE_CHECKING, Any
 
-from metalswarm.actions import Action, Verb
+from metalswarm.actions import Verb
 
 if TYPE_CHECKING:
     from metalswarm.status.report import FleetStatus
@@ -17,6 +17,7 @@ if TYPE_CHECKING:
 WEB, MIGRATE = "site_web", "site_migrate"
 # Ends of image tags. The tasks of a service never become healthy, or those of a job fail.
 CRASHING, UNMIGRATABLE = "crashing", "unmigratable"
+_DEPLOYS = (Verb.CREATE_SERVICE, Verb.UPDATE_SERVICE, Verb.REMOVE_SERVICE)
 
 
 def site(image: str) -> dict[str, Any]:
@@ -64,7 +65,7 @@ def image_in(template: dict[str, Any]) -> str:
 
 
 def check_change(swarm: Swarm, spec: dict[str, Any]) -> None:
-    """A command runs a job or changes an image only if its preview has said so, and only after the migration."""
+    """A command runs a job or changes a stack only if its preview has said so, and only after the migration."""
     ledger, name, image = swarm.world.ledger, spec["Name"], image_in(spec["TaskTemplate"])
     command, old = ledger.command, swarm.service(name)
     if command is None:
@@ -73,9 +74,9 @@ def check_change(swarm: Swarm, spec: dict[str, Any]) -> None:
         ledger.report("a job runs unannounced", name)
     if old and image_in(old["Spec"]["TaskTemplate"]) == image:
         return
-    changes = [Action(verb, "blue", name) for verb in (Verb.CREATE_SERVICE, Verb.UPDATE_SERVICE)]
-    if not any(announced.covers(change) for announced in command.actions for change in changes):
-        ledger.report("a service gets an image unannounced", f"{name}: {image}")
+    stack = name.partition("_")[0]
+    if not any(action.name.startswith((f"{stack}_", "*")) and action.verb in _DEPLOYS for action in command.actions):
+        ledger.report("a stack changes unannounced", f"{name}: {image}")
     if name == WEB and image not in swarm.migrated:
         ledger.report("a version is deployed before its migration has passed", image)
 

@@ -200,7 +200,7 @@ def test_a_move_is_finished_after_a_kill_at_any_boundary():
     assert at > 20
 
 
-@pytest.mark.parametrize("seed", [0, 25, 50, 75, 100])
+@pytest.mark.parametrize("seed", [0, 25, 50, 75, 100, 200])
 def test_random_histories(seed):
     command = [sys.executable, "-m", "tests.simulator", "--histories=25", f"--seed={seed}"]
     root, variables = Path(__file__).parents[2], {**os.environ, "PYTHONHASHSEED": "0"}

@@ -103,6 +103,11 @@ def test_a_rollback_by_hand_outlasts_edits_of_another_stack(user: User) -> None:
     assert states(user)["site"] == "changed by hand"
 
 
+def test_an_edit_that_changes_no_service_still_names_its_stack(user: User) -> None:
+    user.simulation.stacks["shop"]["x-owner"] = "sales"
+    assert "stack shop is deployed again, which undoes changes by hand" in user.succeeds("hotfix shop_db; up").output
+
+
 @pytest.mark.parametrize("recorded_by_0_4", [False, True])
 def test_a_refresh_replaces_an_image_that_was_set_by_hand_and_runs_no_job(user: User, recorded_by_0_4: bool) -> None:
     before = last_run(user)
