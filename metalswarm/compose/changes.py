@@ -102,7 +102,7 @@ class StacksUpdate:
                 yield Line(f"stack {name} is new{hint}", named([f"{name}_*"], Verb.CREATE_SERVICE))
             elif not self._is_known(name):
                 yield Line(f"the files of stack {name} have changed{hint}", may=named([f"{name}_*"], *_SERVICE_VERBS))
-            elif name in self.last and self.last[name]["services"] == self.now[name]["services"]:
+            elif self._keeps_services(name):
                 text = f"stack {name} is deployed again, which undoes changes by hand, because its files have changed"
                 yield Line(text, may=named([f"{name}_*"], Verb.CREATE_SERVICE, Verb.UPDATE_SERVICE))
         yield from (Line(note) for note in self.notes if self._shows(note))
@@ -136,6 +136,10 @@ class StacksUpdate:
             yield Line(
                 f"services of stack {stack} may restart{images}, because its last release did not finish", may=may
             )
+
+    def _keeps_services(self, stack: str) -> bool:
+        services = self.now[stack]["services"]
+        return self.last.get(stack, {}).get("services") == services and not services.keys() & {*self.recreated}
 
     def _shows(self, note: str) -> bool:
         stack = note.partition(":")[0]

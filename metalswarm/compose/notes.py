@@ -10,6 +10,7 @@ from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.deployment import IGNORED
 from metalswarm.compose.document import Text, entries, read_document
 from metalswarm.compose.source import Source
+from metalswarm.compose.stages import Dependencies
 from metalswarm.compose.variables import substitute
 from metalswarm.compose.volumes import ONE_HOST, PINNED, SEVERAL_REPLICAS, STAYS_WITH, UPDATE_KEYS, consumers_in, pin_of
 
@@ -30,10 +31,11 @@ def find_notes(source: Source, normal: Mapping[str, Any]) -> Iterator[str]:
     :param normal: result of `docker stack config`.
     """
     ignored: dict[str, list[str]] = {}
+    honoured = ("depends_on",) if Dependencies.of(source, normal).awaited_jobs else ()
     for name, service in (normal.get("services") or {}).items():
         joined = [each for each in (service.get("networks") or {}).values() if each]
         keys = ["restart"] if _ignores_restart(service) else []
-        keys += [key for key in (*IGNORED, *SILENTLY) if key in service and key not in _WITHOUT_EFFECT]
+        keys += [key for key in (*IGNORED, *SILENTLY) if key in service and key not in (*_WITHOUT_EFFECT, *honoured)]
         for key in (*keys, *(key for key in _FIXED_ADDRESSES if any(key in each for each in joined))):
             ignored.setdefault(key, []).append(name)
     if ignored:

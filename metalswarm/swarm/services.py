@@ -260,6 +260,7 @@ def await_services(
     managers: Managers,
     services: Collection[str],
     give_way: Callable[[], bool] = lambda: False,
+    step: str = "the deployment",
 ) -> dict[str, ServiceState]:
     """Wait until all tasks of the services run, and go on running for the time that updates are monitored.
 

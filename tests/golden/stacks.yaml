@@ -101,12 +101,14 @@ edits:
 
   labels of a network:
     edit: {shop: {networks: {front: {labels: {a: b}}}}}
-    lines: []
+    lines:
+    - stack shop is deployed again, which undoes changes by hand, because its files have changed
 
   another server of a volume:
     edit: {shop: {volumes: {media: {driver_opts: {o: addr=10.77.9.2}}}}}
     lines:
     - volume shop_media keeps its old options on hosts that have it, until you remove it there
+    - stack shop is deployed again, which undoes changes by hand, because its files have changed
 
   a removed service:
     edit: {shop: {services: {db: null}, volumes: {data: null}}}

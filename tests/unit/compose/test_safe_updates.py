@@ -26,6 +26,7 @@ def mounting(kind, source, **more):
     ("service", "update"),
     [
         ({}, START_FIRST),
+        ({"deploy": {"labels": {"metalswarm.stays-with": "shop_data"}}}, START_FIRST),
         ({"ports": [{"published": 80, "target": 80, "mode": "ingress"}]}, START_FIRST),
         (mounting("bind", "/etc/ssl", read_only=True), START_FIRST),
         ({"deploy": {"restart_policy": {"delay": "500ms"}}}, START_FIRST),
