@@ -13,7 +13,6 @@ from metalswarm.compose.constraints import facts_of, read_constraint
 from metalswarm.features.firewall.spec import NAME, FirewallSpec
 from metalswarm.settings.codec import decode
 from metalswarm.settings.spec import Fleet
-from metalswarm.settings.validate import natural
 
 _PLANNED_PORT = re.compile(r"(?:(?P<number>\d+)|any):(?P<target>\d+)/(?P<protocol>\w+)(?P<host> in host mode)?")
 
@@ -46,7 +45,7 @@ def firewalls_of(fleet: Fleet, cluster: str) -> dict[str, FirewallSpec]:
 
 
 def name_hosts(hosts: Collection[str]) -> str:
-    return names_in_short(sorted(hosts, key=natural))
+    return names_in_short(sorted(hosts))
 
 
 def describe_ports(fleet: Fleet, cluster: str, plans: Plans) -> list[str]:

@@ -9,7 +9,6 @@ from metalswarm.cluster.fleet_plan import FleetPlan
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.features.ssh_keys.plan import FEATURE, by_id, digest
 from metalswarm.settings.spec import Fleet, PowerState
-from metalswarm.settings.validate import natural
 
 
 def with_revocations(old: FleetPlan, new: FleetPlan) -> FleetPlan:
@@ -72,7 +71,7 @@ def _why_not_contacted(fleet: Fleet, name: str) -> str:
 
 def _by_reason(fleet: Fleet, why: Callable[[str], str]) -> str:
     hosts: dict[str, list[str]] = {}
-    for host in sorted({*fleet.hosts, *fleet.unmanaged}, key=natural):
+    for host in sorted({*fleet.hosts, *fleet.unmanaged}):
         if reason := why(host):
             hosts.setdefault(reason, []).append(host)
     return "; ".join(f"{names_in_short(names)} ({reason})" for reason, names in hosts.items())
