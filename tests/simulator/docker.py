@@ -215,7 +215,7 @@ def _node(swarm: Swarm, node: Node) -> dict[str, Any]:
     return entry
 
 
-def deploy_stack(swarm: Swarm, stack: str, document: dict[str, Any], **_: Any) -> None:
+def deploy_stack(swarm: Swarm, stack: str, document: dict[str, Any]) -> None:
     """Run `docker stack deploy` for a document in the long syntax. Source: docker/cli, cli/compose/convert."""
     document, own = _received(document), {NAMESPACE: stack}
     network = f"{stack}_default"

@@ -294,7 +294,7 @@ def _swarm_folder(ssh: Ssh, data_root: str) -> str:
 def _deploy_on(ssh: Ssh, deployment: Any, **_: Any) -> Answer:
     with ssh.change(f"docker stack deploy {deployment.name}", engine=True):
         try:
-            docker.deploy_stack(docker.leading(ssh.host), deployment.name, deployment.document, prune=True)
+            docker.deploy_stack(docker.leading(ssh.host), deployment.name, deployment.document)
         except docker.Refusal as refusal:
             return Answer(1, "", refusal.args[1], "")
     return Answer(0, "", "", "")
