@@ -285,6 +285,15 @@ def test_a_backup_with_a_date_in_the_future_makes_retention_delete_no_other(host
     assert len(host.snapshots()) == 2
 
 
+def test_retention_keeps_a_backup_of_ten_days_and_deletes_one_beyond_keep(host: Host) -> None:
+    staging, now = host.data.rename(host.data.with_name("staging")), time.time()
+    for days in (40, 10, 0):
+        taken = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(now - days * 86400))
+        assert host.restic("backup", "--time", taken, "--host", f"{VOLUME}.first", str(staging)).returncode == 0
+    host.run("maintain")
+    assert [round((now - snapshot.taken) / 86400) for snapshot in host.snapshots()] == [10, 0]
+
+
 def test_an_unreadable_snapshot_hides_no_other(host: Host) -> None:
     host.run("now", VOLUME)
     (host.root / "repository/snapshots" / ("0" * 64)).touch()
