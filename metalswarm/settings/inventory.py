@@ -307,6 +307,8 @@ def _resolve(
             problems.unknown((*place, "bmc", "jump"), bmc_jump, jumps, "jump host", file=part.file)
     if host.hold and host.lost:
         problems.add(("hosts", name), "is both on hold and lost", "one of the two", file=part.file)
+    if host.fence and not host.evict:
+        problems.add(("hosts", name, "fence"), "needs an eviction", "evict: true in the same entry", file=part.file)
     if host.evict and not host.hold:
         problems.add(("hosts", name, "evict"), "needs a hold", "hold: <reason> in the same entry", file=part.file)
     if len(problems.lines) > before or stray:
@@ -324,6 +326,7 @@ def _resolve(
         protected=host.protected,
         blank=_first(host.blank, part.defaults.blank),
         evict=host.evict,
+        fence=host.fence,
     )
 
 

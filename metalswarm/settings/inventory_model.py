@@ -9,6 +9,7 @@ from pydantic.json_schema import JsonSchemaValue
 from pydantic_core import CoreSchema
 
 from metalswarm.settings.access import BmcProtocol, IpmiDriver
+from metalswarm.settings.fencing import Fence
 from metalswarm.settings.fields import (
     Address,
     Endpoint,
@@ -140,6 +141,7 @@ class HostModel(Model):
     host_key: HostKey | None = None
     hold: Reason | None = None
     evict: Flag = False
+    fence: Fence | None = None
     lost: Flag = False
     protected: Flag = False
     blank: Flag | None = None

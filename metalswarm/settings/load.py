@@ -182,7 +182,7 @@ def _stack_settings(facts: HostFacts, own: HostIntent) -> dict[str, Any]:
     return {
         "hold": own.hold or facts.hold,
         "evict": own.evict or facts.evict,
-        "fence": own.fence,
+        "fence": own.fence or facts.fence,
         "on_stuck": own.on_stuck,
     }
 

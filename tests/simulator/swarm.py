@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from tests.simulator.hosts import DATA, Container, Directory, Host
 from tests.simulator.site import CRASHING, UNMIGRATABLE, check_change, image_in
+from tests.simulator.watchdog import retire_removed
 
 if TYPE_CHECKING:
     from tests.simulator.world import World
@@ -121,6 +122,7 @@ class Swarm:
         self.world, self.id = world, world.new_id("swarm")
         self.index = self.version = 1
         self.spec: dict[str, Any] = {"Name": "default", "Labels": {}}
+        self.removed: set[str] = set()
         self.nodes: dict[str, Node] = {}
         self.services: dict[str, dict[str, Any]] = {}
         self.networks: dict[str, dict[str, Any]] = {}
@@ -159,6 +161,7 @@ class Swarm:
 
     def remove_node(self, node: Node) -> None:
         del self.nodes[node.id]
+        self.removed.add(node.id)
         self.next()
 
     def put_service(self, spec: dict[str, Any]) -> None:
@@ -216,6 +219,8 @@ class Swarm:
         if leader != self.leader:
             self.leader = leader
             self.next()
+        if self.leader and self.removed:
+            retire_removed(self)
         before = 0
         while self.leader and before != self.index:
             before = self.index

@@ -68,6 +68,11 @@ def test_a_host_that_is_cut_off_and_leaves_its_pool_is_fenced_too():
     assert_order(trace_of("cut n2; remove n2; heal n2; up; status"), "n2: power off", "incoming-restore", GREEN)
 
 
+def test_a_removed_node_stops_its_tasks_and_returns_with_one_update():
+    trace = trace_of("stateless n3; cut n3; hold n3 evict; up; reconnect; unhold; up; status")
+    assert_order(trace, "\nreconnect\n", "n3: front_api has stopped", "\nunhold\n", GREEN)
+
+
 def test_no_empty_volume_replaces_that_of_an_evicted_host_which_runs():
     trace = trace_of("cut n2; hold n2 evict; abandon n2 a; up; follow")
     assert_order(trace, "its BMC reports power on", "n2: power off", "starts empty")
