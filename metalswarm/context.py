@@ -21,7 +21,7 @@ from metalswarm.wait import Run
 if TYPE_CHECKING:
     from metalswarm.bmc.password_journal import Records
     from metalswarm.bmc.pool import BmcPool
-    from metalswarm.ssh.pool import SshPool
+    from metalswarm.ssh.pool import SshPool, Suspicion
 
 __all__ = ["Context", "FencedHost", "Fencing"]
 
@@ -124,8 +124,14 @@ class _Pools:
             if self._ssh is None:
                 from metalswarm.ssh.pool import SshPool
 
-                self._ssh = SshPool(self._credentials)
+                self._ssh = SshPool(self._credentials, self._suspect)
             return self._ssh
+
+    def _suspect(self, access: Access, answered: Collection[str]) -> Suspicion | None:
+        from metalswarm.settings.features import feature_modules
+
+        suspicions = (module.suspect(self._fleet, access, answered) for module in feature_modules("silence").values())
+        return next(filter(None, suspicions), None)
 
     @property
     def bmcs(self) -> BmcPool:

@@ -6,6 +6,7 @@ A feature's package has `plan.py` with a :class:`Feature` named `FEATURE`, and `
 - `config.py` adds its key to the configuration; see :mod:`metalswarm.settings.features`.
 - `ports.py` names the ports that it needs; see :mod:`metalswarm.settings.feature_ports`.
 - `checks.py` compares it with the Compose files; see :class:`metalswarm.compose.checked.CheckedCluster`.
+- `silence.py` says if it may keep a host from answering; see :class:`metalswarm.ssh.pool.Suspicion`.
 - `status.py` tests its result in a whole cluster; see :mod:`metalswarm.features.status`.
 """
 

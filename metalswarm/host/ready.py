@@ -19,6 +19,7 @@ from metalswarm.host.packages import first_boot_ended
 from metalswarm.host.plan import BootState, Claim, boot_state, hardware, prove_new_incarnation, requirements
 from metalswarm.host.spec import ReadyResult, ReadySpec, ReadyStatus
 from metalswarm.settings.access import Access
+from metalswarm.ssh.pool import ProbablyRunning
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import LOOK_SECONDS, Deadline, Pending, wait_until
 
@@ -173,7 +174,9 @@ def make_ready(
     limits, spec = ctx.fleet.deadlines, replace(spec, login_setting=access.login_setting)
     # A connection to the old system may look open until its keepalives time out.
     ctx.ssh.forget(access.host)
-    ssh = ctx.ssh.connect(access, deadline=ctx.run.deadline(limits.boot + limits.ssh), auth_grace=_AUTH_GRACE)
+    is_new_system = spec.generation > 0 and not spec.known
+    grace = _AUTH_GRACE if is_new_system else 0
+    ssh = ctx.ssh.connect(access, deadline=ctx.run.deadline(limits.boot + limits.ssh), auth_grace=grace)
     _check_root(ssh)
     await_set_up(ssh, ctx.run.deadline(limits.packages))
     await_booted(ssh, ctx.run.deadline(limits.ready))
@@ -221,7 +224,8 @@ def observe_ready(
         marker = read_marker(ssh)
     except HostError as error:
         refused = error.fault in (HostFault.AUTH, HostFault.HOST_KEY)
-        condition, asked = "refused" if refused else "unreachable", error.fault is not HostFault.SETUP
+        condition = "refused" if refused else "unreachable"
+        asked = error.fault is not HostFault.SETUP and not isinstance(error, ProbablyRunning)
         return ReadyStatus(None, condition, error.brief, error.next_step, asked)
     if marker is None or (marker.owner == owner and marker.state is MarkerState.RELEASED):
         return ReadyStatus(None, "unclaimed", f"has no ownership marker of {owner}")

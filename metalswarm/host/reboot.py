@@ -99,7 +99,8 @@ def reboot(pool: SshPool, access: Access, *, deadline: Deadline) -> str:
 
     def another() -> str | Pending:
         try:
-            seen = pool.connect(access, deadline=deadline.within(_LOOK_SECONDS), auth_grace=0)
+            # A home directory or a directory service may come up after sshd.
+            seen = pool.connect(access, deadline=deadline.within(_LOOK_SECONDS), auth_grace=_LOOK_SECONDS)
             now = read_boot_id(seen)
             if now == before:
                 return Pending("the host has not gone down yet")

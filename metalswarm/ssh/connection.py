@@ -4,12 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import os
-import re
 import socket
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
-from dataclasses import dataclass, field
-from enum import Enum
+from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
 import asyncssh
@@ -18,6 +15,7 @@ from metalswarm.debug_log import logged
 from metalswarm.errors import HostError, HostFault, SettingsError
 from metalswarm.settings.access import with_port
 from metalswarm.settings.ssh_login import SshLogin
+from metalswarm.ssh.attempt import NO_ANSWER, Attempt, Verdict, describe, judge
 from metalswarm.ssh.forwarding import ForwardingForbidden, is_forbidden
 from metalswarm.ssh.host_key import (
     HostKeyCheck,
@@ -50,55 +48,6 @@ __all__ = [
     "same_key",
     "text_of",
 ]
-
-
-class Verdict(Enum):
-    NOT_YET = "the host may still be starting"
-    REFUSED = "the login was refused; retry, because a first boot may install keys late"
-    JUMP = "the jump host failed; retry"
-    UNRESOLVED = "the DNS name has no address; retry"
-    FATAL = "another attempt cannot help"
-
-
-# Messages of pam_nologin and systemd-user-sessions while a system starts or shuts down.
-_STARTING = re.compile(r"system is (booting up|going down)|not permitted to log in|pam_nologin|nologin", re.IGNORECASE)
-
-
-def judge(error: BaseException, banner: str) -> Verdict:
-    """Classify a failed connection attempt.
-
-    :param banner: what the server printed during authentication.
-    """
-    if isinstance(error, asyncssh.HostKeyNotVerifiable):
-        return Verdict.FATAL
-    if _STARTING.search(banner) or _STARTING.search(str(error)):
-        return Verdict.NOT_YET
-    if isinstance(error, asyncssh.PermissionDenied):
-        return Verdict.REFUSED
-    if isinstance(error, (asyncssh.KeyExchangeFailed, asyncssh.IllegalUserName, asyncssh.KeyImportError)):
-        return Verdict.FATAL
-    return Verdict.UNRESOLVED if isinstance(error, socket.gaierror) else Verdict.NOT_YET
-
-
-def describe(error: BaseException) -> str:
-    """Describe the answer of the network or the server in one line."""
-    if isinstance(error, asyncssh.PermissionDenied):
-        return f"login refused: {error.reason}"
-    if isinstance(error, asyncssh.ConnectionLost):
-        return "connection closed before the login was done"
-    if isinstance(error, asyncssh.ChannelOpenError):
-        return f"the jump host could not connect: {error.reason}"
-    if isinstance(error, asyncssh.DisconnectError):
-        return f"server disconnected: {error.reason}"
-    if isinstance(error, ConnectionRefusedError):
-        return "connection refused"
-    if isinstance(error, (asyncio.TimeoutError, TimeoutError)):
-        return "no answer in time"
-    if isinstance(error, OSError):
-        if error.errno and error.errno > 0:  # asyncio's own text does not tell the cause
-            return os.strerror(error.errno).lower()
-        return error.strerror or str(error) or type(error).__name__
-    return str(error) or type(error).__name__
 
 
 async def connected_socket(address: str, port: int, *, seconds: float) -> socket.socket:
@@ -173,17 +122,14 @@ class Endpoint:
         return f"{self.user}@{with_port(self.address, self.port)}"
 
 
-class Attempt(Exception):
-    """Failed connection attempt. `verdict` shows if another one makes sense.
-
-    :ivar next_step: advice, if the cause is on this workstation.
-    """
-
-    def __init__(self, verdict: Verdict, seen: str, next_step: str = "") -> None:
-        self.verdict = verdict
-        self.next_step = next_step
-        self.seen = seen
-        super().__init__(seen)
+def _no_sessions(endpoint: Endpoint, error: asyncssh.ChannelOpenError) -> HostError:
+    return HostError(
+        f"sshd accepts the login of {endpoint.user!r}, but opens no session",
+        fault=HostFault.NOT_READY,
+        host=endpoint.name,
+        seen=error.reason,
+        next_step="on the host's console, set MaxSessions to at least 1 in the configuration of sshd, and reload it",
+    )
 
 
 class Connection:
@@ -203,6 +149,11 @@ class Connection:
         self._urgent_session = asyncio.Semaphore(1)
         self._shells: Shells | None = None
         self._shells_in_use = 0
+        self._most_shells = _SESSIONS + 1  # with the urgent one
+        self._had_shell = False
+        # Takes the sessions beyond sshd's MaxSessions. Waiting for one would not do, because tunnels keep theirs.
+        self._overflow: Connection | None = None
+        self._key_check: HostKeyCheck | None = None
         self._users = 0
         self._retired = False
         self._closed = False
@@ -225,6 +176,11 @@ class Connection:
             self._attempt.add_done_callback(lambda task: task.cancelled() or task.exception())
         return await asyncio.shield(self._attempt)
 
+    @property
+    def is_logging_in(self) -> bool:
+        """The server has shown its host key in the current attempt, so it runs."""
+        return bool(self._attempt and not self._attempt.done() and self._key_check and self._key_check.seen)
+
     async def attempt(self, seconds: float) -> None:
         """Call :meth:`connect` with a time limit.
 
@@ -233,7 +189,7 @@ class Connection:
         try:
             await asyncio.wait_for(self.connect(), timeout=seconds)
         except TimeoutError:
-            raise self._refused or Attempt(Verdict.NOT_YET, f"{self.endpoint.shown}: no answer in time") from None
+            raise self._refused or Attempt(Verdict.NOT_YET, f"{self.endpoint.shown}: {NO_ANSWER}") from None
 
     @contextlib.asynccontextmanager
     async def shell(self, *, tunnel: bool = False, urgent: bool = False) -> AsyncIterator[Shell]:
@@ -245,19 +201,39 @@ class Connection:
         :param urgent: use a reserved session, for ending another process.
         :raises Attempt: the host cannot be reached.
         """
+        async with contextlib.AsyncExitStack() as stack:
+            if tunnel:
+                await stack.enter_async_context(self._tunnel_sessions)
+            await stack.enter_async_context(self._urgent_session if urgent else self._sessions)
+            yield await self._enter_shell(stack, tunnel=tunnel, urgent=urgent)
 
+    async def _enter_shell(self, stack: contextlib.AsyncExitStack, *, tunnel: bool, urgent: bool) -> Shell:
+        """Get a session from this connection, or from another one if this one is full."""
+        if self._shells_in_use < self._most_shells:
+            try:
+                return await stack.enter_async_context(self._own_shell(tunnel=tunnel, urgent=urgent))
+            except asyncssh.ChannelOpenError as error:
+                if self._connection is None or self._connection.is_closed():
+                    raise Attempt(Verdict.NOT_YET, f"{self.endpoint.shown}: {error.reason}") from None
+                if not (self._had_shell or self._shells_in_use):
+                    raise _no_sessions(self.endpoint, error) from None
+                self._most_shells = max(1, self._shells_in_use)
+        if self._overflow is None:
+            self._overflow = Connection(replace(self.endpoint, host_key=self.host_key), self.through)
+            self._overflow._retired, self._overflow._closed = self._retired, self._closed
+        return await self._overflow._enter_shell(stack, tunnel=tunnel, urgent=urgent)
+
+    @contextlib.asynccontextmanager
+    async def _own_shell(self, *, tunnel: bool, urgent: bool) -> AsyncIterator[Shell]:
         async def opened(_: asyncssh.SSHClientConnection) -> tuple[Shells, Shell]:
             shells = self._shells
             assert shells is not None
             # In a spare session, an urgent command could start before the process that it has to end.
             return shells, await (shells.new() if urgent else shells.take(room=self._room))
 
-        async with contextlib.AsyncExitStack() as stack:
-            if tunnel:
-                await stack.enter_async_context(self._tunnel_sessions)
-            await stack.enter_async_context(self._urgent_session if urgent else self._sessions)
-            stack.enter_context(self._use(sessions=1))
+        with self._use(sessions=1):
             shells, shell = await self._open(opened)
+            self._had_shell = True
             if not tunnel and not urgent:
                 shells.prepare(room=self._room)
             try:
@@ -335,11 +311,15 @@ class Connection:
     async def retire(self) -> None:
         """Close the connection after its last user. Open handles can still use it."""
         self._retired = True
+        if self._overflow is not None:
+            await self._overflow.retire()
         self._end_if_unused()
 
     async def close(self) -> None:
         """Close the connection for good and cancel all attempts."""
         self._closed = True
+        if self._overflow is not None:
+            await self._overflow.close()
         if self._attempt is not None and not self._attempt.done():
             self._attempt.cancel()
         connection, self._connection = self._connection, None
@@ -395,12 +375,12 @@ class Connection:
                 raise
 
     async def _dial(self) -> asyncssh.SSHClientConnection:
-        endpoint = self.endpoint
+        endpoint, self._key_check = self.endpoint, None
         if self._refused is not None:
             await asyncio.sleep(_REFUSED_SECONDS)
             self._refused = None
         tunnel = await self._dial_through()
-        check = HostKeyCheck(self.host_key)
+        check = self._key_check = HostKeyCheck(self.host_key)
         try:
             async with client_keys(endpoint.login) as keys:
                 sock = None

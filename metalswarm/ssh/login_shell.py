@@ -25,8 +25,8 @@ _SPARE = 2
 # Seconds after the host's last answer in which a spare session is used. Later, opening a new one shows whether the
 # connection is lost, while it can still be replaced without the risk of running a command twice.
 _FRESH_SECONDS = 1.0
-# A busy server frees a session some time after its end.
-_FULL_SECONDS = 5.0
+# A busy server frees a session some time after its end. Then another connection takes the command.
+_FULL_SECONDS = 1.0
 
 
 class NotStarted(Exception):
@@ -108,7 +108,7 @@ class Shells:
         return await self.new()
 
     async def new(self) -> Shell:
-        """Open a session. If the server refuses it, retry for some seconds."""
+        """Open a session. If the server refuses it, retry for a moment."""
         note_round_trips(self._host, 2, "session")
         limit = time.monotonic() + _FULL_SECONDS
         while True:

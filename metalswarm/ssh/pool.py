@@ -4,40 +4,56 @@ from __future__ import annotations
 
 import threading
 import weakref
-from dataclasses import dataclass, field
+from collections.abc import Callable, Collection
+from dataclasses import dataclass
 
 from metalswarm.advice import by_bmc
 from metalswarm.errors import HostError, HostFault, MetalError
 from metalswarm.settings.access import Access, Jump, with_port
 from metalswarm.settings.credentials import Credentials, correction
+from metalswarm.ssh.attempt import NO_ANSWER
 from metalswarm.ssh.connection import JUMP, Attempt, Connection, Endpoint, Verdict, parse, same_key
 from metalswarm.ssh.gateway import Gateway
 from metalswarm.ssh.idle_clients import IdleClients
 from metalswarm.ssh.loop import LoopThread
+from metalswarm.ssh.refusals import Grace, Refusals
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Deadline, Pending, wait_until
 
-__all__ = ["SshPool"]
+__all__ = ["ProbablyRunning", "SshPool", "Suspicion"]
 
 
 _RETRY_SECONDS = 1.0
 _CLOSE_SECONDS = 5.0
 
 
-@dataclass
-class _Refusals:
-    """Refused logins during one connect."""
+class ProbablyRunning(HostError):
+    """An unreachable host whose silence has a likelier cause than its failure."""
 
-    since: float | None = None
-    count: int = 0
-    seen: str = field(default="")
+
+@dataclass(frozen=True)
+class Suspicion:
+    """A possible cause of dropped connections.
+
+    :ivar is_likely: more so than a failure of the host.
+    """
+
+    advice: str
+    is_likely: bool
+
+
+Suspect = Callable[[Access, Collection[str]], Suspicion | None]
+"""Gets a silent host, and the names of the hosts that have answered in this run."""
 
 
 class SshPool:
     """SSH connections by host. Ignores the user's ssh_config and known_hosts, so results are reproducible."""
 
-    def __init__(self, credentials: Credentials) -> None:
+    def __init__(self, credentials: Credentials, suspect: Suspect = lambda *_: None) -> None:
         self._credentials = credentials
+        self._suspect = suspect
+        self._answered: set[str] = set()
+        self._refusals: dict[tuple[str, str, str], Refusals] = {}
         self._loop = LoopThread("metalswarm-ssh")
         self._clients = IdleClients()
         self._guard = threading.Lock()
@@ -47,7 +63,7 @@ class SshPool:
         # Replaced connections that may still be in use; closing the pool closes them too.
         self._retired: weakref.WeakSet[Connection] = weakref.WeakSet()
 
-    def connect(self, access: Access, *, deadline: Deadline, auth_grace: float = 6.0) -> Ssh:
+    def connect(self, access: Access, *, deadline: Deadline, auth_grace: float = 0) -> Ssh:
         """Return a verified connection. Connections are shared, and replaced when lost or when the pinned key changes.
 
         If `access.host_key` is None, the first key is accepted. Later connections require it until :meth:`forget`.
@@ -58,46 +74,51 @@ class SshPool:
         :raises SettingsError: the key profile has no secret.
         """
         connection = self._connection(access)
-        refusals = _Refusals()
-        verdict = Verdict.NOT_YET
-        run = deadline.run
+        refusals = self._refusals.setdefault((access.host, connection.endpoint.shown, access.key), Refusals())
+        grace, run = Grace(auth_grace), deadline.run
+        last = Attempt(Verdict.NOT_YET, "")
+        if not auth_grace and refusals.risks_ban(run.clock()):
+            earlier = refusals.recent(run.clock())
+            raise _refused(access, "; ".join({attempt.seen for attempt in earlier}), len(earlier))
 
         def probe() -> Ssh | Pending:
-            nonlocal verdict
+            nonlocal last
+            if not grace.is_due(run.clock()):
+                return Pending(last.seen)
             try:
                 self._loop.call(connection.attempt(max(0.5, deadline.remaining)), cancel=run.cancel, host=access.host)
             except Attempt as failed:
-                verdict = failed.verdict
-                if verdict is Verdict.FATAL:
-                    key = correction(f"metalswarm:ssh-{access.key}")
-                    other = f"If the key is right, correct `hosts.{access.host}.ssh` in the inventory"
-                    raise _not_set_up(access, failed.seen, failed.next_step or f"{key}. {other}") from None
-                if failed.verdict is Verdict.REFUSED:
-                    refusals.count += 1
-                    refusals.since = run.clock() if refusals.since is None else refusals.since
-                    if run.clock() - refusals.since >= auth_grace:
-                        raise _refused(access, failed.seen, refusals.count) from None
-                else:
-                    refusals.since = None
-                refusals.seen = failed.seen
-                return Pending(failed.seen)
+                last = failed
+                return _after_failure(access, failed, refusals, grace, run.clock())
+            refusals.clear()
+            self._answered.add(access.host)
             return Ssh(access, connection, self._loop, run, self._clients)
 
         def fail(late: str, seen: str) -> MetalError:
-            if refusals.since is not None:
-                return _refused(access, seen, refusals.count)
-            if verdict is Verdict.JUMP and access.jump:
-                way = (
-                    f"start the jump host {access.jump.address} if it is off, or correct `hosts.{access.host}.ssh.jump`"
-                )
-                return _not_set_up(access, seen, f"{way} in the inventory")
-            # An unreachable host may be fenced, but a DNS failure says nothing about the host.
-            if verdict is Verdict.UNRESOLVED and access.ssh_address:
-                way = f"correct the DNS record of {access.ssh_address}, or `hosts.{access.host}.ssh.address`"
-                return _not_set_up(access, seen, f"{way} in the inventory")
-            return _unreachable(access, f"does not answer by SSH within {deadline}", seen, deadline)
+            if grace.times:
+                return _refused(access, seen, len(grace.times))
+            if error := _not_reached(access, last.verdict, seen):
+                return error
+            return _unreachable(access, seen, deadline, self._explain(access, connection, last, refusals, run.clock()))
 
         return wait_until("SSH answers", probe, deadline=deadline, fail=fail, interval=_RETRY_SECONDS, host=access.host)
+
+    def _explain(
+        self, access: Access, connection: Connection, last: Attempt, refusals: Refusals, now: float
+    ) -> Suspicion | None:
+        if connection.is_logging_in:
+            advice = (
+                "run the same command again: sshd answers, but the login is slow. If that lasts, check the host's "
+                "load, disk and DNS"
+            )
+            return Suspicion(advice, is_likely=True)
+        if refusals.recent(now):
+            advice = (
+                f"check `hosts.{access.host}.ssh` in the inventory, because the host has refused this login. If "
+                "fail2ban has banned this workstation for that, wait until the ban ends (by default 10 minutes)"
+            )
+            return Suspicion(advice, is_likely=True)
+        return self._suspect(access, self._answered.copy()) if last.seen.endswith(NO_ANSWER) else None
 
     def gateway(self, jump: Jump) -> Gateway:
         """Return a jump host as the way to other ports than SSH. It connects at first use.
@@ -209,6 +230,34 @@ def _checked_key(text: str | None, name: str) -> str | None:
     return text
 
 
+def _after_failure(access: Access, failed: Attempt, refusals: Refusals, grace: Grace, now: float) -> Pending:
+    """Note a failed attempt, and raise an error unless another one may help."""
+    if failed.verdict is Verdict.FATAL:
+        key = correction(f"metalswarm:ssh-{access.key}")
+        other = f"If the key is right, correct `hosts.{access.host}.ssh` in the inventory"
+        raise _not_set_up(access, failed.seen, failed.next_step or f"{key}. {other}") from None
+    if failed.verdict is not Verdict.REFUSED:
+        # The refusals may have come from the old system or an installer.
+        grace.times.clear()
+        return Pending(f"{failed.seen}, after a refused login" if refusals.recent(now) else failed.seen)
+    refusals.note(failed, now)
+    grace.times.append(now)
+    if grace.is_over:
+        raise _refused(access, failed.seen, len(grace.times)) from None
+    return Pending(failed.seen)
+
+
+def _not_reached(access: Access, verdict: Verdict, seen: str) -> HostError | None:
+    """An unreachable host may be fenced, but a failure of the jump host or of DNS says nothing about the host."""
+    if verdict is Verdict.JUMP and access.jump:
+        way = f"start the jump host {access.jump.address} if it is off, or correct `hosts.{access.host}.ssh.jump`"
+    elif verdict is Verdict.UNRESOLVED and access.ssh_address:
+        way = f"correct the DNS record of {access.ssh_address}, or `hosts.{access.host}.ssh.address`"
+    else:
+        return None
+    return _not_set_up(access, seen, f"{way} in the inventory")
+
+
 def _refused(access: Access, seen: str, count: int) -> HostError:
     return HostError(
         f"the host refuses the SSH key of profile {access.key!r}",
@@ -234,15 +283,23 @@ def _not_set_up(access: Access, seen: str, next_step: str) -> HostError:
     )
 
 
-def _unreachable(access: Access, what: str, seen: str, deadline: Deadline) -> HostError:
+def _unreachable(access: Access, seen: str, deadline: Deadline, suspicion: Suspicion | None) -> HostError:
     login = with_port(access.login_address, access.port)
     way = f" through {access.jump.address}" if access.jump else ""
-    return HostError(
-        what,
+    kind = HostError
+    step = (
+        "run `pulumi up --refresh`, which switches the host on if it is off. If it is on, look at its "
+        f"console and its network. {by_bmc(access.host, power='cycle')}"
+    )
+    if suspicion and suspicion.is_likely:
+        kind, step = ProbablyRunning, f"{suspicion.advice}. Otherwise, check the host's power, console and network"
+    elif suspicion:
+        step = f"{step}. If the host runs, {suspicion.advice}"
+    return kind(
+        f"does not answer by SSH within {deadline}",
         fault=HostFault.UNREACHABLE,
         host=access.host,
         tried=[f"ssh {access.user}@{login}{way} for up to {deadline.seconds:.0f} s"],
         seen=seen,
-        next_step="run `pulumi up --refresh`, which switches the host on if it is off. If it is on, look at its "
-        f"console and its network. {by_bmc(access.host, power='cycle')}",
+        next_step=step,
     )

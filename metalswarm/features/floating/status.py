@@ -63,7 +63,10 @@ def count_holders(
     # A host does not answer its own ARP request, so an answer to the only holder comes from a second machine.
     macs = sorted({mac.lower() for name in own or seen for mac in seen[name].other}) if len(own) < 2 else []
     found = FloatingStatus(cluster, address, (*own, *macs))
-    if len(own) > 1:
+    if not answers:
+        what = f"{cluster}: the holder of the floating address {address} is unknown, because no host could be asked"
+        problem = Problem(what, "run `metalswarm doctor`, which tests the connections")
+    elif len(own) > 1:
         step = f"{ADMIT_VRRP} {' and '.join(own)}"
         problem = Problem(f"{found} at once", step)
     elif macs and evicted and {*hosts} <= {*answers, *evicted}:

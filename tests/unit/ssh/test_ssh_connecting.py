@@ -129,7 +129,7 @@ def test_a_key_that_arrives_late_is_accepted(own: Sshd) -> None:
     timer = threading.Timer(1.5, allowed.write_text, [key])
     timer.start()
     with SshPool(own.credentials()) as pool:
-        assert _connect(pool, own, seconds=10)
+        assert pool.connect(own.access(), deadline=Run().deadline(60), auth_grace=6)
     timer.join()
 
 
