@@ -74,8 +74,7 @@ def _has_data(service: _Settings, consumer: Consumer) -> bool:
     """Two versions must not write data at once, and an older one may be unable to read what a newer one wrote."""
     mounts = service.get("volumes") or ()
     writes_volume = any(mount.get("type") == "volume" and not mount.get("read_only") for mount in mounts)
-    mounted = {*consumer.volumes} - {consumer.follows}
-    return bool(mounted or consumer.written or consumer.other_data or writes_volume)
+    return bool(consumer.written or consumer.other_data or writes_volume)
 
 
 def _can_run_twice(stack: str, normal: _Settings, service: _Settings) -> bool:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
 
+from metalswarm.compose.deployment import Deployment
 from metalswarm.compose.source import Source
 from metalswarm.compose.volumes import bound_volumes
 from metalswarm.context import Context
@@ -18,7 +20,7 @@ from metalswarm.swarm.listing import service_of, task_of
 from metalswarm.swarm.service_state import is_job
 from metalswarm.swarm.task_errors import TaskErrors
 
-__all__ = ["explain_failures"]
+__all__ = ["explain_failures", "secrets_mask"]
 
 _LONGEST_LINE = 300
 _NEXT_LINE = "\n    "
@@ -29,15 +31,15 @@ def explain_failures(steps: Steps, sources: Sequence[Source]) -> ClusterError:
     ctx = steps.ctx
     with steps.managers() as api:
         swarm, tasks = read_swarm(api, ctx.fleet, steps.cluster), api.all_tasks()
-    # A task may print its secrets, and the state keeps this error.
-    masks = {source.name: source.masked for source in sources}
+    by_name = {source.name: source for source in sources}
     before = {name_of(entry): entry for entry in steps.before}
     causes, details, cures, ways_back = list[str](), list[str](), list[str](), list[str]()
     for release in steps.releases:
         if release.has_failed:
             failure = _Failure(ctx, release, swarm, tasks)
-            causes += map(masks[release.name], failure.causes())
-            details += (masks[release.name](line)[:_LONGEST_LINE] for line in (*failure.versions(), *failure.output()))
+            masked = secrets_mask(by_name[release.name], release.stack)
+            causes += map(masked, failure.causes())
+            details += (masked(line)[:_LONGEST_LINE] for line in (*failure.versions(), *failure.output()))
             cures += failure.cures()
             ways_back += failure.way_back(before)
     cluster = ctx.fleet.clusters[steps.cluster].name
@@ -46,6 +48,16 @@ def explain_failures(steps: Steps, sources: Sequence[Source]) -> ClusterError:
         what, details = f"{len(causes)} of the stacks and services of {cluster} failed", causes + details
     next_step = f".{_NEXT_LINE}".join([_NEXT_LINE.join(dict.fromkeys(cures)), *ways_back])
     return ClusterError(what, seen=_NEXT_LINE.join(details) or None, next_step=next_step)
+
+
+def secrets_mask(source: Source, stack: Deployment) -> Callable[[str], str]:
+    """Return a function that hides a stack's secrets in a line. A task may print them, and the state keeps errors."""
+    values = {**source.unshown, **source.hidden, **{value: name for name, value in source.secrets.items()}}
+    for name, entry in (stack.document.get("secrets") or {}).items():
+        if entry.get("file"):
+            values[stack.files[entry["file"].removeprefix("./")].decode(errors="replace")] = name
+    lines = {line.strip(): name for value, name in values.items() for line in value.splitlines()}
+    return replace(source, hidden=lines).masked
 
 
 class _Failure:
