@@ -337,5 +337,7 @@ def _strangers(fleet: Fleet, id_: str, seen: _ClusterAnswers) -> Iterator[Proble
     yield from fixed_settings(cluster, seen.settings)
     at_stake = (one for one in seen.volumes if one.state is not VolumeState.NOT_BOUND or not one.services)
     yield from unknown_nodes(fleet, cluster, seen.swarm.value or (), {host for one in at_stake for host in one.hosts})
-    yield from unknown_members(fleet, cluster, "Consul", seen.consul.value or {})
+    # Consul lists a member that was switched off for three more days.
+    active = [name for name, member in (seen.consul.value or {}).items() if member.alive or member.voter]
+    yield from unknown_members(fleet, cluster, "Consul", active)
     yield from unknown_members(fleet, cluster, "controller", seen.manager.value or {})

@@ -183,6 +183,12 @@ class _Case:
         hosts = sorted(_closed(service_of(self.entry), self.seen)) if self.entry else []
         return f"run `pulumi up --refresh`, which lets {names_in_short(hosts)} run tasks again" if hosts else ""
 
+    def _bring_back(self, name: str) -> str:
+        host = self.seen.hosts.get(name)
+        if host and not host.hold and host.availability is not Availability.ACTIVE:
+            return f"set `pools.{host.pool}.availability: active` in the stack file"
+        return f"bring {name} back"
+
     def _enlarge(self, what: str) -> str:
         return self._reopen() or f"{self._edit(what)}, or add workers"
 
@@ -194,7 +200,7 @@ class _Case:
             for node in self.seen.nodes:
                 if f"{VOLUME_LABEL}{volume}" in node.labels and not node.open:
                     return (
-                        f"{reopen or f'bring {node.host} back'}. {service.name} waits for {node.host}, which has "
+                        f"{reopen or self._bring_back(node.host)}. {service.name} waits for {node.host}, which has "
                         f"volume {volume}. If {node.host} is dead, run `metalswarm heal {node.host}`"
                     )
         if reopen:

@@ -218,6 +218,10 @@ def finish_moves(record: Record, *, discard: bool = False) -> None:
         if shared and census.is_running(other):
             Volume(ctx, other, name).reopen()
     ended = {name: replace(one, source="", target="") for name, one in moving.items()}
+    for name, binding in moving.items():
+        # With its label, the services would start empty on a host where somebody has deleted the volume meanwhile.
+        if binding.copy and not any(copy.host == binding.host for copy in census.copies(name)):
+            ended[name] = replace(ended[name], node="")
     record.write(ended)
     record.label()
     for service in sorted({service for one in ended.values() for service in one.stopped}):

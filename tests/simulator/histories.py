@@ -52,6 +52,9 @@ _MOVES = (
     (3, "die H"),
     (1, "off H"),
     (2, "cut H"),
+    (2, "cut H, up, reconnect"),
+    (2, "cut H, hold H evict, up, follow C, reconnect"),
+    (1, "flap H"),
     (6, "repair"),
     (1, "registry-fails"),
     (1, "registry-fails, avoid S, up"),
@@ -81,14 +84,19 @@ _MOVES = (
     (1, "by-hand S, off H, repair, up"),
     (4, "prune"),
 )
-# For every fourth hundred of seeds, from 100. K is a boundary.
+# For every fourth hundred of seeds, from 100. K is a boundary, and R the second keeper.
 _WITH_BACKUPS = (
     *_MOVES,
     (15, "timers"),
     (4, "volume-backup"),
+    (6, "reinstall R, up"),
+    (3, "reinstall R, up!, follow C"),
+    (4, "remove R, up"),
     (25, "die H, heal H, up"),
     (10, "die H, heal H, up!, follow C"),
     (8, "die H, heal H, up, repair, timers"),
+    (10, "cut H, heal H, up, reconnect, status"),
+    (4, "cut H, heal H, up!, reconnect, follow C"),
     (4, "lose H, up, heal H, up"),
     (10, "volume-restore S"),
     (8, "volume-restore S K"),
@@ -118,8 +126,11 @@ def generate(seed: int) -> list[str]:
     moves = {1: _WITH_BACKUPS, 2: _WITH_RELEASES}.get(seed // 100 % 4, _MOVES)
     if moves is _WITH_RELEASES:
         steps += [*pick.choice([["safe-updates"], []]), "version", "up"]
+    keeper = ""
     if moves is _WITH_BACKUPS:
-        steps += [f"backups n1 n{pick.randint(2, 4)}", "up", "timers"]
+        # No host backs up to itself. So if the first keeper has a volume, the second one has its only backup.
+        first, keeper = pick.choice([("n1", "n2"), ("n1", "n3"), ("n1", "n4"), ("n2", "n3"), ("n2", "n4")])
+        steps += [f"backups {first} {keeper}", "up", "timers"]
 
     def host(stack: str) -> str:
         return f"@{stack}" if pick.random() < 0.6 else pick.choice(["n2", "n3", "n4", "n5", "n2", "n3", "n4", "n1"])
@@ -128,14 +139,14 @@ def generate(seed: int) -> list[str]:
         options = ["refresh"] if pick.random() < 0.2 else []
         if fails or pick.random() < 0.25:
             at = pick.randint(1, pick.choice([40, 40, 80] if fails else [4, 12, 40]))
-            kind = pick.choice(["kill"] * 4 + ["interrupt", "die", "die", "off", "cut", "fill"])
+            kind = pick.choice(["kill"] * 4 + ["interrupt", "die", "die", "off", "cut", "flap", "fill"])
             victim = {"kill": "", "interrupt": "", "fill": ":others"}.get(kind, f":{host(stack)}")
             options.append(f"{kind}={at}{victim}")
         return " ".join(["up", *options])
 
     for move in pick.choices([text for _, text in moves], [weight for weight, _ in moves], k=pick.randint(4, 7)):
         stack = pick.choice("aab")
-        values = {"S": stack, "H": host(stack), "W": pick.choice(["web", "web", "any", "manager"])}
+        values = {"S": stack, "R": keeper, "H": host(stack), "W": pick.choice(["web", "web", "any", "manager"])}
         values["C"] = str(pick.randint(0, 3))
         values["K"] = str(pick.randint(1, 30)) if move.endswith("K") else ""
         for step in move.split(", "):
@@ -143,7 +154,7 @@ def generate(seed: int) -> list[str]:
                 steps.append(" ".join(values.get(word, word) for word in step.split()))
             elif pick.random() < 0.9:
                 steps.append(update(stack, fails=step == "up!"))
-    return [*steps, "status", "ls"]
+    return [*steps, "status", "ls", "recover"]
 
 
 @dataclass(frozen=True)

@@ -38,6 +38,7 @@ class Container:
     :ivar mounts: by volume. A mount follows its directory through a rename.
     :ivar single: it is the one replica of its service.
     :ivar stops_at: when it ends after its SIGTERM. It writes until then.
+    :ivar was_cut_off: its host has lost the network. Swarm starts its successor without waiting for its end.
     """
 
     task: str
@@ -46,6 +47,7 @@ class Container:
     mounts: dict[str, Directory]
     single: bool
     stops_at: float | None = None
+    was_cut_off: bool = False
 
 
 @dataclass(eq=False)

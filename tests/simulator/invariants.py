@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import json
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass
 
 from metalswarm.status.report import FleetStatus
+from metalswarm.volumes.backup_paths import REPOSITORY
 from metalswarm.volumes.listing import Listing
 from tests.simulator.engine import Outcome
 from tests.simulator.hosts import DATA
@@ -50,19 +53,59 @@ def _is_deployed(simulation: Simulation, name: str, service: dict) -> bool:
     )
 
 
-def check_success(simulation: Simulation, outcome: Outcome) -> None:
-    """After exit status 0, the services run as their files say, with all their rows."""
-    world, report = simulation.world, simulation.world.ledger.report
+def _lacks_tasks(simulation: Simulation, name: str) -> str:
+    """Return "1 of 2" for a replicated service with the wrong number of containers, or else an empty string."""
+    entry = simulation.world.swarm.service(name)
+    replicas = entry and replicas_of(entry["Spec"])
+    running = sum(not host.cut for host, _ in simulation.world.containers(name))
+    return f"{running} of {replicas}" if replicas and running != replicas else ""
+
+
+@dataclass(frozen=True)
+class Drift:
+    """Services that have gone wrong beside the product. An update without a refresh need not look at them.
+
+    :ivar altered: they differ from their files, which nobody has edited.
+    :ivar down: they lack tasks, and nobody has edited their Docker stack.
+    :ivar astray: they run with the wrong copy.
+    """
+
+    altered: Collection[str] = ()
+    down: Collection[str] = ()
+    astray: Collection[str] = ()
+
+
+def drift(simulation: Simulation, deployed: dict[str, dict]) -> Drift:
+    """Return the drift before an update.
+
+    :param deployed: the stacks of the last update that succeeded.
+    """
+    wanted, last = services_of(simulation.stacks), services_of(deployed)
+    unedited = {name: service for name, service in wanted.items() if service == last.get(name)}
+    resting = services_of({name: stack for name, stack in simulation.stacks.items() if stack == deployed.get(name)})
+    return Drift(
+        altered={name for name, service in unedited.items() if not _is_deployed(simulation, name, service)},
+        down={name for name in resting if _lacks_tasks(simulation, name)},
+        astray={name for name in wanted if any(_hidden(simulation, [name]))},
+    )
+
+
+def check_success(simulation: Simulation, outcome: Outcome, before: Drift, *, disturbed: bool) -> None:
+    """After exit status 0, the services run as their files say, with all their rows.
+
+    :param disturbed: a host has failed during the update, perhaps after the last look at its tasks.
+    """
+    report = simulation.world.ledger.report
     wanted = services_of(simulation.stacks)
+    has_deployed = "update DockerStacks blue" in outcome.operations
+    has_seen_tasks = has_deployed and not disturbed and not outcome.operations[-1].startswith("delete")
     for name, service in wanted.items():
-        entry = world.swarm.service(name)
         if not _is_deployed(simulation, name, service):
-            report("exit status 0, but a service is not deployed", name)
-        elif "update DockerStacks blue" in outcome.operations and (replicas := replicas_of(entry["Spec"])):
-            running = [one for host, one in world.containers(name) if not host.cut]
-            if len(running) != replicas and not outcome.operations[-1].startswith("delete"):
-                report("exit status 0, but a service does not run", f"{name}: {len(running)} of {replicas}")
-    for line in _hidden(simulation, [*wanted]):
+            if name not in before.altered:
+                report("exit status 0, but a service is not deployed", name)
+        elif has_seen_tasks and name not in before.down and (count := _lacks_tasks(simulation, name)):
+            report("exit status 0, but a service does not run", f"{name}: {count}")
+    for line in _hidden(simulation, [name for name in wanted if has_deployed or name not in before.astray]):
         report("exit status 0, but a service has the wrong copy", line)
 
 
@@ -80,13 +123,44 @@ def check_departed(simulation: Simulation, outcome: Outcome) -> None:
                 rows &= ~world.hosts[member].rows(volume)
             # With the current copy, the user gives up its rows in older copies too.
             ledger.give_up(volume, host.rows(volume) if rows else 0)
-            if rows and not command.leaves(name, volume) and f"delete SwarmNode {name}" in outcome.operations:
+            has_left = f"delete SwarmNode {name}" in outcome.operations and host.node not in world.swarm.nodes
+            if rows and has_left and not command.leaves(name, volume):
                 ledger.report("a host leaves with the only copy of rows", f"{spell(rows)} of {volume} on {name}")
+
+
+def keepers_of(fleet: dict) -> list[str]:
+    return fleet["clusters"]["blue"].get("backup", {}).get("volumes", {}).get("to", [])
+
+
+def backed_up(simulation: Simulation, hosts: Collection[str]) -> dict[str, set[str]]:
+    """Return, by volume, those of the hosts whose repository has a backup of it."""
+    holders: dict[str, set[str]] = {}
+    for name in hosts:
+        for snapshot in json.loads(simulation.world.hosts[name].files.get(REPOSITORY, b"[]")):
+            holders.setdefault(snapshot["hostname"].rpartition(".")[0], set()).add(name)
+    return holders
+
+
+def check_backups(simulation: Simulation, outcome: Outcome, before: dict[str, set[str]]) -> None:
+    """A volume that had a backup still has one: on some disk, and after exit status 0 on a keeper.
+
+    :param before: result of :func:`backed_up` for the old and new keepers before the update.
+    """
+    fleet, inventory = simulation.fleet, simulation.inventory["hosts"]
+    if not keepers_of(fleet):
+        return
+    given_up = {*fleet["limits"].get("drop_backups", ())}
+    given_up |= {name for name, facts in inventory.items() if facts.get("lost")}
+    given_up |= {name for name, own in fleet["hosts"].items() if own.get("hold")}
+    kept = backed_up(simulation, keepers_of(fleet) if outcome.ok else inventory)
+    for volume, holders in sorted(before.items()):
+        if volume not in kept and (owing := holders - given_up):
+            simulation.world.ledger.report("a volume loses its last backup", f"{volume} on {', '.join(sorted(owing))}")
 
 
 def incoming(simulation: Simulation) -> set[tuple[str, str]]:
     """Return host and volume of each unfinished copy that takes space."""
-    copies = ((host.name, *copy) for host in _answering(simulation) for copy in host.copies())
+    copies = ((host.name, *copy) for host in simulation.world.hosts.values() for copy in host.copies())
     return {(host, volume) for host, volume, name, directory in copies if name == "incoming" and directory.rows}
 
 

@@ -178,7 +178,8 @@ class Ledger:
             if not container.single or command is None:
                 continue
             where = f"{container.service} with {volume} on {host.name}"
-            if any(one.single and directory in one.mounts.values() for one in host.containers.values()):
+            writers = (other for other in host.containers.values() if directory in other.mounts.values())
+            if any(writer.single and not writer.was_cut_off for writer in writers):
                 self.report("two containers write one volume", where)
             is_bound = any(f".volume.{volume} " in one for one in container.template["Placement"]["Constraints"])
             entry = self._world.swarm.service(container.service)

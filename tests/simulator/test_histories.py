@@ -2,11 +2,6 @@
 
 from __future__ import annotations
 
-import os
-import subprocess
-import sys
-from pathlib import Path
-
 import pytest
 
 from tests.simulator.engine import program
@@ -198,15 +193,6 @@ def test_a_move_is_finished_after_a_kill_at_any_boundary():
         assert result.violation is None, "\n".join(trace)
         assert trace[-1].endswith("status: good"), "\n".join(trace)
     assert at > 20
-
-
-@pytest.mark.parametrize("seed", [0, 25, 50, 75, 100, 200])
-def test_random_histories(seed):
-    command = [sys.executable, "-m", "tests.simulator", "--histories=25", f"--seed={seed}"]
-    root, variables = Path(__file__).parents[2], {**os.environ, "PYTHONHASHSEED": "0"}
-    done = subprocess.run(command, cwd=root, env=variables, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stdout + done.stderr
-    assert "25 histories passed" in done.stdout
 
 
 def test_a_history_has_the_same_trace_each_time():

@@ -7,8 +7,8 @@ import copy
 import pytest
 
 from tests.simulator import docker
+from tests.simulator.edits import WEB
 from tests.simulator.simulation import database
-from tests.simulator.steps import WEB
 from tests.simulator.test_guards import VOLUME
 from tests.simulator.test_guards import start as start  # the fixture
 

@@ -389,6 +389,7 @@ def _replacements() -> list[tuple[Any, str, Any]]:
     for name in (
         "runtime.provider.acts",
         "status.observe",
+        "features.backups.status",
         "cli.status",
         "cli.volume",
         "volumes.listing",

@@ -1,0 +1,69 @@
+"""The end of each random history: the hardware is repaired, and following the advice has to give a green `status`."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING
+
+from tests.lab.advice import parts_of
+
+if TYPE_CHECKING:
+    from tests.simulator.steps import Operator
+
+_MOST_ADVICE = 10
+
+# The step `follow` makes edits and runs `pulumi up`. These are the words of all other advice, with their steps.
+_STEPS = {
+    r"bring (?:back )?(n\d+)": [r"bring-back \1", "up refresh"],
+    r"(n\d+) is (?:declared lost|on hold)[^:]*: undo that": [r"bring-back \1", "up refresh"],
+    r"undo the (change|edit that)|change at most \d of them per update": ["revert", "up"],
+    r"(`placement`|constraint `.*`) of the service `db` in shop": ["place a any", "up"],
+    r"(`placement`|constraint `.*`) of the service `db` in blog": ["place b any", "up"],
+    r"remove `\S+` from `limits\.(\w+)`": [r"forget \1", "up"],
+    r"(service `\w+` in site.yml|site_web|site_migrate)": ["version", "up"],
+    r"systemctl start metalswarm-backup-check": ["timers", "status"],
+    r"^bring these hosts back": ["unhold", "up refresh"],
+    r"^remove (n\d+) from its pool, run `pulumi up`, and add": [r"remove \1", "up"],
+    r"^switch (n\d+) off, or add": [r"off \1", "up"],
+    r"^switch the host off.*`metalswarm power (n\d+) off": [r"off \1", "up"],
+    r"^run `metalswarm power (n\d+) off": [r"off \1", "status"],
+    r"^run `metalswarm heal (n\d+)`": [r"heal \1", "up"],
+    r"^run `metalswarm volume restore ([\w ]+)`": [r"restore-volumes \1", "status"],
+    r"^run `metalswarm status`": ["status"],
+    r"^run `metalswarm volume backup": ["volume-backup", "status"],
+    r"^run `metalswarm ssh n\d+ 'docker node rm --force ([\w-]+)'`": [r"remove-node \1", "status"],
+}
+
+
+def recover(operator: Operator) -> None:
+    """Follow the advice of `status`, and that of each update which fails meanwhile."""
+    ledger = operator.world.ledger
+    operator.do("repair")
+    operator.do("status")
+    followed: list[str] = []
+    while operator.advice and not ledger.violations:
+        advice = operator.advice
+        steps = _steps_for(advice, repeated=advice in followed)
+        if not steps or len(followed) == _MOST_ADVICE:
+            ledger.report("following the advice does not end in a green status", advice)
+            return
+        followed.append(advice)
+        for step in steps:
+            operator.do(step)
+        if not operator.advice:
+            operator.do("status")
+
+
+def _steps_for(advice: str, *, repeated: bool) -> list[str]:
+    """Prefer the cure. Give up data only if there is none, or if it has not helped."""
+    has_choices = "set `limits." in advice
+    if repeated and has_choices:
+        return ["follow 1"]
+    if repeated and (match := re.search(r"If that has no changes, add (n\d+) to a pool", advice)):
+        return [f"bring-back {match[1]}", "up"]
+    for words, steps in _STEPS.items():
+        if match := re.search(words, advice.partition(". To ")[0]):
+            return [match.expand(step) for step in steps]
+    if parts_of(advice):
+        return ["follow"]
+    return ["follow 1"] if has_choices else []

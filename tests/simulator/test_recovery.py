@@ -1,0 +1,68 @@
+"""Following the advice ends in a green `status`, and the invariants notice when it does not."""
+
+from __future__ import annotations
+
+import pytest
+
+from metalswarm.status import report
+from metalswarm.volumes.backup_paths import REPOSITORY
+from tests.simulator.histories import play
+from tests.simulator.steps import Operator, started
+
+# The steps, and words of the advice that cures them.
+FAULTS = {
+    "a database restarts in a paused pool": (
+        "availability @a pause; up; image a; up",
+        "pools.pause.availability: active",
+    ),
+    "a host that no state knows is still in Consul": ("lose-state; remove n4; up", "switch n4 off"),
+    "a partition ends after a deployment by hand": ("by-hand a; flap @a", "compare the copies"),
+}
+
+
+@pytest.mark.parametrize(("steps", "advice"), FAULTS.values(), ids=FAULTS)
+def test_the_advice_cures(steps, advice):
+    result = play(f"start small 0; {steps}; recover".split("; "))
+    trace = "\n".join(result.trace)
+    assert result.violation is None, trace
+    assert advice in trace, trace
+    assert trace.endswith("status: good"), trace
+
+
+def test_advice_that_changes_nothing_breaks_an_invariant(monkeypatch):
+    monkeypatch.setattr(report, "choose_next_step", lambda status: "run `pulumi up`")
+    result = play(["start small 0", "up", "by-hand a", "recover"])
+    assert result.violation.kind == "following the advice does not end in a green status"
+
+
+def test_an_update_that_empties_the_repositories_breaks_an_invariant():
+    with started().running() as simulation:
+        operator, world = Operator(simulation), simulation.world
+        for step in ("backups n2 n3", "up", "timers", "image a"):
+            operator.do(step)
+        world.on_change = lambda what: world.hosts["n3"].files.update({REPOSITORY: b"[]"})
+        operator.do("up")
+        assert [*map(str, world.ledger.violations)] == ["a volume loses its last backup: shop_data on n3"]
+
+
+def test_a_volume_that_is_deleted_during_an_interrupted_move_does_not_start_empty():
+    with started().running() as simulation:
+        operator, world = Operator(simulation), simulation.world
+
+        def kill_before_the_new_label(what: str) -> None:
+            if "POST /nodes/" in what and "'here'" in what:
+                world.kill()
+
+        world.on_change = kill_before_the_new_label
+        operator.do("avoid a")
+        operator.do("up")
+        assert operator.outcome.stopped
+        world.on_change = None
+        operator.do("delete-volume a")
+        operator.do("up")
+        assert "volume shop_data of service shop_db is no longer on n3" in operator.outcome.output
+        assert not world.containers("shop_db")
+        operator.do("recover")
+        assert not world.ledger.violations
+
+
