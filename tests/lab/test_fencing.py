@@ -87,6 +87,7 @@ def test_a_host_that_is_cut_off_is_powered_off_and_returns_with_one_update(db: D
 def test_an_evicted_host_that_still_writes_is_a_fault_and_returns_with_one_update(db: Database) -> None:
     stack, old = db.stack, db.host()
     machine = stack.lab.host(old)
+    says(stack, "volume backup")
     stack.ssh(old, f"systemctl stop {UNIT}")  # like a host that release 0.4 has evicted
     machine.unplug_network()
     machine.unplug()
@@ -96,7 +97,7 @@ def test_an_evicted_host_that_still_writes_is_a_fault_and_returns_with_one_updat
     machine.plug_network()
     machine.wait_for_ssh()
     assert stack.ssh(old, CONTAINER)
-    assert f"next: run `metalswarm power {old} off" in says(stack, "status", 1)
+    assert f"next: run `metalswarm power --stack dev {old} off`" in says(stack, "status", 1)
 
     take_back(stack, old)
     assert not stack.ssh(old, CONTAINER)
