@@ -1,0 +1,68 @@
+"""A running cluster of release 0.4 with a database, a migration, backups, a firewall and a floating address."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.lab.backups import backup_stack, configure, says
+from tests.lab.database import DATA, DB, IDLE, VOLUME, Database
+from tests.lab.floating import add_floating, holders
+from tests.lab.labs import small_lab
+from tests.lab.other_commit import use_checkout, use_commit
+
+pytestmark = [pytest.mark.lab, pytest.mark.engine]
+COVERS = ("metalswarm/compat", "metalswarm/compose", "metalswarm/deployment", "metalswarm/features")
+
+HOSTS, IMAGE = ("n1", "n2"), {"image": "busybox:1.37"}
+SERVICES = {
+    "db": DB | IMAGE,
+    "migrate": IMAGE | {"command": "true"},
+    "web": IDLE
+    | IMAGE
+    | {
+        "depends_on": {"migrate": {"condition": "service_completed_successfully"}},
+        # A new Docker stack would get a `start_period` and a named volume.
+        "healthcheck": {"test": "true", "interval": "5s"},
+        "volumes": ["/cache"],
+    },
+}
+UNITS = "systemctl show -p InvocationID docker consul metalswarm-floating"
+
+
+def test_the_upgrade_brings_new_scripts_and_restarts_nothing(pulumi_bin: Path, compose_bin: Path, tmp_path: Path):
+    with small_lab(hosts=len(HOSTS)) as lab:
+        stack = backup_stack(lab, pulumi_bin)
+        db, stack.compares = Database(stack), False
+        stack.fleet["pools"] = {"core": {"cluster": "blue", "generation": 1, "hosts": [*HOSTS]}}
+        stack.fleet["firewall"] = {"admins": [str(lab.spec.mirror_address)]}
+        stack.fleet["docker"]["keep_images"] = 3
+        configure(stack, to=[*HOSTS], schedule="daily")
+        add_floating(stack, pools=["core"])
+        db.write(SERVICES)
+        stack.fleet["clusters"]["blue"]["stacks"]["shop"] = {"files": "shop.yml", "compose": True}
+        use_commit(stack, "efd2f97", tmp_path / "release")
+        stack.up(timeout=900).expect()
+        stack.ssh("n2", f"echo before >{DATA}/release")
+        says(stack, "volume backup")
+        time = stack.ssh("n2", f"date -u +%FT%TZ; echo after >{DATA}/release")
+
+        def running() -> list:
+            tasks = {task["ID"] for task in stack.docker("/tasks")}
+            return [tasks, holders(stack, *HOSTS), *(stack.ssh(host, UNITS) for host in HOSTS)]
+
+        use_checkout(stack)
+        before = running()
+        said = stack.preview().expect().output
+        stack.up().expect()
+        for feature in ("backups", "firewall", "floating", "images"):
+            assert f"`{feature}` is updated to revision" in said
+        assert "adapt" in said
+        assert "safe_updates" in said
+        assert running() == before
+        says(stack, "status")
+        assert set(stack.preview("--refresh").expect().changes) == {"same"}
+
+        says(stack, f"volume restore {VOLUME} --time {time}")
+        assert stack.ssh("n2", f"cat {DATA}/release") == "before"
