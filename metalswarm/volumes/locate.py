@@ -85,6 +85,8 @@ def locate(known: Evidence, census: Census, limits: Limits) -> Found | Doubt | N
         claims |= census.silent.keys() & {*known.homes}
         if known.shared:
             claims = claims & {*known.running} or claims
+        if owners := _interrupted(name, census, limits, claims):
+            return _lost(name, census, owners, sorted(claims))
         return _choose(known, census, limits, claims) if claims else _unclaimed(known, census, limits)
     home, heirs = binding.host, _heirs(name, binding, census)
     intact = _is_intact(known, binding, census) and not (heirs and census.usable(name, home) is None)
@@ -109,6 +111,20 @@ def locate(known: Evidence, census: Census, limits: Limits) -> Found | Doubt | N
     if hosts := [host for host in silent if not is_abandoned(limits.abandon, host, [name])]:
         return _silent(name, census, hosts)
     return _fall_back(known, census, limits) or Found(home, given_up=tuple(sorted(dismissed)), lost=True)
+
+
+def _interrupted(name: str, census: Census, limits: Limits, claims: Collection[str]) -> list[str]:
+    """Return the hosts with the data of an interrupted move or restore, if the usable copies were never bound.
+
+    A swarm from a backup does not know that operation, and starts the service empty on any host.
+    """
+    usable = [census.usable(name, host) for host in claims]
+    if not usable or any(copy is None or copy.marker for copy in usable):
+        return []
+    if not any(copy.filled and copy.marker for copy in census.copies(name, Kind.INCOMING)):
+        return []
+    hosts = [copy.host for copy in older_copies(census, name) if copy.host not in claims]
+    return [] if all(is_abandoned(limits.abandon, host, [name]) for host in hosts) else hosts
 
 
 def _heirs(name: str, binding: Binding, census: Census) -> set[str]:

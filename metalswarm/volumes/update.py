@@ -198,6 +198,9 @@ class ClusterVolumes:
                 lines[name] = (
                     f"volume {name} {doubt.why}; the update names the choices, unless the configuration has one"
                 )
+        for name in released(seen.managed()) & seen.bindings.keys():
+            if not seen.bound_to([name]):
+                lines[name] = f"volume {name} has a binding that its running services do not use"
         moving = (name for name, one in seen.bindings.items() if one.is_moving and now.census.is_running(one.host))
         return lines | {name: f"the move of volume {name} is finished or rolled back" for name in moving}
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import json
 import re
 from collections.abc import Collection, Iterator
@@ -75,10 +76,19 @@ class Drift:
     astray: Collection[str] = ()
 
 
+def deployed_stacks(simulation: Simulation) -> dict[str, dict]:
+    """Return a copy of the stacks whose services have the settings of their files."""
+    return {
+        stack: copy.deepcopy(document)
+        for stack, document in simulation.stacks.items()
+        if all(_is_deployed(simulation, *service) for service in services_of({stack: document}).items())
+    }
+
+
 def drift(simulation: Simulation, deployed: dict[str, dict]) -> Drift:
     """Return the drift before an update.
 
-    :param deployed: the stacks of the last update that succeeded.
+    :param deployed: each stack as an update has last deployed it.
     """
     wanted, last = services_of(simulation.stacks), services_of(deployed)
     unedited = {name: service for name, service in wanted.items() if service == last.get(name)}

@@ -22,6 +22,9 @@ _STEPS = {
     r"remove `\S+` from `limits\.(\w+)`": [r"forget \1", "up"],
     r"(service `\w+` in site.yml|site_web|site_migrate)": ["version", "up"],
     r"systemctl start metalswarm-backup-check": ["timers", "status"],
+    r"refused: shop\w*.yml.* matches no host": ["place a any", "up"],
+    r"refused: blog\w*.yml.* matches no host": ["place b any", "up"],
+    r"refused: hosts.(n\d+).fence .* needs an eviction": [r"bring-back \1", "up"],
     r"^bring these hosts back": ["unhold", "up refresh"],
     r"^remove (n\d+) from its pool, run `pulumi up`, and add": [r"remove \1", "up"],
     r"^switch (n\d+) off, or add": [r"off \1", "up"],
@@ -43,6 +46,8 @@ def recover(operator: Operator) -> None:
     followed: list[str] = []
     while operator.advice and not ledger.violations:
         advice = operator.advice
+        if advice.startswith("correct these settings"):
+            advice = " ".join(str(operator.outcome.errors[0]).split())
         steps = _steps_for(advice, repeated=advice in followed)
         if not steps or len(followed) == _MOST_ADVICE:
             ledger.report("following the advice does not end in a green status", advice)

@@ -68,7 +68,7 @@ class Operator(EditSteps, SiteSteps):
         super().__init__(simulation)
         self.outcome = Outcome()
         self.drifted = False
-        self._tried = self._deployed
+        self._tried, self._released = self._deployed, dict(self._deployed)
         self._backup = self.world.swarm.back_up()
         self.advice = ""
         self._rewound, self._forgotten = set[str](), set[str]()
@@ -231,7 +231,7 @@ class Operator(EditSteps, SiteSteps):
         self.world.ledger.unknown = self._rewound | (
             self._forgotten - {*invariants.services_of(self.simulation.stacks)}
         )
-        unnoticed = invariants.drift(self.simulation, self._deployed) if drifted and not refresh else invariants.Drift()
+        unnoticed = invariants.drift(self.simulation, self._released) if drifted and not refresh else invariants.Drift()
         keepers = {*invariants.keepers_of(self._good[0]), *invariants.keepers_of(self.simulation.fleet)}
         backed_up = invariants.backed_up(self.simulation, keepers)
         outcome = self.outcome = self.simulation.up(refresh=refresh, faults=faults)
@@ -242,6 +242,8 @@ class Operator(EditSteps, SiteSteps):
             invariants.check_remains(self.simulation, incoming)
         if "update DockerStacks blue" in outcome.operations or outcome.ok or outcome.stopped:
             self._tried = {} if outcome.stopped else copy.deepcopy(self.simulation.stacks)
+        if any(operation.endswith("DockerStacks blue") for operation in outcome.operations):
+            self._released |= invariants.deployed_stacks(self.simulation)
         invariants.check_departed(self.simulation, outcome)
         if outcome.ok:
             self._note_good()

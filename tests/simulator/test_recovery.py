@@ -16,6 +16,10 @@ FAULTS = {
         "pools.pause.availability: active",
     ),
     "a host that no state knows is still in Consul": ("lose-state; remove n4; up", "switch n4 off"),
+    "a refused deployment has bound the volume of two replicas": (
+        "replicas a 2; up; replicas a 1; place a n3; abandon n3 a; up; revert; up",
+        "has a binding that its running services do not use",
+    ),
     "a partition ends after a deployment by hand": ("by-hand a; flap @a", "compare the copies"),
 }
 
@@ -66,3 +70,14 @@ def test_a_volume_that_is_deleted_during_an_interrupted_move_does_not_start_empt
         assert not world.ledger.violations
 
 
+def test_a_restored_swarm_does_not_bind_an_empty_start_over_the_data_of_an_interrupted_restore():
+    with started().running() as simulation:
+        operator, world = Operator(simulation), simulation.world
+        for step in ("release 0.2", "backups n1 n2", "up", "timers"):
+            operator.do(step)
+        world.on_change = lambda what: "rename shop_data incoming-restore" in what and world.kill()
+        operator.do("volume-restore a")
+        world.on_change = None
+        for step in ("restore", "up refresh"):
+            operator.do(step)
+        assert "volume shop_data of service shop_db is no longer on n2" in operator.outcome.output
