@@ -12,10 +12,20 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-__all__ = ["DIFFERENTLY", "PORTAINER", "WARNING", "WORKLOADS", "config_name", "secret_name", "volume_name"]
+__all__ = [
+    "DIFFERENTLY",
+    "PORTAINER",
+    "PORTAINER_AGENTS",
+    "WARNING",
+    "WORKLOADS",
+    "config_name",
+    "secret_name",
+    "volume_name",
+]
 
 PORTAINER = "portainer"
 """Name of the Docker stack of the container manager Portainer."""
+PORTAINER_AGENTS = f"{PORTAINER}_agent"
 
 WORKLOADS = "workloads"
 """Name of the Docker stack that the setting `workloads` describes."""

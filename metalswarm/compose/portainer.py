@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from pathlib import Path
 
-from metalswarm.compose.names import PORTAINER
+from metalswarm.compose.names import PORTAINER, PORTAINER_AGENTS
 from metalswarm.compose.source import Source
 from metalswarm.settings.problems import Path as Place
 from metalswarm.settings.problems import Problems
@@ -13,7 +13,7 @@ from metalswarm.settings.spec import ClusterSpec, DockerSpec
 
 __all__ = ["AGENTS", "SERVER", "portainer_stack"]
 
-AGENTS, SERVER = "portainer_agent", "portainer_portainer"
+AGENTS, SERVER = PORTAINER_AGENTS, "portainer_portainer"
 """Names of the services."""
 
 _FILE = Path(__file__).with_name("portainer.yml")

@@ -25,6 +25,7 @@ from metalswarm.consul.plan import (
     decide_start,
     servers_behind,
 )
+from metalswarm.consul.register import CHECK_SECONDS, SWARM_CHECK
 from metalswarm.consul.renew import renew_expired
 from metalswarm.consul.rotate import retire, rotate
 from metalswarm.consul.secrets import discard_stale_keyring, ensure_tokens, has_stale_keyring, reload_agent
@@ -32,7 +33,9 @@ from metalswarm.consul.spec import MemberResult, MemberSpec
 from metalswarm.consul.state import (
     LocalFiles,
     MemberStatus,
+    is_swarm_port_open,
     keep_quorum,
+    node_checks,
     observe_files,
     observe_others,
     read_voters,
@@ -129,6 +132,8 @@ def ensure_member(ctx: Context, spec: MemberSpec, *, disrupt: Disrupt = at_once)
     else:
         act.client()
     seen = act.registered()
+    if seen.swarm != "passing" and is_swarm_port_open(ssh):
+        act.await_first_check()
     record_data(ssh, _DATA)
     if waiting := retire(ctx, spec):
         ctx.run.progress(f"{spec.host}: Consul's old management token is still needed by {', '.join(waiting)}")
@@ -266,6 +271,17 @@ class _Ensuring:
 
         deadline = self._deadline()
         return self._wait(f"{self.spec.host} is registered in Consul", probe, deadline)
+
+    def await_first_check(self) -> None:
+        """Give a started agent time to check the swarm port. A failure is left to the swarm node, which may mend it."""
+
+        def probe() -> bool | Pending:
+            with self._own_api(deadline) as api:
+                state = node_checks(api, self.spec.host).get(SWARM_CHECK, "missing")
+            return state == "passing" or patience.passed or Pending(f"its check {SWARM_CHECK} is {state}")
+
+        deadline, patience = self._deadline(), self.ctx.run.deadline(CHECK_SECONDS + 1)
+        self._wait(f"Consul has checked the swarm port of {self.spec.host}", probe, deadline)
 
     def _publish(self) -> None:
         """Let a new agent write its service to the catalogue now, and not after a random time.

@@ -24,6 +24,7 @@ from metalswarm.wait import LOOK_SECONDS, Deadline, Pending, Run, wait_until
 __all__ = [
     "CatalogMember",
     "LocalFiles",
+    "is_swarm_port_open",
     "keep_quorum",
     "node_checks",
     "observe_files",
@@ -247,6 +248,11 @@ def node_checks(api: ConsulApi, host: str) -> dict[str, str]:
     Any check may be missing for a moment: the agent registers that of its service, and the leader that of the gossip.
     """
     return {str(check["CheckID"]): str(check["Status"]) for check in api.get(f"health/node/{host}") or []}
+
+
+def is_swarm_port_open(ssh: Ssh) -> bool:
+    """Return True if the host listens on the port that Consul checks."""
+    return bool(ssh.run(["ss", "-Hltn", f"sport = :{paths.SWARM_GOSSIP_PORT}"]).stdout.strip())
 
 
 def _is_voter(api: ConsulApi, host: str) -> bool:

@@ -15,8 +15,8 @@ from metalswarm.consul.connect import find_leader, leader_api
 from metalswarm.consul.plan import Voters, decide_restart
 from metalswarm.consul.register import SERF_CHECK, SWARM_CHECK
 from metalswarm.consul.secrets import has_agent_token
-from metalswarm.consul.spec import MemberSpec
-from metalswarm.consul.state import node_checks, read_voters
+from metalswarm.consul.spec import SWARM_GOSSIP_PORT, MemberSpec
+from metalswarm.consul.state import is_swarm_port_open, node_checks, read_voters
 from metalswarm.consul.stopped import start_stopped
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
@@ -159,6 +159,7 @@ class NodeHealth:
         self._until(f"{self._host} is ready in the swarm", self._ready, self.timeout)
         spec = self._consul()
         if spec is not None:
+            self._until(f"{self._host} listens for the swarm's gossip", self._listens, limits.consul)
             self._until(f"{self._host} is alive in Consul", lambda: self._alive(spec), limits.consul)
 
     def await_reconnections(self) -> None:
@@ -190,6 +191,10 @@ class NodeHealth:
         if local.role is Role.MANAGER and not node.reachable:
             return Pending("the leader cannot reach it yet")
         return True
+
+    def _listens(self) -> bool | Pending:
+        """Ask the host itself, because a passing check in Consul may be older than the change."""
+        return is_swarm_port_open(self.ssh()) or Pending(f"port {SWARM_GOSSIP_PORT}/tcp is closed")
 
     def _alive(self, spec: MemberSpec) -> bool | Pending:
         asked = self._ask_consul(spec)

@@ -9,7 +9,7 @@ from metalswarm.actions import Action, Line, Verb
 from metalswarm.cluster.fleet_plan import FleetPlan, is_same_plan
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.changes import StacksUpdate
-from metalswarm.compose.portainer import AGENTS
+from metalswarm.compose.names import PORTAINER_AGENTS
 from metalswarm.rollout.unfinished import Built
 
 __all__ = ["describe_additions", "describe_clusters", "describe_losses", "with_registered"]
@@ -55,7 +55,7 @@ def describe_clusters(new: FleetPlan, updates: Mapping[tuple[str, str], Collecti
         name = new.fleet.clusters[cluster].name if cluster in new.fleet.clusters else cluster
         if resource == "PortainerEnvironment":
             text = f"{name}: Portainer's environment is checked; its agents restart if they miss a node or its role"
-            yield Line(text, may=[Action(Verb.UPDATE_SERVICE, cluster, AGENTS)])
+            yield Line(text, may=[Action(Verb.UPDATE_SERVICE, cluster, PORTAINER_AGENTS)])
             continue
         if "seed_number" in keys:
             yield Line(

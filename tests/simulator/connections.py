@@ -120,6 +120,8 @@ class Ssh:
                 host.files = {path: text for path, text in host.files.items() if not path.startswith(f"{folder}/")}
             case "cat", "/proc/sys/kernel/random/boot_id":
                 output = f"boot-{host.boots}"
+            case "ss", "-Hltn", "sport = :7946":
+                output = "LISTEN" if host.running and host.swarm and "gossip" not in host.faults else ""
             case "systemctl", "is-system-running":
                 output = "running"
             case "systemctl", "--no-block", "reboot":

@@ -37,6 +37,10 @@ def test_a_host_whose_check_stays_critical_stops_the_rollout(start, critical_aft
     assert sum(user.boots().values()) == boots + 1
 
 
+def test_a_closed_port_stops_the_rollout_before_consul_has_noticed_it(start):
+    assert "port 7946/tcp is closed" in start("small").fails("fail gossip n3; daemon; up")
+
+
 def test_a_new_node_whose_check_stays_critical_fails_the_update(start, critical_after_boot):
     user = start("small")
     critical_after_boot(user, math.inf)

@@ -25,6 +25,7 @@ MODULES = (
     "metalswarm.netboot.boot_host",
     "metalswarm.pki.authority",
     "metalswarm.pki.secrets",
+    "metalswarm.portainer.environment",
     "metalswarm.portainer.registration",
     "metalswarm.portainer.update",
     "metalswarm.rollout.hooks",
