@@ -71,7 +71,7 @@ class _Plan:
     def data(self) -> Iterator[dict[str, Any]]:
         for one in consumers_in(self._stack, self._normal):
             if one.volumes or one.disposable or one.other_data:
-                fields = encode(replace(one, cpus=0, memory=0, ports=(), labels={}))
+                fields = encode(replace(one, cpus=0, memory=0, ports=(), labels={}, tasks=1))
                 yield {key: self._text("data", value) for key, value in fields.items()} | {"name": one.name}
 
     def _own(self, kind: str, names: Iterable[str]) -> Iterator[tuple[str, Mapping[str, Any]]]:

@@ -14,7 +14,7 @@ from metalswarm.compose.names import WORKLOADS
 from metalswarm.status.last_update import DeployedService
 from metalswarm.status.next_step import UP
 from metalswarm.swarm.advice import SwarmServices, advise, missing_hosts
-from metalswarm.swarm.restarts import count_restarts, find_crash_loop
+from metalswarm.swarm.restarts import count_restarts, find_crash_loop, last_return
 from metalswarm.swarm.service_state import Phase, changed_at, examine_service, is_job
 from metalswarm.swarm.shortage import Shortage, find_shortage
 from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
@@ -183,10 +183,12 @@ def _with_restarts(
     """Add the number of restarts, and an error if a service runs only between its crashes."""
     tasks = seen.tasks.get(str(entry["ID"]), ())
     status = replace(status, restarts=count_restarts(tasks, now))
-    # A release may have cured earlier crashes. So may the return of any host, if it has the service's database.
-    since = max([changed_at(entry), *(node.changed for node in seen.nodes)])
-    loop = find_crash_loop(tasks, now, since)
-    if loop is None or status.error or is_job(entry):
+    if status.error or is_job(entry) or not any(task.state == "failed" for task in tasks):
+        return status
+    # A release may have cured earlier crashes. So may the return of another service, such as the database.
+    siblings = [other for other in seen.entries if other is not entry and _stack_of(other) == _stack_of(entry)]
+    since = max([changed_at(entry), *(last_return(seen.tasks.get(str(other["ID"]), ())) for other in siblings)])
+    if (loop := find_crash_loop(tasks, now, since, seen.tasks.values())) is None:
         return status
     logs = on_host(seen.manager, f"docker service logs --tail 50 {status.name}")
     return replace(status, error=str(loop), next_step=f"correct the cause of the crashes. {logs} shows the output")

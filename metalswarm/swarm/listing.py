@@ -64,6 +64,7 @@ def task_of(entry: Mapping[str, Any]) -> Task:
         wanted=str(entry.get("DesiredState", "")),
         created=sortable(str(entry["CreatedAt"])),
         message=str(status.get("Err") or ""),
+        changed=sortable(str(status.get("Timestamp") or entry["CreatedAt"])),
     )
 
 
@@ -80,7 +81,6 @@ def _candidate(entry: Mapping[str, Any], leaving: Collection[str]) -> NodeCandid
         name=name,
         role=str(spec.get("Role", "")),
         open=takes,
-        changed=sortable(str(entry.get("UpdatedAt", ""))),
         address=str(status.get("Addr", "")),
         os=str(platform.get("OS", "")),
         arch=str(platform.get("Architecture", "")),

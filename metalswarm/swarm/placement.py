@@ -46,7 +46,6 @@ class NodeCandidate:
     :ivar engine_labels: of its engine.
     :ivar cpus: billionths of a processor, as in the API.
     :ivar memory: bytes.
-    :ivar changed: sortable time of its last change, such as the end of a drain or a reboot.
     """
 
     id: str
@@ -61,7 +60,6 @@ class NodeCandidate:
     engine_labels: Mapping[str, str] = field(default_factory=dict)
     cpus: int = 0
     memory: int = 0
-    changed: str = field(default="", compare=False)
 
     def meets(self, constraint: Constraint) -> bool:
         """Return True if the node meets a placement constraint. No node meets one with an unknown key."""
@@ -152,6 +150,7 @@ class Task:
     :ivar wanted: desired state.
     :ivar created: sortable timestamp.
     :ivar message: last message of the scheduler or the engine.
+    :ivar changed: sortable time at which it has reached its state.
     """
 
     id: str
@@ -162,6 +161,7 @@ class Task:
     wanted: str
     created: str
     message: str = ""
+    changed: str = field(default="", compare=False)
 
 
 # Source: swarmkit, design/task_model.md: states in which a task has no node yet.

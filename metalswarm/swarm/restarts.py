@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+import re
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from itertools import pairwise, takewhile
@@ -14,6 +15,8 @@ from metalswarm.swarm.placement import Task, place_of
 _CRASHES = 3
 _LONGEST_LOOP = timedelta(days=1)
 _SHORTEST_SCHEDULE_NANOSECONDS = 60 * 10**9
+# Errors of a task whose host or Docker Engine has restarted. An application may end with these codes too.
+_AFTER_REBOOT = re.compile(r"No such container|non-zero exit \((143|255)\)(?!: )")
 
 
 @dataclass(frozen=True)
@@ -65,14 +68,28 @@ def count_restarts(tasks: Sequence[Task], now: datetime) -> int:
     return sum(restart.task.state == "failed" and now - restart.time <= timedelta(hours=1) for restart in restarts)
 
 
-def find_crash_loop(tasks: Sequence[Task], now: datetime, since: str) -> CrashLoop | None:
+def last_return(tasks: Sequence[Task]) -> str:
+    """Return when a replica has last started after a release or the absence of its host; empty if none has."""
+    returns = []
+    for *earlier, newest in _histories(tasks):
+        ended_by_itself = bool(earlier) and earlier[-1].state in ("failed", "complete")
+        if newest.state == "running" and not ended_by_itself:
+            returns.append(newest.changed)
+    return max(returns, default="")
+
+
+def find_crash_loop(
+    tasks: Sequence[Task], now: datetime, since: str, swarm: Collection[Sequence[Task]]
+) -> CrashLoop | None:
     """Return the crashes of a replica whose last tasks have all failed, unless its present task has outlived them.
 
     :param since: tasks that were created before this time do not count.
+    :param swarm: the tasks of each service.
     """
 
     def is_crash(restart: _Restart) -> bool:
-        return restart.task.state == "failed" and restart.task.created >= since and now - restart.time <= _LONGEST_LOOP
+        is_recent = restart.task.created >= since and now - restart.time <= _LONGEST_LOOP
+        return restart.task.state == "failed" and is_recent and not _may_be_reboot(restart.task, swarm)
 
     for history in _histories(tasks):
         crashes = list(takewhile(is_crash, reversed(_restarts(history))))
@@ -82,6 +99,14 @@ def find_crash_loop(tasks: Sequence[Task], now: datetime, since: str) -> CrashLo
         if (now - crashes[0].time).total_seconds() < 2 * lifetime:
             return CrashLoop(len(crashes), round(lifetime), crashes[0].task.message)
     return None
+
+
+def _may_be_reboot(failed: Task, swarm: Collection[Sequence[Task]]) -> bool:
+    """Return True if the error is that of a reboot, and no other task of the node has survived it."""
+    if not _AFTER_REBOOT.search(failed.message):
+        return False
+    running = (task for tasks in swarm for task in tasks if task.node == failed.node and task.state == "running")
+    return not any(task.changed < failed.created for task in running)
 
 
 def _histories(tasks: Sequence[Task]) -> Iterable[list[Task]]:

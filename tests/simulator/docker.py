@@ -199,7 +199,6 @@ def _node(swarm: Swarm, node: Node) -> dict[str, Any]:
     entry = {
         "ID": node.id,
         "Version": {"Index": node.version},
-        "UpdatedAt": node.changed,
         "Spec": node.spec,
         "Description": {
             "Hostname": node.host,

@@ -37,7 +37,6 @@ class Node:
     version: int
     state: str = "ready"
     down_at: float | None = None
-    changed: str = ""
 
     @property
     def is_manager(self) -> bool:
@@ -156,7 +155,6 @@ class Swarm:
     def update_node(self, node: Node, spec: dict[str, Any]) -> None:
         self.world.ledger.check_node(node, spec)
         node.spec, node.version = {"Labels": {}, **spec}, self.next()
-        node.changed = self.stamp()
         self._enforce(node)
 
     def remove_node(self, node: Node) -> None:
@@ -244,7 +242,6 @@ class Swarm:
             node.down_at, host.manager = None, node.is_manager
             if node.state != "ready":
                 node.state, node.version = "ready", self.next()
-                node.changed = self.stamp()
                 self._enforce(node)
             for container in host.containers.values():
                 task = self.tasks.get(container.task)
@@ -424,7 +421,6 @@ class Swarm:
             self._finish_job(task)
         elif task.state == "running":
             self._set(task, state="failed", error="task: non-zero exit (255)", failures=0)
-            self.nodes[task.node].changed = self.stamp()  # its engine has registered again
         elif task.desired == "ready":
             if task.state != "ready":
                 self._set(task, state="ready")

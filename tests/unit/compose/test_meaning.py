@@ -8,6 +8,7 @@ import pytest
 
 from metalswarm.compose.prepare import Prepared
 from metalswarm.compose.volumes import STAYS_WITH, consumers_in
+from metalswarm.volumes.announce import consumers_of
 from metalswarm.volumes.plan import choose_hosts, find_groups
 from metalswarm.volumes.spec import Binding, Group, Host
 from tests.unit.compose.projects import SEED, db, prepare, refusals, services
@@ -43,7 +44,10 @@ def groups(prepared: Prepared) -> list[str]:
     ],
 )
 def test_services_that_share_something_get_one_host(tmp_path: Path, name: str, together: str) -> None:
-    assert groups(prepare(tmp_path, case(name), compose=True)) == [together]
+    prepared = prepare(tmp_path, case(name) | {".env": "WORD=made-up"}, compose=True)
+    assert groups(prepared) == [together]
+    (previewed,) = find_groups(consumers_of(prepared.plan(SEED)), (), HOSTS)
+    assert len(previewed.consumers) == len(together.split())
 
 
 @pytest.mark.parametrize(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
@@ -23,22 +24,22 @@ def at(second: int) -> str:
     return sortable(f"{START + timedelta(seconds=second):%Y-%m-%dT%H:%M:%S}")
 
 
-def history(states: str, every: int = 46, slot: int = 1) -> list[Task]:
+def history(states: str, every: int = 46, slot: int = 1, cause: str = EXIT) -> list[Task]:
     tasks = []
     for number, state in enumerate(states.split()):
         wanted = state if state in ("running", "ready") else "shutdown"
-        error = EXIT if state == "failed" else ""
+        error = cause if state == "failed" else ""
         tasks.append(Task(f"{slot}-{number}", "id-shop_web", slot, "n4", state, wanted, at(number * every), error))
-    return tasks
+    return [replace(task, changed=task.created) for task in tasks]
 
 
-def status(tasks: list[Task], now: int, *, node_changed: int = 0, **changes: Any) -> ServiceStatus:
+def status(tasks: list[Task], now: int, *, db: Sequence[Task] = (), **changes: Any) -> ServiceStatus:
     entry = service("shop_web", replicas=len({task.slot for task in tasks})) | changes
-    nodes = [NODES[0], replace(NODES[1], changed=at(node_changed))]
-    swarm = SwarmServices([entry], {entry["ID"]: tasks}, nodes, manager="n1")
+    swarm = SwarmServices([entry, service("shop_db")], {entry["ID"]: tasks, "id-shop_db": db}, NODES, manager="n1")
     (stack,) = compare_stacks("blue", ["shop"], swarm, {}, START + timedelta(seconds=now))
-    assert stack.tasks.good is not bool(stack.services[0].error)
-    return stack.services[0]
+    _, web = stack.services
+    assert (stack.tasks.good is False) == bool(web.error)
+    return web
 
 
 @pytest.mark.parametrize("now", [186, 229])
@@ -59,8 +60,15 @@ def test_drains_are_no_restarts() -> None:
     assert (web.error, web.restarts) == ("", 0)
 
 
-def test_crashes_until_a_host_has_come_back_are_no_fault() -> None:
-    assert not status(history(CRASHING), 190, node_changed=180).error
+def test_crashes_while_the_database_was_drained_are_no_fault_but_two_loops_are() -> None:
+    assert not status(history(CRASHING), 190, db=history("shutdown running", every=180)).error
+    assert status(history(CRASHING), 190, db=history(CRASHING)).error
+
+
+def test_reboots_are_no_fault_but_the_same_exit_code_on_a_host_that_stayed_up_is() -> None:
+    tasks = history(CRASHING, cause="task: non-zero exit (255)")
+    assert not status(tasks, 190, db=tasks).error
+    assert status(tasks, 190, db=history("running")).error
 
 
 def test_one_crash_of_each_replica_is_no_fault() -> None:
