@@ -8,6 +8,7 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
+from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose import translated_mounts as mounts
 from metalswarm.compose.translated import Local, Service, Translated
 from metalswarm.compose.translated_health import adapt_health_check
@@ -69,9 +70,17 @@ def translate(
         mounts.name_anonymous_volumes(service)
         adapt_health_check(service)
     place_services(result, services, one_host=one_host)
-    if each := [f"{key} ({', '.join(owners)})" for key, owners in result.ignored.items()]:
-        result.notes.insert(0, f"Swarm ignores {' and '.join(filter(None, (', '.join(each[:-1]), each[-1])))}")
+    result.notes[:0] = _summaries(result)
     return result
+
+
+def _summaries(result: Translated) -> Iterator[str]:
+    """Yield one note for each matter that many services may have."""
+    if keys := [f"{key} ({names_in_short(owners)})" for key, owners in result.ignored.items()]:
+        yield f"Swarm ignores {' and '.join(filter(None, (', '.join(keys[:-1]), keys[-1])))}"
+    if result.may_end:
+        names, which = ", ".join(result.may_end), "it" if len(result.may_end) == 1 else "one"
+        yield f"{names} must keep running. If {which} is meant to end, set `deploy.mode: replicated-job`"
 
 
 def _service(service: Service) -> None:
@@ -282,7 +291,7 @@ def _one_shot(service: Service) -> None:
         if read.get("restart") == "no":
             service.ignore("restart")
         if not serves and "mode" not in deploy and _may_end(service):
-            service.note(f"{service.name} must keep running. If it is meant to end, set `deploy.mode: replicated-job`")
+            service.stack.may_end.append(service.name)
         return
     service.at("deploy")["mode"] = "replicated-job"
     how = "runs once per deployment"

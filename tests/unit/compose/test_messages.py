@@ -97,3 +97,8 @@ def test_aliases_that_multiply_are_refused_before_they_are_expanded(tmp_path: Pa
     levels = [f"x-{level}: &a{level} " + form % ", ".join([f"*a{level - 1}"] * 9) for level in range(1, 11)]
     (problem,) = refusals(tmp_path, "\n".join(["x-0: &a0 {a: b}", *levels, db("")]), compose=compose)
     assert problem.startswith("shop/compose.yaml: has an alias within itself, or aliases that stand for too many")
+
+
+def test_services_that_may_be_setup_steps_take_one_line(tmp_path: Path) -> None:
+    (note,) = prepare(tmp_path, from_anchor("command: work", 3), compose=True).notes
+    assert note.startswith("shop: s0, s1, s2 must keep running. If one is meant to end")
