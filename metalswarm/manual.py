@@ -15,7 +15,7 @@ _INSTALLED = Path(sysconfig.get_path("data"), "share", "metalswarm", "docs")
 def manual(page: str, folder: Path | None = None) -> str:
     """Return the path of a page, so that a person can open it.
 
-    :param page: name of its file, for example `recovery.md`.
+    :param page: its path in the manual, for example `failures/recovery.md`.
     :param folder: where the path is read; None for the current folder. Pages elsewhere get an absolute path.
     """
     path = (_CHECKOUT if (_CHECKOUT / page).is_file() else _INSTALLED) / page

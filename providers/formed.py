@@ -63,7 +63,7 @@ class ConsulFormedProvider(_Formed):
                     f"{key} is not the seed that cluster {cluster} was {'rotated to' if number > 1 else 'formed with'}",
                     tried=["compared the CA certificate derived from it with the one in the stack's state"],
                     next_step=f"set the original seed with `pulumi config set --secret {key}`. "
-                    f"To use a new seed, follow {manual('guides/rotate-secrets.md')}",
+                    f"To use a new seed, follow {manual('security/rotate-secrets.md')}",
                 )
 
 

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs `metalswarm ci` in the environment of this checkout, for any CI (docs/pull-requests.md).
+# Runs `metalswarm ci` in the environment of this checkout, for any CI (docs/operations/pull-requests.md).
 set -eu
 cd "$(dirname "$0")/.."
 # For the next job, which may have another checkout. Python replaces the ~, also without HOME.

@@ -1,4 +1,4 @@
-"""Kinds of faults with their rules (docs/faults.md), and the faults that are armed on a host."""
+"""Kinds of faults with their rules (docs/development/faults.md), and the faults that are armed on a host."""
 
 from __future__ import annotations
 

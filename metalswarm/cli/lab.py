@@ -261,7 +261,7 @@ _KINDS = "\n\n".join(
 
 
 @app.command(
-    help=f"""Make something go wrong with a host or its BMC, while the lab runs; docs/faults.md.
+    help=f"""Make something go wrong with a host or its BMC, while the lab runs; docs/development/faults.md.
 
 Faults stay armed until they are cleared: `lab fault n1 silent --clear`, or all with `lab fault n1 --clear`.
 `lab status` shows them.

@@ -186,7 +186,7 @@ def parse_madison(text: str, failures: Sequence[str] = ()) -> tuple[str, ...]:
 def _fails(source: str, failures: Sequence[str]) -> bool:
     """Return True if an error names the source.
 
-    :param source: address, suite and component, as in `http://deb.debian.org/debian bookworm/main amd64 Packages`.
+    :param source: address, suite and component, as in `http://mirror.example.net/debian bookworm/main amd64 Packages`.
     """
     address, where, *_ = source.split()
     suite = where.rpartition("/")[0]

@@ -24,7 +24,7 @@ from tests.unit.small_fleet import document, write_inventory
 
 pytestmark = pytest.mark.engine
 
-# As in the manual, docs/programs.md.
+# As in the manual, docs/operations/programs.md.
 OWN = """
 import pulumi
 import pulumi_docker as docker

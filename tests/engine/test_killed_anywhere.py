@@ -122,7 +122,7 @@ def walks(pulumi_bin: Path, tmp_path_factory: pytest.TempPathFactory) -> Callabl
 
 
 def unlock(project: Project) -> None:
-    """What docs/recovery.md says to do after a `kill -9` of the engine."""
+    """What docs/failures/recovery.md says to do after a `kill -9` of the engine."""
     project.run("cancel", "--yes", "--stack", "dev").expect()
 
 
@@ -208,7 +208,7 @@ def test_taken_back(walks: Callable[[str], Walk], tmp_path: Path, change: str) -
 
 
 def test_an_install_that_was_killed_together_with_the_disk(walks: Callable[[str], Walk], tmp_path: Path) -> None:
-    """What docs/recovery.md says to do without the folder `.metalswarm`."""
+    """What docs/failures/recovery.md says to do without the folder `.metalswarm`."""
     walker = walks("join").before.copy(tmp_path / "cut")
     walker.want(CHANGES["join"])
     walker.up(KILL_AT="n5 HostReady begins", KILL="engine").expect(ok=False)

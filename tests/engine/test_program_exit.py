@@ -120,7 +120,7 @@ def test_an_exit_before_the_hosts_are_registered_is_a_failure(stack: Project, ca
 
 
 def test_a_secret_that_is_too_large_for_the_configuration_fits_into_a_file(stack: Project) -> None:
-    """The error and the fix in docs/recovery.md."""
+    """The error and the fix in docs/failures/recovery.md."""
     wanted = json.loads(stack.run("config", "get", "metalswarm:fleet", "--stack", "dev").expect().output)
     wanted["pools"]["core"]["hooks"] = {"licence": {"after": "ready", "run": "cat", "stdin": "licence"}}
     large = "x" * 135_000

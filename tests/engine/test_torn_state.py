@@ -13,7 +13,7 @@ from tests.engine.project import CHECKOUT, Project
 
 pytestmark = pytest.mark.engine
 
-RECOVERY = (CHECKOUT / "docs" / "recovery.md").read_text(encoding="utf-8")
+RECOVERY = (CHECKOUT / "docs/failures/recovery.md").read_text(encoding="utf-8")
 
 
 def advice(project: Project, command: str) -> str:

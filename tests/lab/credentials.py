@@ -82,7 +82,7 @@ class Credential:
         return "no" if done.returncode else "full"
 
     def everywhere(self, stack, host):
-        """Return a row of the table in security.md."""
+        """Return a row of the table in docs/security/credentials.md."""
         return [ask(stack, host) for ask in (self.ssh, self.docker, self.consul, self.stackengine, self.bmc)]
 
 

@@ -102,7 +102,7 @@ class RunningUp:
 
 
 def unlock(stack: LabStack) -> None:
-    """Release the lock that a killed engine leaves, as docs/recovery.md describes it."""
+    """Release the lock that a killed engine leaves, as docs/failures/recovery.md describes it."""
     refused = stack.project.run("up", "--yes", "--skip-preview", "--stack", "dev").expect(ok=False)
     assert "pulumi cancel" in refused.output
     stack.project.run("cancel", "--yes", "--stack", "dev").expect()

@@ -1,4 +1,4 @@
-"""The steps of docs/installation.md, without internet: from a BMC's address to a swarm on an emulated machine."""
+"""The steps of the installation guide, without internet: from a BMC's address to a swarm on an emulated machine."""
 
 from __future__ import annotations
 
@@ -14,7 +14,13 @@ from tests.lab.stack import LabStack
 from tests.lab.test_netboot import booting_stack
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
-COVERS = ("docs/installation.md", "lab/machine", "metalswarm/discover", "metalswarm/netboot", "metalswarm/settings")
+COVERS = (
+    "docs/bare-metal/installation.md",
+    "lab/machine",
+    "metalswarm/discover",
+    "metalswarm/netboot",
+    "metalswarm/settings",
+)
 
 INVENTORY = "inventory/prod.yaml"
 

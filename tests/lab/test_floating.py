@@ -53,7 +53,7 @@ def address(stack):
 @pytest.fixture(scope="module")
 def site(stack, address, tmp_path_factory):
     """Deploy the files of the guide with Debian's HAProxy. Return a TLS context that trusts the site."""
-    folder, guide = stack.project.folder, (CHECKOUT / "docs/guides/https-proxy.md").read_text()
+    folder, guide = stack.project.folder, (CHECKOUT / "docs/applications/https-proxy.md").read_text()
     for name, text in re.findall(r"^# stacks/(\S+)\n(.*?)^```", guide, re.DOTALL | re.MULTILINE):
         (folder / name).write_text(re.sub(r"haproxy:[\d.]+", IMAGE, text))
     make = f"openssl req -x509 -newkey ed25519 -nodes -subj /CN=site -addext subjectAltName=IP:{address} -keyout -"

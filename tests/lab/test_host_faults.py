@@ -1,4 +1,4 @@
-"""Faults of a host's firmware and system, and two of its BMC, on a real host (docs/faults.md).
+"""Faults of a host's firmware and system, and two of its BMC, on a real host (docs/development/faults.md).
 
 The program succeeds after a limited number of attempts, or fails with one clear error and succeeds without the fault.
 """

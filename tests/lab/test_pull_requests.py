@@ -158,7 +158,7 @@ def _create_repository(team: Team) -> None:
     forge.ask("POST", "orgs/acme/repos", json={"name": "metal", "default_branch": "main"})
     for name in ("dev", "ann"):
         forge.ask("PUT", f"repos/{REPOSITORY}/collaborators/{name}", json={"permission": "write"})
-    # As docs/pull-requests.md says it.
+    # As docs/operations/pull-requests.md says it.
     forge.ask("POST", f"repos/{REPOSITORY}/labels", json={"name": LABEL, "color": "#ff0000"})
     required = {"enable_status_check": True, "status_check_contexts": [CHECK], "enable_push": True}
     forge.ask("POST", f"repos/{REPOSITORY}/branch_protections", json={"rule_name": "main", **required})

@@ -95,7 +95,7 @@ def credentials_of(stack, key="team"):
 
 
 def check_table(stack, credentials):
-    lines = re.findall(r"^\| (.*) \|$", (DOCS / "security.md").read_text(), re.MULTILINE)
+    lines = re.findall(r"^\| (.*) \|$", (DOCS / "security/credentials.md").read_text(), re.MULTILINE)
     head, *rows = (line.split(" | ") for line in lines)
     assert head[1:] == ["SSH", "Docker API", "Consul API", "StackEngine", "BMC"]
     assert {name: one.everywhere(stack, "n1") for name, one in credentials.items()} == {row[0]: row[1:] for row in rows}
@@ -195,7 +195,7 @@ def shared_secrets(stack):
 
 def follow_guide(stack, running):
     """Run the guide's commands as they stand, with two mistakes and a killed update."""
-    guide = (DOCS / "guides/someone-left.md").read_text().replace(" n4 n5 n6", "")
+    guide = (DOCS / "security/someone-left.md").read_text().replace(" n4 n5 n6", "")
     guide = guide.replace("printf admin:", f"printf {stack.lab.bmc_login.user}:")
     passphrase, create_key, store_key, seed, afterwards, bmcs = re.findall(r"```sh\n(.*?)```", guide, re.DOTALL)
 

@@ -1,4 +1,4 @@
-"""Every fault that a BMC plays (docs/faults.md): reached after bounded attempts, or one clear error; nothing twice."""
+"""Every fault that a BMC plays: reached after bounded attempts, or one clear error; nothing twice."""
 
 from __future__ import annotations
 

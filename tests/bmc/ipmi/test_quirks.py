@@ -65,9 +65,9 @@ def test_docs_show_the_table_as_it_is():
     for row in QUIRKS:
         treatment = "; ".join(f"`{name}`: {shown(value)}" for name, value in row.treat)
         lines.append(f"| {row.family} | {treatment} | {row.source} | `tests/recorded/{row.recorded}` |")
-    document = (CHECKOUT / "docs" / "quirks.md").read_text()
+    document = (CHECKOUT / "docs/bare-metal/quirks.md").read_text()
     table = "\n".join(lines)
-    assert table in document, f"docs/quirks.md should hold:\n{table}"
+    assert table in document, f"docs/bare-metal/quirks.md should hold:\n{table}"
     assert all(f"`{flag}`" in document for flag in FLAGS)
 
 

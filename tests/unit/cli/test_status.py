@@ -88,7 +88,7 @@ def lines(output: str) -> list[str]:
 
 
 def test_docker_stacks_are_shown_as_in_the_manual(asked) -> None:
-    commands = Document(CHECKOUT / "docs" / "commands.md", (CHECKOUT / "docs" / "commands.md").read_text())
+    commands = Document(CHECKOUT / "docs/reference/commands.md", (CHECKOUT / "docs/reference/commands.md").read_text())
     (sample,) = [block.text for block in commands.blocks if block.text.startswith("stack ")]
     error = "No such image: shop:2"
     web = ServiceStatus("shop_web", 2, 3, f"2 of 3 tasks run: {error}", advise(SwarmServices(), "shop_web", error))

@@ -40,7 +40,7 @@ VARIABLE = re.compile(r"\b(?:METALSWARM|PULUMI)_[A-Z]+(?:_[A-Z]+)*_?\b")
 
 def test_there_are_documents() -> None:
     names = {document.path.name for document in DOCUMENTS}
-    assert {"README.md", "settings.md", "operations.md", "architecture.md"} <= names
+    assert {"README.md", "settings.md", "daily.md", "architecture.md"} <= names
 
 
 @EACH
@@ -166,7 +166,7 @@ def test_the_table_of_errors_has_only_messages_of_other_programs() -> None:
 
 
 def test_every_variable_of_envrc_is_explained() -> None:
-    commands = (CHECKOUT / "docs" / "commands.md").read_text(encoding="utf-8")
+    commands = (CHECKOUT / "docs/reference/commands.md").read_text(encoding="utf-8")
     exported = set(re.findall(r"^export ([A-Z_]+)=", (CHECKOUT / ".envrc").read_text(), re.MULTILINE))
     assert exported <= set(re.findall(r"^\| `([A-Z_]+)` \|", commands, re.MULTILINE))
 

@@ -1,4 +1,4 @@
-"""docs/faults.md lists every kind of fault."""
+"""docs/development/faults.md lists every kind of fault."""
 
 from __future__ import annotations
 
@@ -9,5 +9,5 @@ from tests.unit.docs.markdown import CHECKOUT
 
 
 def test_the_tables_list_every_kind() -> None:
-    text = (CHECKOUT / "docs" / "faults.md").read_text()
+    text = (CHECKOUT / "docs/development/faults.md").read_text()
     assert re.findall(r"^\| `([a-z0-9-]+)` \|", text, re.MULTILINE) == [kind.name for kind in KINDS]

@@ -34,7 +34,7 @@ from tests.unit.providers.wire import arriving
 
 UPDATE = bool(os.environ.get("UPDATE_GOLDEN"))
 CONCEPTS = CHECKOUT / "docs" / "concepts.md"
-GUIDES = sorted(CHECKOUT.glob("docs/guides/*.md"))
+GUIDES = sorted(CHECKOUT.glob("docs/*/*.md"))
 NORMAL_FORMS = Path(__file__).with_name("normal_forms.json")
 PREVIEW = "$ pulumi preview\n"
 FENCE = re.compile(r"^```(?P<language>[a-z]+)\n(?P<text>.*?)^```$", re.DOTALL | re.MULTILINE)

@@ -53,10 +53,10 @@ def test_no_text_names_a_file_or_command_of_a_checkout(path: Path) -> None:
 @pytest.mark.parametrize(
     "source",
     [
-        'fail("read docs/operations.md")',
+        'fail("read docs/operations/daily.md")',
         'fail(f"run `make venv` in {folder}")',
         'HELP = "see README.md"',
-        '@app.command()\ndef restore():\n    """Read docs/operations.md first."""',
+        '@app.command()\ndef restore():\n    """Read docs/operations/daily.md first."""',
     ],
 )
 def test_such_a_text_is_found(source: str) -> None:
@@ -68,10 +68,10 @@ def test_a_docstring_that_nobody_is_shown_may_name_them() -> None:
 
 
 def test_a_page_has_its_path_in_a_checkout_and_in_an_environment(tmp_path: Path, monkeypatch) -> None:
-    assert manual("operations.md", CHECKOUT) == "docs/operations.md"
-    assert manual("operations.md", tmp_path) == str(CHECKOUT / "docs" / "operations.md")
+    assert manual("operations/daily.md", CHECKOUT) == "docs/operations/daily.md"
+    assert manual("operations/daily.md", tmp_path) == str(CHECKOUT / "docs/operations/daily.md")
     assert settings_page(tmp_path) == "settings.md in the manual"
     monkeypatch.setattr(module, "_CHECKOUT", tmp_path / "site-packages" / "docs")
     monkeypatch.setattr(module, "_INSTALLED", tmp_path / ".venv" / "share" / "metalswarm" / "docs")
     monkeypatch.chdir(tmp_path)
-    assert manual("operations.md") == ".venv/share/metalswarm/docs/operations.md"
+    assert manual("operations/daily.md") == ".venv/share/metalswarm/docs/operations/daily.md"

@@ -24,7 +24,7 @@ def ports_of_a_manager(folder: Path, **manager: object) -> set[str]:
 
 
 def test_the_kickstart_example_opens_the_ports_of_a_cluster(tmp_path: Path) -> None:
-    text = (DOCS / "installation.md").read_text()
+    text = (DOCS / "bare-metal/installation.md").read_text()
     (answers,) = re.findall(r"^```\n(text\n.*?)^```", text, re.MULTILINE | re.DOTALL)
     assert list(check_answers(Installer.KICKSTART, answers, release="https://m/rocky/9/x")) == []
     (line,) = re.findall(r"^firewall .*\n", answers, re.MULTILINE)
@@ -35,7 +35,7 @@ def test_the_kickstart_example_opens_the_ports_of_a_cluster(tmp_path: Path) -> N
 
 
 def test_the_table_of_ports_is_complete(tmp_path: Path) -> None:
-    table = (DOCS / "servers.md").read_text().partition("## Network")[2].partition("##")[0]
+    table = (DOCS / "servers/requirements.md").read_text().partition("## Network")[2].partition("##")[0]
     wanted = document()
     wanted["clusters"]["blue"] |= {"floating": {"address": "10.0.0.100"}, "backup": {"volumes": {"to": ["n1", "n2"]}}}
     fleet = small_fleet(tmp_path, wanted)

@@ -61,7 +61,7 @@ def test_status_has_these_columns() -> None:
 
 
 def test_the_table_of_ports_is_complete() -> None:
-    servers = (CHECKOUT / "docs" / "servers.md").read_text(encoding="utf-8")
+    servers = (CHECKOUT / "docs/servers/requirements.md").read_text(encoding="utf-8")
     rows = re.findall(r"^\| (\d[^|]+) \|", servers, re.MULTILINE)
     told = {int(port) for row in rows for port in re.findall(r"(\d+)/", row)}
     spec = SwarmSpec()
