@@ -109,7 +109,8 @@ def observe_stack(
         # It may have begun since.
         updating=seen.updating or is_locked(last.fleet.data(project_folder()).lock),
         note=last.note,
-        killed=last.killed,
+        # No update settles the changes of a host on hold, so that advice would hide the cures of other faults.
+        killed=tuple(name for name in last.killed if not ((facts := last.fleet.facts(name)) and facts.hold)),
         erased=last.erased,
         unreadable=last.unreadable,
         stack=stack or "",

@@ -55,6 +55,7 @@ class Command:
     :ivar idle: the settings of the other services when it began.
     :ivar restores: the volumes of `metalswarm volume restore`.
     :ivar forced: hosts with `on_stuck: force`.
+    :ivar adopted: hosts that the state lacks. Their layers are created one by one, and share no drain.
     :ivar drained: hosts that were in service until its rollout drained them.
     :ivar changed: hosts that it has upgraded or restarted.
     :ivar evicted: by service, the last container that a drain or a move has stopped, until another one starts.
@@ -68,13 +69,16 @@ class Command:
     idle: dict[str, dict] = field(default_factory=dict)
     has_quorum: bool = False
     forced: Collection[str] = ()
+    adopted: Collection[str] = ()
     restores: Collection[str] = ()
     drained: set[str] = field(default_factory=set)
     changed: set[str] = field(default_factory=set)
     evicted: dict[str, Eviction] = field(default_factory=dict)
 
     def says(self, words: re.Pattern[str], *names: str) -> bool:
-        return any(words.search(line) and {*names} <= {*re.findall(r"[\w-]+(?:\.pinned)?", line)} for line in self.lines)
+        return any(
+            words.search(line) and {*names} <= {*re.findall(r"[\w-]+(?:\.pinned)?", line)} for line in self.lines
+        )
 
     def leaves(self, host: str, volume: str) -> bool:
         """Return True if the user has agreed that this data goes with its host."""
@@ -201,7 +205,7 @@ class Ledger:
             return
         drains = (node.spec["Availability"], spec["Availability"]) == ("active", "drain")
         if drains and DRAINED_NOTE in host.files:
-            if host.name in command.drained:
+            if host.name in command.drained and host.name not in command.adopted:
                 self.report("a host is drained twice in one update", host.name)
             command.drained.add(host.name)
         lost = node.spec["Labels"].keys() - spec.get("Labels", {}).keys()

@@ -153,6 +153,8 @@ class Simulation:
             return self._shown(outcome)
         command = Command(self.fleet["limits"].get("abandon", ()), report.lines, (*report.will, *report.may))
         command.forced = {name for name, own in self.fleet["hosts"].items() if own.get("on_stuck") == "force"}
+        known = {stored.outputs["host"] for stored in state.values() if "machine_id" in stored.outputs}
+        command.adopted = world.hosts.keys() - known
         with self.command(command, faults), engine.provider(config, outcome):
             try:
                 engine.update(wanted, state, outcome)

@@ -20,6 +20,10 @@ FAULTS = {
         "replicas a 2; up; replicas a 1; place a n3; abandon n3 a; up; revert; up",
         "has a binding that its running services do not use",
     ),
+    "a killed update has changed a host that is now on hold": (
+        "up; label n4; up kill=1; hold n4; up; by-hand a",
+        "status: run `pulumi up --refresh`",
+    ),
     "a partition ends after a deployment by hand": ("by-hand a; flap @a", "compare the copies"),
 }
 
