@@ -232,6 +232,7 @@ class Context:
         folder: Path | None = None,
         known_guid: Callable[[str], str] = lambda host: "",
         slots: RolloutSlots | None = None,
+        revoked_keys: Callable[[], Mapping[str, str]] = dict,
     ) -> Context:
         """Make a context. Connections are made at first use.
 
@@ -243,7 +244,8 @@ class Context:
         :param slots: those of a run that has begun already.
         """
         pools = _Pools(fleet, credentials, folder or Path.cwd(), slots or RolloutSlots())
-        return cls(fleet, credentials, run, pools, {} if pins is None else pins, replaced, settled, known_guid)
+        pins = {} if pins is None else pins
+        return cls(fleet, credentials, run, pools, pins, replaced, settled, known_guid, revoked_keys=revoked_keys)
 
     @property
     def folder(self) -> Path:

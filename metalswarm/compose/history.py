@@ -1,13 +1,15 @@
-"""What the last deployment of a Compose project decides about the next one. Its plan in the state has the facts."""
+"""Facts about a Compose project's last deployment that decide about the next one. Its plan in the state has them."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from metalswarm.compose.names import WARNING
-from metalswarm.compose.source import Source
 from metalswarm.errors import SettingsError
+
+if TYPE_CHECKING:
+    from metalswarm.compose.source import Source
 
 LastPlans = Callable[[], Mapping[str, Mapping[str, Any]]]
 """Returns the stored plans of a cluster by Docker stack. It reads the state, so it is called only if they matter."""

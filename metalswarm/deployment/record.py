@@ -1,4 +1,4 @@
-"""What the state knows about each Docker stack. The preview and the update both take their scope from it."""
+"""The state's record of each Docker stack. The preview and the update both take their scope from it."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _TRIED_IMAGES = "tried"
 
 @dataclass(frozen=True)
 class Scope:
-    """What the preview has named, and an update may therefore deploy.
+    """The stacks and services that the preview has named, and that an update may therefore deploy.
 
     :ivar stacks: all their services are deployed, and their jobs run.
     :ivar repairs: services that a refresh has found to differ.

@@ -12,7 +12,7 @@ from metalswarm.ssh.session import Ssh
 
 
 def check_vrrp(ctx: Context, ssh: Ssh) -> Shortfall | None:
-    """A host that gets no advertisements takes the address, although another one has it."""
+    """Look for a second holder: a host that gets no advertisements takes the address too."""
     host = ssh.access.host
     needs = feature_ports(ctx.fleet, host) if host in ctx.fleet.hosts else []
     need = next((need for need in needs if need.port == VRRP and need.clients), None)

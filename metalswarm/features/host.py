@@ -90,7 +90,7 @@ def _plan(step: OnHost[Any, Any]) -> Plan:
 
 
 def _plan_or_warn(step: OnHost[Any, Any], warn: Callable[[str], None]) -> Plan:
-    """An unchanged feature that cannot be read must not hold up the others, such as the removal of an SSH key."""
+    """Skip an unchanged feature that cannot be read, so that it does not hold up the removal of an SSH key."""
     try:
         return _plan(step)
     except (BmcError, HostError) as error:

@@ -6,7 +6,7 @@ import json
 import os
 import tempfile
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
 from typing import Any
@@ -250,10 +250,15 @@ def open_context(fleet: Fleet, credentials: Credentials, run: Run, stack: Stack 
         # A host that has just been removed from its pool still has its key in the state.
         saved = saved_host_keys(state)
         keys = records.host_keys({*fleet.hosts, *saved}, saved)
-    ctx = Context.open(
-        fleet, credentials, run, folder=stack.folder, pins=keys, known_guid=lambda host: saved_guid(stack.state(), host)
+    return Context.open(
+        fleet,
+        credentials,
+        run,
+        folder=stack.folder,
+        pins=keys,
+        known_guid=lambda host: saved_guid(stack.state(), host),
+        revoked_keys=lambda: saved_revocations(state),
     )
-    return replace(ctx, revoked_keys=lambda: saved_revocations(state))
 
 
 def _local_host_keys(fleet: Fleet, records: HostRecords, error: SettingsError) -> HostKeys:

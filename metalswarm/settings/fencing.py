@@ -4,7 +4,7 @@ from enum import StrEnum
 
 
 class Fence(StrEnum):
-    """How an evicted host is powered off. bmc: the update cuts its power. confirmed: you have done that yourself."""
+    """Power-off of an evicted host. bmc: the update cuts its power. confirmed: you have done that yourself."""
 
     BMC = "bmc"
     CONFIRMED = "confirmed"

@@ -248,7 +248,7 @@ def _after_failure(access: Access, failed: Attempt, refusals: Refusals, grace: G
 
 
 def _not_reached(access: Access, verdict: Verdict, seen: str) -> HostError | None:
-    """An unreachable host may be fenced, but a failure of the jump host or of DNS says nothing about the host."""
+    """Blame the jump host or DNS, and not the host, which could be fenced if it counted as unreachable."""
     if verdict is Verdict.JUMP and access.jump:
         way = f"start the jump host {access.jump.address} if it is off, or correct `hosts.{access.host}.ssh.jump`"
     elif verdict is Verdict.UNRESOLVED and access.ssh_address:

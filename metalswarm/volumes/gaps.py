@@ -48,6 +48,6 @@ def _mounts(seen: Seen, known: Known, service: Consumer) -> list[Mount]:
 
 
 def _bound_with(seen: Seen, service: Consumer) -> set[str]:
-    """A task on another host writes a different volume of the same name."""
+    """Compare the hosts too, because a task on another host writes a different volume of the same name."""
     hosts = {*seen.running_on(service.name)}
     return {name for name, binding in seen.bindings.items() if hosts <= {binding.host}}

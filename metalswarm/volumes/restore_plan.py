@@ -105,7 +105,7 @@ def backup_at(catalog: Catalog, volume: str, copy: str, moment: int | None) -> F
 
 
 def _candidates(every: Sequence[Snapshot], current: Sequence[Snapshot], series: str, moment: int) -> list[Snapshot]:
-    """A replaced host may have gone on with a former series, so the current one comes first unless a time is exact."""
+    """Prefer the current series unless a time is exact, because a replaced host may have continued a former one."""
     earlier = [snapshot for snapshot in every if snapshot.taken <= moment]
     if exact := [snapshot for snapshot in earlier if snapshot.taken == moment]:
         return [snapshot for snapshot in exact if snapshot in current] or exact

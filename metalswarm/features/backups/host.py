@@ -76,7 +76,7 @@ class Host(OnHost[BackupRole, Sequence[str]]):
         self.ssh.remove(UNFILLED, _UNVERIFIED)
 
     def before_drain(self) -> None:
-        """A host that leaves hands over now, because the firewalls of the keepers will no longer admit it."""
+        """Hand over the backups of a host that leaves, while the keepers' firewalls still admit it."""
         if self.spec is None:
             guard_host(self.ctx, self.access)
 
@@ -102,7 +102,7 @@ class Host(OnHost[BackupRole, Sequence[str]]):
         self._run("start")
 
     def _remove(self) -> None:
-        """The repository stays on the disk, but nothing lists it any more."""
+        """End the backups. The repository stays on the disk, but nothing lists it any more."""
         erasures = self.ctx.shared(Erasures)
         held = [history for history in histories(self.ctx, self.ctx.fleet) if history.is_on(self.ssh)]
         for history in held:

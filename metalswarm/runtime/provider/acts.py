@@ -6,6 +6,8 @@ imports everything before the first operation. Previews do not import this modul
 
 from importlib import import_module
 
+from metalswarm.settings.features import feature_modules
+
 MODULES = (
     "metalswarm.backup.backup",
     "metalswarm.compose.names",
@@ -19,6 +21,7 @@ MODULES = (
     "metalswarm.features.service",
     "metalswarm.host.ready",
     "metalswarm.machine.boot",
+    "metalswarm.machine.eviction",
     "metalswarm.machine.lifecycle",
     "metalswarm.machine.observe",
     "metalswarm.machine.power",
@@ -54,3 +57,5 @@ MODULES = (
 # Not as statements, because a linter removes imports that nothing uses.
 for name in MODULES:
     import_module(name)
+for part in ("checks", "ports", "roles", "silence"):
+    feature_modules(part)

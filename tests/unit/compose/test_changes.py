@@ -82,7 +82,11 @@ def test_without_the_docker_command_changed_files_are_named(tmp_path) -> None:
     edit = {"shop": {"services": {"web": {"image": "shop:1.5"}}}, "blog": {"services": {"web": {"image": "ghost:5"}}}}
     after = prepared(tmp_path, patched(TABLE["stacks"], edit), docker=False)
     hint = "; install the docker command here to see the changes"
-    assert lines(before, after) == [f"the files of stack shop have changed{hint}", f"stack blog is new{hint}"]
+    assert lines(before, after) == [
+        "if stack shop has jobs, they run again",
+        f"the files of stack shop have changed{hint}",
+        f"stack blog is new{hint}",
+    ]
 
 
 @with_docker

@@ -3,15 +3,15 @@
 import pytest
 
 from metalswarm.errors import BmcError, BmcFault
-from metalswarm.features.plan import FEATURES, REVISIONS
+from metalswarm.features.plan import REVISIONS
 from metalswarm.runtime.server.unfinished import Unfinished
 from tests.unit.features.machine import KEYS
-from tests.unit.features.test_contract import CASES
+from tests.unit.features.test_contract import CASES, CONFIGURABLE
 from tests.unit.features.test_ssh_keys import listing
 
 
 @pytest.mark.parametrize("stored", ["another revision", "no revision, like release 0.4"])
-@pytest.mark.parametrize("feature", [one for one in FEATURES if one.revision], ids=lambda feature: feature.name)
+@pytest.mark.parametrize("feature", [one for one in CONFIGURABLE if one.revision], ids=lambda feature: feature.name)
 def test_a_new_revision_is_announced_and_applied_once_without_a_drain(stack, machine, feature, stored):
     case = CASES[feature.name]
     configuration = case.edit(case.values[0])

@@ -60,5 +60,6 @@ def test_a_host_is_back_when_all_of_consul_says_so(tmp_path, monkeypatch, checks
     health.node = "id1"
     health._ask_consul = lambda spec: (checks, Voters(frozenset({"n1"}), frozenset(healthy)))
     health.ssh = lambda: "SSH to n1"
+    health._is_removed_from_consul = lambda spec: False
     assert health._alive(None) == waits
     assert started == ([] if checks == PORT_SEEN else ["SSH to n1"]), "nothing waits for an agent that was stopped"
