@@ -96,6 +96,7 @@ def test_a_plan_with_services_is_compared_by_files_alone_where_docker_is_missing
     edit = {"shop": {"services": {"web": {"image": "shop:1.5"}}}, "monitoring": None}
     assert lines(before, prepared(tmp_path, patched(TABLE["stacks"], edit), docker=False)) == [
         "service monitoring_agent is removed",
+        "if stack shop has jobs, they run again",
         "the files of stack shop have changed; install the docker command here to see the changes",
     ]
 
