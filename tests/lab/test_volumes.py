@@ -106,7 +106,7 @@ def test_the_named_edit_gives_up_the_data(db: Database) -> None:
 
 def test_the_commands_of_the_manual_back_up_and_restore_a_volume(db: Database) -> None:
     stack, host = db.stack, db.host()
-    section = (CHECKOUT / "docs" / "guides" / "back-up-volume.md").read_text().replace(" n4 ", f" {host} ")
+    section = (CHECKOUT / "docs/data/back-up-volume.md").read_text().replace(" n4 ", f" {host} ")
     stop, save, start, *restore = re.findall(r"^    metalswarm ssh (.*)", section, re.MULTILINE)
 
     def run(arguments: str) -> None:
