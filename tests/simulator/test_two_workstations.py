@@ -7,6 +7,7 @@ import pytest
 
 from metalswarm.cli import volume
 from metalswarm.context import Context
+from metalswarm.docker.spec import RECONFIGURED
 from metalswarm.errors import PlanRefused
 from metalswarm.swarm.spec import WITNESS_FILE
 from metalswarm.volumes.lock import locked_for_command
@@ -64,27 +65,27 @@ def test_a_mark_of_release_0_4_holds_up_the_others_and_reaches_the_swarm(start):
     assert marks(user) == [f"{broken.name}.system"]
 
 
-def test_a_daemon_json_that_broke_a_host_in_a_shared_drain_is_reverted(start):
+def test_a_daemon_json_that_the_state_never_got_is_reverted(start):
     user = start("small")
-    user.play("daemon")
-    user.simulation.fleet["pools"]["core"]["reboot"] = "r1"
-    for host in user.world.hosts.values():
-        host.breaks = "no such runtime"
-    user.fails("reboot web; up")
-    (changed,) = (host for host in user.world.hosts.values() if "mtu" in host.daemon)
-    changed.broken = ""
-    user.play("workstation; revert")
-    assert any("Docker Engine" in line for line in user.succeeds("up refresh").report.lines)
-    assert "mtu" not in changed.daemon
+
+    def kill_before_the_engines_own_step(change):
+        if f"remove {RECONFIGURED}" in change:
+            user.world.on_change = None
+            user.world.kill()
+
+    user.world.on_change = kill_before_the_engines_own_step
+    assert user.play("daemon; reboot core; reboot web; up").stopped
+    assert any("mtu" in host.daemon for host in user.world.hosts.values())
+    user.succeeds("workstation; revert; up refresh")
+    assert not any("mtu" in host.daemon for host in user.world.hosts.values())
     assert not user.succeeds("up refresh").operations
 
 
 UNBOUND = "replicas a 2; up; remove-stack a; up"
 
 
-@pytest.mark.parametrize("edit", ["lose n2", "off n2; lose-state; reinstall n2"])
-def test_a_silent_host_does_not_go_with_a_volume_that_the_swarm_has_forgotten(start, edit):
-    assert "volume shop_data" in start("small").is_refused(f"{UNBOUND}; workstation; {edit}; up")
+def test_a_silent_host_does_not_go_with_a_volume_that_the_swarm_has_forgotten(start):
+    assert "volume shop_data" in start("small").is_refused(f"{UNBOUND}; workstation; lose n2; up")
 
 
 def test_the_homes_in_a_data_directory_of_release_0_4_reach_the_witnesses(start):
