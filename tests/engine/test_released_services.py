@@ -25,11 +25,16 @@ START = """
 import runpy
 
 import tests.engine.fakemetal.wiring
+from metalswarm.host.spec import ReadyResult
+from metalswarm.machine import lifecycle
 from metalswarm.providers.resource import HostResource
 from pulumi.dynamic import ReadResult
 
 HostResource._read = lambda self, id_, props: ReadResult(id_, dict(props))
 HostResource._take_down = lambda self, seen: None
+lifecycle.make_ready = lambda ctx, access, spec, **_: ReadyResult(
+    access.host_key, spec.host, "debian-12", "debian", "6.1", "x86_64", 2, 1024, None, None, 1, spec.incarnation
+)
 runpy.run_module("metalswarm.providers.server", run_name="__main__", alter_sys=True)
 """
 
