@@ -19,6 +19,7 @@ HOSTS, IMAGE = ("n1", "n2"), {"image": "busybox:1.37"}
 SERVICES = {
     "db": DB | IMAGE,
     "migrate": IMAGE | {"command": "true"},
+    "worker": IDLE | IMAGE | {"deploy": {"replicas": 2}},
     "web": IDLE
     | IMAGE
     | {
