@@ -43,9 +43,9 @@ def check_download(file: Any) -> Any:
 class Artifact(Setting):
     """A file that hosts download.
 
-    :ivar version: of the program in it.
-    :ivar url: of the binary, or of the release archive with it.
-    :ivar sha256: 64 hex digits.
+    :ivar version: version of the program.
+    :ivar url: URL of the binary, or of a `.zip`, `.tar.gz` or `.tgz` archive with it.
+    :ivar sha256: digest of the file, as 64 hex digits.
     :ivar sha256_url: URL of the digest; only a private address, for a lab.
     :ivar sha256_arm64: digest of the file for arm64 hosts, whose URL has `arm64` in place of `amd64`.
     """

@@ -27,14 +27,22 @@ Digest = Annotated[str, Rules(_digest, schema={"type": "string", "pattern": "^[0
 
 
 class BootModel(Model):
-    """A boot service, which installs systems over one network."""
+    """A boot service, which installs systems over one network.
 
-    host: Name = Field(description="jump host or host of the inventory; `here` for this workstation during an update")
-    interface: Interface = Field(description="of the boot host, to the machines")
-    dhcp: Dhcp = Field(
-        default=Dhcp.PROXY, description="proxy: beside your DHCP server; full: alone, for known machines; none"
-    )
-    subnet: Cidr | None = Field(default=None, description="network of the servers; with it, they have fixed addresses")
+    :ivar host: the boot host: a jump host or inventory host with Debian 12, Ubuntu 24.04 or later. `here` uses this
+        workstation, as root, while an update runs.
+    :ivar interface: its network interface to the servers.
+    :ivar dhcp: `proxy` works beside your DHCP server, and `full` replaces it. With `none`, yours names the boot loader.
+    :ivar subnet: the servers' network. With it, installed systems get their inventory address without DHCP. Required
+        for `dhcp: full`, and in a list.
+    :ivar gateway: default gateway of the servers, with `subnet`.
+    :ivar dns: DNS servers, with `subnet`.
+    """
+
+    host: Name
+    interface: Interface
+    dhcp: Dhcp = Dhcp.PROXY
+    subnet: Cidr | None = None
     gateway: Address | None = None
     dns: list[Address] = Field(default_factory=list)
 
@@ -45,15 +53,24 @@ def _is_safe(url: str) -> bool:
 
 
 class SystemModel(Model):
-    """A disk image with cloud-init and its digest, or an installer with an answer file."""
+    """A disk image with cloud-init and its digest, or an installer with an answer file.
 
-    image: Url | None = Field(default=None, description="disk image with cloud-init, as qcow2 or raw")
-    digest: Digest | None = Field(default=None, description="SHA-256 or SHA-512 of the image")
-    digests: Url | None = Field(default=None, description="list of the publisher, read once")
+    :ivar image: URL of a disk image with cloud-init: qcow2 or raw, optionally `.xz`, `.gz` or `.zst`.
+    :ivar digest: SHA-256 or SHA-512 of the image.
+    :ivar digests: instead of `digest`: https URL of the publisher's checksum list, which is read once.
+    :ivar installer: instead of `image`: the distribution's installer.
+    :ivar tree: URL of the directory with the installer's kernel.
+    :ivar iso: URL of the installation medium, for `autoinstall`.
+    :ivar answers: template of the answer file, which replaces `user_data`.
+    """
+
+    image: Url | None = None
+    digest: Digest | None = None
+    digests: Url | None = None
     installer: Installer | None = None
-    tree: Url | None = Field(default=None, description="directory with the installer's kernel")
-    iso: Url | None = Field(default=None, description="installation medium, for autoinstall")
-    answers: str | None = Field(default=None, description="answer file, a template")
+    tree: Url | None = None
+    iso: Url | None = None
+    answers: str | None = None
 
     @model_validator(mode="after")
     def _is_one_of_both(self) -> Self:

@@ -34,15 +34,28 @@ Command = Annotated[
 
 
 class HookModel(Model):
+    """Commands that run at one point in a host's life. A hook needs either `after` or `before`.
+
+    :ivar after: `ready` is before Docker and Consul are installed, and `join` after the host has joined the swarm.
+    :ivar before: `leave` is before the host leaves.
+    :ivar run: shell command or list of commands, run as root with `sh -e`.
+    :ivar update: replaces `run` on hosts where an earlier version of the hook has run.
+    :ivar delete: runs when the hook is removed, and before the host leaves or is reinstalled.
+    :ivar stdin: profile of a secret to pass as standard input.
+    :ivar deadline: timeout of one command, in seconds.
+    :ivar drain: drain a swarm node first, and change hosts in batches.
+    :ivar here: run on this workstation, once per host.
+    """
+
     after: Literal["ready", "join"] | None = None
     before: Literal["leave"] | None = None
     run: Command
-    update: Command | None = Field(default=None, description="runs instead of `run` when the hook has changed")
-    delete: Command | None = Field(default=None, description="runs when the hook or the host goes")
+    update: Command | None = None
+    delete: Command | None = None
     stdin: Profile | None = None
     deadline: Duration = 600
-    drain: Flag = Field(default=False, description="drain a swarm node first, and change hosts in batches")
-    here: Flag = Field(default=False, description="run on this workstation instead of the host")
+    drain: Flag = False
+    here: Flag = False
 
     @model_validator(mode="after")
     def _has_one_moment(self) -> Self:

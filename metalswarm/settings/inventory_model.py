@@ -27,7 +27,7 @@ from metalswarm.settings.fields import (
     Text,
     Uuid,
 )
-from metalswarm.settings.rules import problem
+from metalswarm.settings.rules import describe_keys, problem
 
 __all__ = [
     "BmcDefaults",
@@ -49,10 +49,19 @@ _NO_BMC = ("none", "no")
 class Model(BaseModel):
     """Base class; unknown keys are errors."""
 
-    model_config = ConfigDict(extra="forbid", frozen=True)
+    model_config = ConfigDict(extra="forbid", frozen=True, json_schema_extra=describe_keys)
 
 
 class SshDefaults(Model):
+    """Parts of an SSH login that hosts can share.
+
+    :ivar user: user name; default: `root`.
+    :ivar port: TCP port; default: 22.
+    :ivar key: profile of the SSH key; default: `default`.
+    :ivar sudo: run commands with sudo; default: true, unless the user is root.
+    :ivar jump: name of a host in `jumps` that reaches this one.
+    """
+
     user: Login | None = None
     port: Port | None = None
     key: Profile | None = None
@@ -70,6 +79,18 @@ class SshModel(SshDefaults):
 
 
 class BmcDefaults(Model):
+    """Settings that BMCs can share.
+
+    :ivar protocol: `auto` probes for both protocols, and prefers Redfish; default: `ipmi`.
+    :ivar port: port of the protocol, or of IPMI with `auto`; default: 623, for Redfish 443, with plain HTTP 80.
+    :ivar credentials: profile of the user name and password; each BMC needs one.
+    :ivar redfish_port: with `auto`, the Redfish port; default: 443, with plain HTTP 80.
+    :ivar ca: PEM file of the CA that signed the BMC's certificate; default: the system's CAs.
+    :ivar plain_http: use Redfish without TLS, which sends the password in clear text; default: false.
+    :ivar driver: IPMI client; default: `builtin`.
+    :ivar jump: name of a host in `jumps` that reaches the BMC.
+    """
+
     protocol: BmcProtocol | None = None
     port: Port | None = None
     credentials: Profile | None = None
@@ -81,7 +102,12 @@ class BmcDefaults(Model):
 
 
 class BmcModel(BmcDefaults):
-    """A BMC: a map, its address alone, or `none`."""
+    """A BMC: a map, its address alone, or `none`.
+
+    :ivar address: IP address or DNS name of the BMC.
+    :ivar fingerprint: SHA-256 fingerprint of its certificate, as `sha256:...` or in the format of `openssl`.
+    :ivar system: Redfish Id of the system; default: the only one, or the one with the host's `serial` or `uuid`.
+    """
 
     address: Endpoint | None = None
     fingerprint: Fingerprint | None = None
@@ -109,6 +135,15 @@ class BmcModel(BmcDefaults):
 
 
 class JumpModel(Model):
+    """An SSH jump host.
+
+    :ivar address: IP address or DNS name.
+    :ivar user: user name.
+    :ivar port: TCP port.
+    :ivar key: profile of the SSH key.
+    :ivar host_key: SSH host key, as `ssh-keyscan -t ed25519` prints it.
+    """
+
     address: Endpoint
     user: Login = "root"
     port: Port = 22
@@ -117,7 +152,12 @@ class JumpModel(Model):
 
 
 class Defaults(Model):
-    """Defaults for all hosts of the same file."""
+    """Defaults for all hosts of the same file.
+
+    :ivar ssh: SSH login.
+    :ivar bmc: BMC access.
+    :ivar blank: the first installation may erase the disks.
+    """
 
     ssh: SshDefaults = SshDefaults()
     bmc: BmcDefaults = BmcDefaults()
@@ -125,12 +165,33 @@ class Defaults(Model):
 
 
 class RackModel(Model):
-    """Defaults for all hosts of the same file in this rack."""
+    """Defaults for all hosts of the same file in this rack.
+
+    :ivar bmc: BMC access.
+    """
 
     bmc: BmcDefaults = BmcDefaults()
 
 
 class HostModel(Model):
+    """A server.
+
+    :ivar address: its own IPv4 or IPv6 address, for Swarm, Consul and by default SSH.
+    :ivar bmc: address of the BMC, a map, or `none`. Without a BMC, a host cannot be installed or powered on and off.
+    :ivar ssh: SSH login.
+    :ivar serial: serial number, checked against the host. Placeholders such as `Default string` do not count.
+    :ivar uuid: system UUID, checked against the host.
+    :ivar macs: MAC addresses, checked against the host.
+    :ivar rack: name of its rack; the preview warns if losing one rack would cost the quorum.
+    :ivar host_key: SSH host key, as `ssh-keyscan -t ed25519` prints it; default: trusted on first use.
+    :ivar hold: reason to skip this host in every update.
+    :ivar evict: with `hold`: remove the host from its cluster now.
+    :ivar fence: with `evict`: `bmc` cuts the host's power, and `confirmed` says that you have done so.
+    :ivar lost: the host will never return: it is removed from its cluster, and may be wiped. Excludes `hold`.
+    :ivar protected: refuse to remove or reinstall the host; turn it off in a separate update.
+    :ivar blank: the first installation may erase the disks; default: false.
+    """
+
     address: Address
     bmc: BmcModel
     ssh: SshModel = SshModel()
@@ -148,7 +209,13 @@ class HostModel(Model):
 
 
 class InventoryModel(Model):
-    """Facts about servers. Several stacks can share one inventory."""
+    """Facts about servers. Several stacks can share one inventory.
+
+    :ivar defaults: values for every host in this file.
+    :ivar racks: values for the hosts of each rack. They override `defaults`, and a host's own values override them.
+    :ivar jumps: SSH jump hosts, by name.
+    :ivar hosts: the servers, by host name.
+    """
 
     defaults: Defaults = Defaults()
     racks: dict[Text, RackModel] = {}

@@ -40,16 +40,16 @@ def _restored(value: str) -> str:
 
 @dataclass(frozen=True)
 class Limits(Setting):
-    """Limits of one run.
+    """Limits of an update, and consents to the loss of data. Remove a consent after the update that needs it.
 
-    :ivar destroy: refuse: `pulumi destroy` is refused.
+    :ivar destroy: `refuse` makes `pulumi destroy` fail before it deletes anything.
     :ivar dissolve: clusters that may be deleted with their data, after a backup; `CLUSTER/NAME` for each service,
         secret or config that was made there since the last update.
     :ivar bmc_sessions: BMC sessions open at the same time.
     :ivar bmc_per_subnet: BMC sessions open at the same time in one /24 (IPv6: /64).
     :ivar max_unavailable: hosts of a pool that may be unavailable at the same time, unless the pool sets its own limit.
-    :ivar abandon: `HOST/VOLUME` for each volume whose data on that host is given up if it cannot move, is missing,
-        or differs from another copy.
+    :ivar abandon: `HOST/VOLUME` for each volume whose data on that host is given up if it cannot move, is missing, or
+        differs from another copy.
     :ivar fall_back: `HOST/VOLUME` for each older copy that replaces data which is given up.
     :ivar restore: `HOST/VOLUME@TIME` for each backup that replaces a volume which must leave a host that does not
         answer. It must be the newest one, unless `!` follows the time.
@@ -74,7 +74,26 @@ class Limits(Setting):
 
 @dataclass(frozen=True)
 class Deadlines(Setting):
-    """Timeouts in seconds, or text like 5m."""
+    """Timeouts in seconds, or text like 5m.
+
+    :ivar bmc: one BMC session, including the login; also a BMC's first reply during a power change.
+    :ivar power: confirmation of a power change.
+    :ivar shutdown: a clean shutdown, after which the power is cut.
+    :ivar probe: the boot from disk that tells who owns an unknown host.
+    :ivar boot: an installation or a boot.
+    :ivar ssh: an SSH login.
+    :ivar ready: the start of systemd, and a correct clock.
+    :ivar packages: the package manager and cloud-init; also each pull or copy of an image.
+    :ivar engine: the start of Docker Engine.
+    :ivar consul: a change in Consul.
+    :ivar swarm: a change in Swarm, including the start of services.
+    :ivar drain: the move of tasks away from a drained node.
+    :ivar manager: the container manager.
+    :ivar evict: the answer of a leaving host; then, for at least 60 s, its cluster's report that it is down.
+    :ivar job: the jobs of a release.
+    :ivar move: a volume move.
+    :ivar network: confirmation of a network or firewall change, after which the host rolls back.
+    """
 
     bmc: Duration = 15
     power: Duration = 120

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from pydantic.json_schema import JsonSchemaValue
     from pydantic_core import CoreSchema, PydanticCustomError
 
-__all__ = ["Converted", "Rewritten", "Rules", "Setting", "Shortened", "as_written", "problem"]
+__all__ = ["Converted", "Rewritten", "Rules", "Setting", "Shortened", "as_written", "describe_keys", "problem"]
 
 
 def problem(what: str, allowed: str, *, shown: bool = True) -> PydanticCustomError:
@@ -96,6 +96,16 @@ class Rules:
             yield WithJsonSchema(dict(self._schema))
 
 
+def describe_keys(schema: JsonSchemaValue, model: type) -> None:
+    """Describe a map in the JSON schema by its docstring, and its keys by the `:ivar` lines there and in its bases."""
+    for owner in reversed(model.__mro__):
+        about, *parts = re.split(r"\s*:ivar (\w+): ", inspect.cleandoc(owner.__doc__ or ""))
+        if owner is model and about:
+            schema["description"] = " ".join(about.split())
+        for name, text in zip(parts[::2], parts[1::2], strict=True):
+            schema["properties"][name]["description"] = " ".join(text.split()).removesuffix(".")
+
+
 class Setting:
     """Base class of a frozen dataclass that is a map in the settings, and also the value that resources get.
 
@@ -107,9 +117,5 @@ class Setting:
     @classmethod
     def __get_pydantic_json_schema__(cls, core: CoreSchema, handler: GetJsonSchemaHandler) -> JsonSchemaValue:
         reference = handler(core)
-        schema = handler.resolve_ref_schema(reference)
-        about, *parts = re.split(r"\s*:ivar (\w+): ", inspect.cleandoc(cls.__doc__ or ""))
-        schema["description"] = " ".join(about.split())
-        for name, text in zip(parts[::2], parts[1::2], strict=True):
-            schema["properties"][name]["description"] = " ".join(text.split()).removesuffix(".")
+        describe_keys(handler.resolve_ref_schema(reference), cls)
         return reference

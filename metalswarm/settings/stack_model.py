@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping
-from dataclasses import asdict
+from collections.abc import Mapping
 from typing import Annotated, Any, Literal, Self
 
-from pydantic import Field, PlainSerializer, PlainValidator, model_validator
-from pydantic_core import PydanticCustomError
+from pydantic import Field, PlainValidator, model_validator
 
 from metalswarm.settings.artifact import Download, Sha256, Version, check_download
 from metalswarm.settings.boot_model import BootModel, SystemModel
@@ -17,33 +15,33 @@ from metalswarm.settings.docker import DockerStack, StackName
 from metalswarm.settings.features import ClusterFeatures, PoolFeatures, StackFeatures
 from metalswarm.settings.fencing import Fence
 from metalswarm.settings.fields import (
-    Address,
-    Cidr,
-    Duration,
     Flag,
     Folder,
-    Interface,
     KeySource,
     LabelKey,
     LabelValue,
     Line,
-    Mac,
-    Mtu,
     Name,
     Natural,
     Positive,
     Profile,
     Reason,
-    Size,
     Url,
-    size_of,
     word_of_switch,
+)
+from metalswarm.settings.hardware_model import (
+    DiskModel,
+    HostNetworkModel,
+    LinkModel,
+    NicModel,
+    ReadyModel,
+    StorageModel,
+    VlanModel,
+    resolve_ready,
 )
 from metalswarm.settings.hooks import HookModel, Hooks
 from metalswarm.settings.host_settings import HostSettingsModel
 from metalswarm.settings.inventory_model import Model
-from metalswarm.settings.layout import Bond
-from metalswarm.settings.requirements import Amount, DiskKind, DiskSpec, Expectations, NicSpec
 from metalswarm.settings.rules import Rules, problem
 from metalswarm.settings.spec import (
     Availability,
@@ -61,7 +59,6 @@ from metalswarm.settings.spec import (
     PowerRestore,
     PowerState,
     Purpose,
-    ReadyFloors,
     SwarmSpec,
 )
 from metalswarm.settings.tuning import TuningModel
@@ -86,175 +83,6 @@ __all__ = [
 ]
 
 
-_KEYS = ("exactly", "at_least", "at_most")
-_MOST = 1_000_000
-_SPEED = r"(\d+(?:\.\d+)?) ?(Mb/s|Gb/s)"
-
-
-def _release(value: str) -> str:
-    if not re.fullmatch(r"[a-z][a-z0-9_]*-\d+(\.\d+)*", value):
-        raise problem("is not a release", "id and version of os-release, like debian-12 or rocky-9.4")
-    return value
-
-
-def _number(value: Any) -> int:
-    if isinstance(value, bool) or not isinstance(value, int):
-        raise problem("has the wrong type", "a whole number")
-    if not 0 <= value <= _MOST:
-        raise problem("is out of range", f"0 to {_MOST}")
-    return value
-
-
-def _positive(value: Any) -> int:
-    if _number(value) < 1:
-        raise problem("is out of range", "at least 1")
-    return int(value)
-
-
-def _speed(value: Any) -> int:
-    if isinstance(value, str) and (match := re.fullmatch(_SPEED, value)):
-        value = int(float(match[1]) * (1000 if match[2] == "Gb/s" else 1))
-    if isinstance(value, bool) or not isinstance(value, int) or not 0 < value <= _MOST * 10:
-        raise problem("is not a link speed", "Mb/s, or text like 1Gb/s, 25Gb/s")
-    return value
-
-
-def _amount(read: Callable[[Any], int]) -> Callable[[Any], Amount]:
-    """Create a validator for an amount: a plain number is a minimum, a map can hold a range or an exact value."""
-
-    def validate(value: Any) -> Amount:
-        if isinstance(value, Amount):
-            return value
-        if not isinstance(value, dict):
-            return Amount(at_least=read(value))
-        allowed = "exactly, or at_least and at_most"
-        if not value or set(value) - set(_KEYS) or ("exactly" in value and len(value) > 1):
-            raise problem("is not an amount", allowed)
-        try:
-            amount = Amount(**{key: read(part) for key, part in value.items()})
-        except PydanticCustomError as error:
-            context = error.context or {}
-            raise problem(f"contains a value that {context.get('what')}", str(context.get("allowed"))) from None
-        if amount.at_least is not None and amount.at_most is not None and amount.at_least > amount.at_most:
-            raise problem("has at_least above at_most", "at_least not above at_most")
-        return amount
-
-    return validate
-
-
-def _plain(amount: Amount) -> dict[str, int]:
-    return {key: value for key, value in asdict(amount).items() if value is not None}
-
-
-_PLAIN = PlainSerializer(_plain)
-
-
-def _schema(*plain: Mapping[str, Any]) -> Rules:
-    parts = {key: {"anyOf": [*plain]} for key in _KEYS}
-    exact = {"type": "object", "properties": parts, "additionalProperties": False, "minProperties": 1}
-    return Rules(schema={"anyOf": [*plain, exact]})
-
-
-_WHOLE = {"type": "integer", "minimum": 0}
-Count = Annotated[Amount, PlainValidator(_amount(_number)), _PLAIN, _schema(_WHOLE)]
-Some = Annotated[Amount, PlainValidator(_amount(_positive)), _PLAIN, _schema({"type": "integer", "minimum": 1})]
-SizeAmount = Annotated[Amount, PlainValidator(_amount(size_of)), _PLAIN, _schema(_WHOLE, {"type": "string"})]
-SpeedAmount = Annotated[
-    Amount, PlainValidator(_amount(_speed)), _PLAIN, _schema(_WHOLE, {"type": "string", "pattern": f"^{_SPEED}$"})
-]
-
-
-def _ready_model_glob(value: str) -> str:
-    if not value or not value.isprintable() or "|" in value:
-        raise problem("is not a glob", "one line of text, with * for any characters")
-    return value
-
-
-Glob = Annotated[str, Rules(_ready_model_glob)]
-
-
-def _disk_id(value: str) -> str:
-    name = value.removeprefix("/dev/disk/by-id/")
-    if "/" in name:
-        raise problem("is no name in /dev/disk/by-id", "one that `ls /dev/disk/by-id` shows, like wwn-0x5000c500*")
-    return name
-
-
-class DiskModel(Model):
-    """Required disks of one kind. Missing keys are not checked."""
-
-    count: Count = Amount(at_least=1)
-    kind: DiskKind | None = None
-    size: SizeAmount | None = None
-    model: Glob = Field(default="*", description="glob over the disk's model name")
-    id: Annotated[Glob, Rules(_disk_id)] = Field(
-        default="*", description="glob over the disk's names in /dev/disk/by-id"
-    )
-
-    def resolve(self) -> DiskSpec:
-        return DiskSpec(self.count, self.kind, self.size, _some(self.model), _some(self.id))
-
-
-class NicModel(Model):
-    """Required network cards of one kind. Missing keys are not checked."""
-
-    count: Count = Amount(at_least=1)
-    speed: SpeedAmount | None = Field(default=None, description="link speed in Mb/s, or text like 25Gb/s")
-    name: Glob = Field(default="*", description="glob over interface names")
-    mac: Mac | None = None
-
-    def resolve(self) -> NicSpec:
-        return NicSpec(self.count, self.speed, _some(self.name), self.mac or "")
-
-
-class StorageModel(Model):
-    """Disks for the system and for Docker. `count` is 1, or 2 for a mirror; exactly so many disks must match."""
-
-    system: DiskModel = DiskModel()
-    docker: DiskModel | None = Field(default=None, description="default: Docker's data is on the system's disks")
-
-
-class VlanModel(Model):
-    id: Annotated[int, Rules(strict=True, ge=1, le=4094)]
-    subnet: Cidr = Field(description="each host has the same host number here as in its inventory address")
-    mtu: Mtu | None = Field(default=None, description="default: that of its cards")
-    addresses: dict[Name, Address] = Field(default_factory=dict, description="of hosts with another host number")
-    gateway: Address | None = Field(default=None, description="gets the default route instead of `boot.gateway`")
-
-
-class LinkModel(Model):
-    """A further card or bond."""
-
-    nics: NicModel | None = Field(default=None, description="exactly `count` must match; default: the remaining cards")
-    bond: Bond | None = None
-    mtu: Mtu = 1500
-    subnet: Cidr | None = Field(default=None, description="untagged network, with host numbers as in a VLAN")
-    addresses: dict[Name, Address] = Field(default_factory=dict, description="of hosts with another host number")
-    gateway: Address | None = Field(default=None, description="gets the default route instead of `boot.gateway`")
-    vlans: dict[Interface, VlanModel] = Field(default_factory=dict, description="by the name of their interface")
-
-
-class HostNetworkModel(Model):
-    """Network cards, bond and VLANs. The inventory's address is untagged."""
-
-    nics: NicModel | None = Field(default=None, description="exactly `count` must match; default: the card that booted")
-    bond: Bond | None = None
-    mtu: Mtu = 1500
-    vlans: dict[Interface, VlanModel] = Field(default_factory=dict, description="by the name of their interface")
-    links: dict[Interface, LinkModel] = Field(default_factory=dict, description="further cards and bonds, by name")
-    routes: list[Cidr] = Field(
-        default_factory=list, description="networks behind `boot.gateway`, if a VLAN or link has the default route"
-    )
-
-    @model_validator(mode="before")
-    @classmethod
-    def _is_one(cls, value: Any) -> Any:
-        if isinstance(value, list):
-            allowed = "a map for the cards with the inventory's address, with further cards and bonds under `links`"
-            raise problem("is a list", allowed, shown=False)
-        return value
-
-
 def _bios_value(value: Any) -> Any:
     if not isinstance(value, str | int):
         raise problem("has the wrong type", "text, a whole number, true or false")
@@ -264,59 +92,6 @@ def _bios_value(value: Any) -> Any:
 _BiosValue = Annotated[Any, Rules(_bios_value, schema={"type": ["string", "integer", "boolean"]})]
 
 
-def _globs(value: Any) -> Any:
-    return [value] if isinstance(value, str) else value
-
-
-class ReadyModel(Model):
-    os: list[Annotated[str, Rules(_release)]] = Field(default_factory=list)
-    clock_skew: Duration = 5
-    cpus: Some = Amount(at_least=1)
-    memory: SizeAmount = Amount(at_least=512 * 1024 * 1024)
-    kernel: Annotated[list[Glob], Rules(before=_globs)] = Field(
-        default_factory=list, description="globs over the kernel release; one must match"
-    )
-    time_sync: Flag = Field(default=False, description="a time service must synchronise the clock")
-    free_space: Size = Field(default=2**30, description="on each file system with data of Docker, Consul or Metalswarm")
-    free_inodes: Natural = Field(default=10_000, description="on the same file systems")
-    disks: list[DiskModel] = Field(default_factory=list)
-    nics: list[NicModel] = Field(default_factory=list)
-
-
-def resolve_ready(fleet: ReadyModel, pool: ReadyModel | None = None) -> ReadyFloors:
-    """Return the requirements of a host. Keys of the pool replace those of the fleet."""
-    given = {key: getattr(pool, key) for key in pool.model_fields_set} if pool else {}
-    ready = fleet.model_copy(update=given)
-    plain = {name: _plain_floor(getattr(ready, name)) for name in ("cpus", "memory")}
-    defaults = ReadyFloors()
-    return ReadyFloors(
-        os=tuple(ready.os),
-        clock_skew=ready.clock_skew,
-        cpus=defaults.cpus if plain["cpus"] is None else plain["cpus"],
-        memory=defaults.memory if plain["memory"] is None else plain["memory"],
-        expect=Expectations(
-            cpus=ready.cpus if plain["cpus"] is None else None,
-            memory=ready.memory if plain["memory"] is None else None,
-            kernel=tuple(ready.kernel),
-            time_sync=ready.time_sync,
-            disks=tuple(disk.resolve() for disk in ready.disks),
-            nics=tuple(one.resolve() for one in ready.nics),
-            free_space=ready.free_space,
-            free_inodes=ready.free_inodes,
-        ),
-    )
-
-
-def _plain_floor(amount: Amount) -> int | None:
-    """Return the minimum if the amount has nothing else."""
-    return amount.at_least if amount.at_most is None and amount.exactly is None else None
-
-
-def _some(glob: str) -> str:
-    return "" if glob == "*" else glob
-
-
-# The names of `metalswarm.cluster.quorum.Rule`; a test compares the two.
 OVERRIDES = ("address", "birth", "identity", "last", "needed", "networks", "quorum", "tolerance", "voters")
 
 
@@ -341,7 +116,20 @@ Registry = Annotated[str, Rules(_registry)]
 
 
 class HostIntent(Model):
-    """Settings of one host that differ from its pool."""
+    """Settings of one host that differ from its pool.
+
+    :ivar generation: increase it to erase and reinstall the host. The higher of this and the pool's number counts.
+    :ivar hold: reason to skip this host in every update.
+    :ivar labels: Swarm node labels, added to the pool's.
+    :ivar evict: with `hold`: remove the host from its cluster now.
+    :ivar fence: with `evict`: `bmc` cuts the host's power, and `confirmed` says that you have done so.
+    :ivar on_stuck: as in a pool, but effective at once.
+    :ivar power_restore: as in a pool.
+    :ivar boot_device: as in a pool.
+    :ivar boot_mode: as in a pool.
+    :ivar disk: the disk for the system, instead of the pool's.
+    :ivar hooks: commands that run on this host.
+    """
 
     generation: Natural = 0
     hold: Reason | None = None
@@ -352,29 +140,43 @@ class HostIntent(Model):
     power_restore: Annotated[PowerRestore, Rules(before=word_of_switch)] | None = None
     boot_device: LastingBoot | None = None
     boot_mode: FirmwareMode | None = None
-    disk: DiskModel | None = Field(default=None, description="the disk for the system, instead of the pool's")
+    disk: DiskModel | None = None
     hooks: Hooks = Field(default_factory=dict)
 
 
 class ConsulModel(Model):
+    """The Consul datacenter of a cluster.
+
+    :ivar datacenter: its name, which is fixed at creation; default: the cluster's name.
+    :ivar servers: Consul servers: 1, 3, 5 or 7 hosts; default: `managers`.
+    """
+
     datacenter: Annotated[str, Rules(_datacenter)] | None = None
     servers: list[Name] | None = None
 
 
 class ManagerModel(Model):
+    """A container manager: a web console for the cluster.
+
+    :ivar driver: the product.
+    :ivar nodes: Portainer's one host, or StackEngine's 1, 3, 5 or 7 managing hosts; default: the first of `managers`,
+        or all of them.
+    :ivar key: profile of the licence key, which Portainer needs only for its Business Edition. StackEngine also takes a
+        secret of the Pulumi project, like `shop:key`.
+    :ivar password: profile of the password for Portainer's user `admin`, which needs at least 12 characters.
+    :ivar registry: registry with `portainer/agent` and `portainer/portainer-ce` or `portainer-ee`, like
+        `registry.example.net/mirror`; default: Docker Hub.
+    :ivar version: Portainer's image tag. For StackEngine, it is only displayed.
+    :ivar url: URL of StackEngine's binary, or of an archive with it.
+    :ivar sha256: digest of that file.
+    :ivar sha256_url: in a lab: URL of the digest, with a private address.
+    """
+
     driver: ManagerDriver = ManagerDriver.NONE
-    nodes: list[Name] | None = Field(
-        default=None, description="hosts that manage; for Portainer one host, which holds its data"
-    )
-    key: KeySource = Field(
-        default="default",
-        description="profile of the licence key; optional for Portainer. StackEngine also takes the name of a "
-        "secret of the Pulumi project, like shop:key",
-    )
-    password: Profile = Field(default="portainer", description="profile of the password of Portainer's user admin")
-    registry: Line | None = Field(
-        default=None, description="registry with Portainer's images, with a path; default: Docker Hub"
-    )
+    nodes: list[Name] | None = None
+    key: KeySource = "default"
+    password: Profile = Field(default="portainer")
+    registry: Line | None = None
     version: Version | None = None
     url: Url | None = None
     sha256: Sha256 | None = None
@@ -393,60 +195,101 @@ class ManagerModel(Model):
 
 
 class ClusterModel(ClusterFeatures):
-    id: Name | None = Field(default=None, description="a renamed cluster's first name; default: the cluster's name")
+    """A Docker Swarm with its Consul datacenter.
+
+    :ivar id: a renamed cluster's first name; default: the cluster's name.
+    :ivar managers: Swarm managers: 1, 3, 5 or 7 hosts.
+    :ivar consul: its Consul datacenter.
+    :ivar swarm: its networks and ports.
+    :ivar manager: an optional container manager, which is a web console.
+    :ivar identity: numbers that rotate its keys and certificates.
+    :ivar override: rules for refused changes that are waived.
+    :ivar backup: backups of the cluster's state and of its volumes.
+    :ivar stacks: Docker stacks, by name.
+    :ivar workloads: services without a Compose file; prefer `stacks`.
+    :ivar safe_updates: keep a service's old version serving until the new one works; default: Swarm's own update
+        settings, with a warning that `false` turns off.
+    """
+
+    id: Name | None = None
     managers: list[Name]
     consul: ConsulModel = ConsulModel()
     swarm: SwarmSpec = SwarmSpec()
     manager: ManagerModel = ManagerModel()
     identity: Identity = Identity()
-    override: list[Annotated[str, Rules(schema={"enum": list(OVERRIDES)})]] = Field(
-        default_factory=list, description="names of waived rules"
-    )
+    override: list[Annotated[str, Rules(schema={"enum": list(OVERRIDES)})]] = Field(default_factory=list)
     backup: BackupSpec = BackupSpec()
-    stacks: dict[StackName, DockerStack] = Field(default_factory=dict, description="Docker stacks, by name")
+    stacks: dict[StackName, DockerStack] = Field(default_factory=dict)
     workloads: WorkloadsModel = WorkloadsModel()
-    safe_updates: bool | None = Field(
-        default=None, description="true gives services a delay, a rollback and start-first, unless their files differ"
-    )
+    safe_updates: bool | None = None
 
 
 class PoolModel(PoolFeatures):
-    purpose: Purpose | None = Field(default=None, description="default: swarm if cluster is set")
+    """Hosts with the same purpose and configuration.
+
+    :ivar purpose: `free` is a spare, `ready` has a checked system, `docker` adds Docker Engine, and `swarm` a cluster;
+        default: `swarm` if `cluster` is set.
+    :ivar cluster: cluster that the hosts join.
+    :ivar hosts: names from the inventory.
+    :ivar generation: increase it to erase and reinstall the hosts. 0 keeps their existing systems.
+    :ivar power: `off` needs `purpose: free`.
+    :ivar labels: Swarm node labels.
+    :ivar max_unavailable: hosts that may be out of service at once; default: `limits.max_unavailable`.
+    :ivar reboot: any text; a change reboots each host once.
+    :ivar on_leave: what happens to a host that leaves the pool. Set it in an earlier update. With `power: off`,
+        `reinstall` applies only when a host leaves the Pulumi stack.
+    :ivar on_destroy: what `pulumi destroy` does to the hosts. Set it in an earlier update.
+    :ivar engine: `keep` leaves an existing Docker Engine unchanged, and needs generation 0.
+    :ivar availability: availability of the swarm nodes.
+    :ivar on_stuck: after `deadlines.drain`, `wait` fails and leaves the node drained, `stop` fails and makes it
+        available again, and `force` continues. Set it in an earlier update.
+    :ivar ready: requirements, which override the top-level ones key by key.
+    :ivar power_restore: state after a power failure; default: the BMC's setting is not changed.
+    :ivar boot_device: persistent boot device. With `pxe`, your boot server must tell installed hosts to boot from disk.
+    :ivar boot_mode: firmware mode for boots that Metalswarm requests. Set `uefi` for disks over 2 TB, and for new UEFI
+        servers with IPMI; default: that of the running system, or else of the last request.
+    :ivar hooks: commands that run on the hosts of the pool.
+    :ivar settings: settings, which override the top-level ones key by key.
+    :ivar tuning: name of a tuning profile.
+    :ivar system: system that `boot` installs, like `debian-13`. A change takes effect with the next `generation`.
+    :ivar disk: the disk for the system; exactly one must match; default: the only disk.
+    :ivar wipe: disks that each installation erases completely; default: the image only overwrites a part of its disk.
+    :ivar user_data: cloud-config file for the first boot, without secrets. Its key `network` replaces the network
+        configuration (version 2), and may use `{address}` and `{mac}`.
+    :ivar storage: mirrors and a disk for Docker; replaces `disk`.
+    :ivar network: bonds, MTU and VLANs; default: only the card that booted.
+    :ivar upgrade: any text; a change upgrades each host's packages.
+    :ivar bios: BIOS settings by the vendor's names; needs Redfish.
+    """
+
+    purpose: Purpose | None = None
     cluster: Name | None = None
     hosts: list[Name]
     generation: Natural = 0
     power: Annotated[PowerState, Rules(before=word_of_switch)] = PowerState.ON
     labels: Labels = Field(default_factory=dict)
     max_unavailable: Positive | None = None
-    reboot: LabelValue | None = Field(default=None, description="any text; a change reboots each host once")
+    reboot: LabelValue | None = None
     on_leave: Annotated[OnLeave, Rules(before=word_of_switch)] = OnLeave.KEEP
     on_destroy: Annotated[OnLeave, Rules(before=word_of_switch)] = OnLeave.KEEP
-    engine: EngineRule = Field(default=EngineRule.MANAGED, description="keep: Metalswarm does not change Docker Engine")
-    availability: Availability = Field(default=Availability.ACTIVE, description="availability of the swarm nodes")
+    engine: EngineRule = EngineRule.MANAGED
+    availability: Availability = Availability.ACTIVE
     on_stuck: OnStuck = OnStuck.WAIT
-    ready: ReadyModel | None = Field(default=None, description="requirements that replace those of the fleet")
-    power_restore: Annotated[PowerRestore, Rules(before=word_of_switch)] | None = Field(
-        default=None, description="state after a power failure; default: the BMC's setting is not changed"
-    )
-    boot_device: LastingBoot = Field(default=LastingBoot.DEFAULT, description="permanent boot device")
-    boot_mode: FirmwareMode | None = Field(
-        default=None, description="firmware mode for boots that Metalswarm requests; default: the firmware's own"
-    )
-    hooks: Hooks = Field(default_factory=dict, description="commands that run on the hosts of the pool")
-    settings: HostSettingsModel = Field(
-        default=HostSettingsModel(), description="settings that replace those of the fleet"
-    )
-    tuning: Name | None = Field(default=None, description="tuning profile")
-    system: str | None = Field(default=None, description="system that `boot` installs, like debian-13")
-    disk: DiskModel | None = Field(default=None, description="the disk for the system; default: the only one")
-    wipe: Literal["system", "all"] | list[DiskModel] | None = Field(
-        default=None, description="disks that each installation erases completely; default: only overwrites"
-    )
-    user_data: str | None = Field(default=None, description="file with cloud-config for the first boot")
-    storage: StorageModel | None = Field(default=None, description="mirrors and a disk for Docker; replaces `disk`")
-    network: HostNetworkModel | None = Field(default=None, description="default: the card that booted")
-    upgrade: LabelValue | None = Field(default=None, description="any text; a change upgrades each host's packages")
-    bios: dict[Line, _BiosValue] = Field(default_factory=dict, description="BIOS settings by the vendor's names")
+    ready: ReadyModel | None = None
+    power_restore: Annotated[PowerRestore, Rules(before=word_of_switch)] | None = None
+    boot_device: LastingBoot = LastingBoot.DEFAULT
+    boot_mode: FirmwareMode | None = None
+    hooks: Hooks = Field(default_factory=dict)
+    settings: HostSettingsModel = HostSettingsModel()
+    tuning: Name | None = None
+    system: str | None = None
+    disk: DiskModel | None = None
+    wipe: Literal["system", "all"] | list[DiskModel] | None = None
+    user_data: str | None = None
+    storage: StorageModel | None = None
+    network: HostNetworkModel | None = None
+    upgrade: LabelValue | None = None
+    bios: dict[Line, _BiosValue] = Field(default_factory=dict)
 
 
 def _inventory_file(value: Any) -> str | Mapping[str, Any]:
@@ -460,37 +303,44 @@ InventoryFile = Annotated[str | Mapping[str, Any], PlainValidator(_inventory_fil
 
 
 class FleetModel(StackFeatures):
-    """The wanted state of a stack: the value of `metalswarm:fleet`, and the format of included files."""
+    """The wanted state of a stack: the value of `metalswarm:fleet`, and the format of included files.
 
-    inventory: list[InventoryFile] = Field(
-        default=[], description="inventory files, relative to the project's directory"
-    )
-    include: str | list[str] = Field(
-        default=[], description="files to merge, relative to the project's directory; this document has priority"
-    )
-    folder: Folder = Field(
-        default=USUAL_FOLDER,
-        description="directory for backups, host records and what a killed update has left, relative to the project's "
-        "directory; `~/` is your home directory",
-    )
-    seed_number: Annotated[int, Field(strict=True, ge=1, le=100)] = Field(
-        default=1, description="an increase derives all keys and certificates from the secret `seed-<number>`"
-    )
+    :ivar inventory: inventory files; each host appears in one of them.
+    :ivar include: files of the same format, which this one overrides. Maps are merged, and lists replaced.
+    :ivar folder: the data directory, for backups, host records and the journal of a killed update.
+    :ivar seed_number: an increase derives all keys and certificates from the secret `seed-<number>`.
+    :ivar limits: limits of an update, and one-time consents to the loss of data.
+    :ivar deadlines: timeouts.
+    :ivar ready: requirements for every host.
+    :ivar docker: Docker Engine.
+    :ivar consul: the Consul release that hosts download; a cluster requires it.
+    :ivar boot: the boot service, which installs operating systems, or a list with one for each network; default: your
+        own boot server installs them.
+    :ivar systems: more systems for `boot`.
+    :ivar hooks: commands that run on every host.
+    :ivar tuning: tuning profiles for pools.
+    :ivar settings: settings of every host.
+    :ivar registries: profile of the credentials for each private registry, by its address.
+    :ivar hosts: values for single hosts, by host name.
+    :ivar clusters: the clusters, by name.
+    :ivar pools: the pools, by name.
+    """
+
+    inventory: list[InventoryFile] = Field(default=[])
+    include: str | list[str] = Field(default=[])
+    folder: Folder = USUAL_FOLDER
+    seed_number: Annotated[int, Field(strict=True, ge=1, le=100)] = 1
     limits: Limits = Limits()
     deadlines: Deadlines = Deadlines()
     ready: ReadyModel = ReadyModel()
     docker: DockerSpec = DockerSpec()
     consul: Download | None = None
-    boot: BootModel | list[BootModel] | None = Field(
-        default=None, description="installs systems; a list for several networks; default: your own boot server does"
-    )
-    systems: dict[str, SystemModel] = Field(default_factory=dict, description="more systems for `boot`")
-    hooks: dict[Name, HookModel] = Field(default_factory=dict, description="commands that run on every host")
-    tuning: dict[Name, TuningModel] = Field(default_factory=dict, description="tuning profiles for pools")
-    settings: HostSettingsModel = Field(default=HostSettingsModel(), description="what is set on every host")
-    registries: dict[Registry, Profile] = Field(
-        default_factory=dict, description="profile of the login of each private registry, by its address"
-    )
+    boot: BootModel | list[BootModel] | None = None
+    systems: dict[str, SystemModel] = Field(default_factory=dict)
+    hooks: dict[Name, HookModel] = Field(default_factory=dict)
+    tuning: dict[Name, TuningModel] = Field(default_factory=dict)
+    settings: HostSettingsModel = HostSettingsModel()
+    registries: dict[Registry, Profile] = Field(default_factory=dict)
     hosts: dict[Name, HostIntent] = Field(default_factory=dict)
     clusters: dict[Name, ClusterModel] = Field(default_factory=dict)
     pools: dict[Name, PoolModel] = Field(default_factory=dict)

@@ -15,14 +15,15 @@ __all__ = ["BackupSpec", "Identity", "SwarmSpec"]
 
 @dataclass(frozen=True)
 class SwarmSpec(Setting):
-    """Settings of one swarm. The first four are fixed when it is created.
+    """Settings of one swarm.
 
-    :ivar address_pool: network for overlay networks.
-    :ivar subnet_size: prefix length of one overlay network.
-    :ivar data_path_port: UDP port of the overlay networks.
-    :ivar interface: interface whose address is advertised; default: the host's inventory address.
+    :ivar address_pool: address range for overlay networks, without any host's address. Fixed at creation.
+    :ivar subnet_size: prefix length of one overlay network. Fixed at creation.
+    :ivar data_path_port: UDP port of the overlay networks. Fixed at creation.
+    :ivar interface: interface whose address is advertised. Fixed at creation; default: the host's inventory address.
     :ivar port: port of the Docker API with mutual TLS on managers.
-    :ivar rebalance: spread services over new workers.
+    :ivar rebalance: redistribute replicated services after workers join, which restarts their tasks. The service label
+        `metalswarm.rebalance=false` excludes a service.
     :ivar mtu: MTU of the network between the hosts, which overlay networks follow; default: 1500.
     """
 
@@ -37,7 +38,7 @@ class SwarmSpec(Setting):
 
 @dataclass(frozen=True)
 class Identity(Setting):
-    """Rotation numbers; an increase rotates the secret. The first three are used to derive secrets from the seed.
+    """Rotation numbers; an increase rotates the secret.
 
     :ivar ca: for the cluster's CA.
     :ivar gossip: for Consul's gossip key.

@@ -35,12 +35,18 @@ class HugePages(StrEnum):
 
 
 class TuningModel(Model):
+    """A tuning profile: kernel and Docker settings for the pools that name it.
+
+    :ivar sysctl: kernel parameters, by name.
+    :ivar huge_pages: transparent huge pages.
+    :ivar governor: CPU frequency governor; hosts without one skip it.
+    :ivar daemon: daemon.json keys that override `docker.daemon`. A change restarts Docker on the pool's hosts.
+    """
+
     sysctl: dict[Annotated[str, Rules(_sysctl)], Line] = Field(default_factory=dict)
-    huge_pages: HugePages | None = Field(default=None, description="transparent huge pages")
-    governor: Annotated[str, Field(pattern=r"^[a-z_]+$")] | None = Field(
-        default=None, description="CPU frequency governor; hosts without one skip it"
-    )
-    daemon: dict[str, Any] = Field(default_factory=dict, description="keys for daemon.json")
+    huge_pages: HugePages | None = None
+    governor: Annotated[str, Field(pattern=r"^[a-z_]+$")] | None = None
+    daemon: dict[str, Any] = Field(default_factory=dict)
 
 
 PROFILES: Mapping[str, TuningModel] = {

@@ -54,16 +54,17 @@ class VolumeBackups(Setting):
     """Scheduled backups of the bound volumes, with restic.
 
     :ivar to: hosts that keep the backups, or the URL of a restic repository.
-    :ivar schedule: hourly, daily, weekly, or an interval like 15m.
+    :ivar schedule: `hourly`, `daily`, `weekly`, or an interval like `15m`. Days begin at midnight UTC, weeks on
+        Thursday.
     :ivar keep: days for which one backup a day is kept. All of the last two days are kept.
     :ivar prune: delete older backups; false for a URL that is append-only.
-    :ivar max_pause: longest pause of a volume's containers.
+    :ivar max_pause: longest pause of a volume's containers, in seconds.
     :ivar dump: by volume, a command for its container that prints its files as a tar archive, without a pause.
     :ivar exclude: volumes, paths of hosts, and SERVICE:PATH of anonymous volumes that need no backup.
-    :ivar reserve: disk space that backups and restores leave free.
-    :ivar port: at which the hosts in `to` accept backups.
+    :ivar reserve: bytes of disk space that backups and restores leave free.
+    :ivar port: TCP port at which the hosts in `to` accept backups.
     :ivar credentials: profile of the secret with the login for the URL.
-    :ivar host_key: of the SFTP server.
+    :ivar host_key: public key of the SFTP server.
     """
 
     to: Annotated[tuple[str, ...], Rules(before=_places, schema=_TEXTS)]
