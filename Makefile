@@ -7,7 +7,7 @@ TOOLS := $(PYTHON) -m tools
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help venv test test-integration test-long test-full test-lab test-histories lint demo demo-metal demo-down bench bench-ansible bench-bmc bench-floating bench-lifecycle bench-netboot bench-scale bench-simulated bench-volumes lock
+.PHONY: help venv test test-integration test-long test-full test-lab test-histories lint docs demo demo-metal demo-down bench bench-ansible bench-bmc bench-floating bench-lifecycle bench-netboot bench-scale bench-simulated bench-volumes lock
 
 help:  ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -49,6 +49,10 @@ lint: venv  ## format, lint, types, import rules, workflows
 	@$(VENV)/mypy
 	@$(VENV)/lint-imports --no-cache
 	@"$$($(TOOLS) actionlint)" .github/workflows/*.yml metalswarm/project/workflows/*.yml
+
+docs: venv  ## rewrite the generated references, and build the manual in build/manual
+	@UPDATE_GOLDEN=1 $(VENV)/python -m pytest -q tests/unit/docs/test_references.py
+	@$(VENV)/mkdocs build
 
 bench: venv  ## measure the first update into docs/benchmarks.md (as root)
 	@$(VENV)/python -m bench

@@ -131,7 +131,7 @@ def decide_recovery(
             return Refuse(
                 f"none of the {what} is left",
                 'start one of them. If all are lost for good, restore a backup, as the section "All managers lost" in '
-                f"{manual('failures/recovery.md')} explains",
+                f"{manual('failures/lost-cluster.md')} explains",
             )
         if len(left) >= majority(len(wanted)):
             return Refuse(

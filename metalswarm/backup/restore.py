@@ -57,7 +57,8 @@ class Restore:
         if self.unknown:
             yield (
                 f"not checked, because they are not in the inventory: {', '.join(self.unknown)}. Before an update uses "
-                f'them, delete their host records, as "All managers lost" in {manual("failures/recovery.md")} explains'
+                'them, delete their host records, as "All managers lost" in '
+                f"{manual('failures/lost-cluster.md')} explains"
             )
 
 
@@ -75,7 +76,7 @@ def newest_backups(folder: Path, owner: str, cluster: str) -> list[Backup]:
             raise PlanRefused(
                 f"{folder} has no {kind} backup of {cluster}",
                 next_step=f'name a file after the cluster. Without a backup, follow "All managers lost" in '
-                f"{manual('failures/recovery.md')}",
+                f"{manual('failures/lost-cluster.md')}",
             )
         found.append(newest)
     return found
@@ -131,7 +132,7 @@ def _refuse_unprepared(ctx: Context, cluster: str, host: str) -> None:
         f"the swarm can be restored only on {host}, where its backup was taken",
         seen=f"{host} does not answer over SSH" if host in spec.managers else f"{host} is no manager of {spec.name}",
         next_step=f'create an empty cluster on {host} alone, as "All managers lost" in '
-        f"{manual('failures/recovery.md')} explains. Another server can take the name and the address of {host}",
+        f"{manual('failures/lost-cluster.md')} explains. Another server can take the name and the address of {host}",
     )
 
 

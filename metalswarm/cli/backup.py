@@ -18,7 +18,10 @@ def backup(
     to: Annotated[Path | None, typer.Option(help="Directory for the files; default: the configured one.")] = None,
     stack: Annotated[str | None, typer.Option(help="Stack; default: the selected one.")] = None,
 ) -> None:
-    """Write a snapshot of Consul and the raft directory of the leading manager, both encrypted."""
+    """Write a snapshot of Consul and the raft directory of the leading manager, both encrypted.
+
+    The data of services is not included. For that, see `metalswarm volume backup`.
+    """
     from metalswarm.backup.backup import back_up, backup_folder
     from metalswarm.cli.arguments import context_of
     from metalswarm.local_files import check_folder

@@ -17,7 +17,7 @@ app = typer.Typer()
 _HELP = "Replace the cluster's Consul data and its swarm by backups. Read `All managers lost` in {page} first."
 
 
-@app.command(help=_HELP.format(page=manual("failures/recovery.md")))
+@app.command(help=_HELP.format(page=manual("failures/lost-cluster.md")))
 def restore(
     cluster: Annotated[str, typer.Argument(help="Name of the cluster in the configuration.")],
     file: Annotated[

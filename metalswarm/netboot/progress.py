@@ -108,7 +108,7 @@ def _stage(boot: BootSpec, last: DhcpRequest, *, late: bool) -> Finding:
         return Finding(f"{who} has an address{missing}", f"{firewall}, then run again")
     advice = f"{firewall}, then run again"
     if boot.dhcp is Dhcp.NONE:
-        page = manual("bare-metal/installation.md")
+        page = manual("bare-metal/boot-network.md")
         advice = f'let your DHCP server name the boot loader, as the section "DHCP" in {page} explains, and {firewall}'
     return Finding(f"{who} has an address{' and gets no boot loader' if late else ''}", advice)
 

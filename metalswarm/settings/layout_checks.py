@@ -24,7 +24,7 @@ __all__ = ["check_layout", "resolve_storage"]
 # Prefixes of the built-in systems that can have each key. The boot service checks other images.
 _SUPPORTED = {"storage": ("debian-",), "network": ("debian-", "ubuntu-")}
 _SYSTEM_FOLDERS = ("", "/boot", "/etc", "/root", "/run", "/usr", "/var", "/var/lib", "/var/log")
-_ANSWER_FILE = 'an answer file that sets it up; see "Answer files" in installation.md'
+_ANSWER_FILE = 'an answer file that sets it up; see "Answer files" in the manual'
 
 
 def resolve_storage(storage: StorageModel) -> StorageSpec:

@@ -10,8 +10,8 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-import yaml
 
+from metalswarm.settings.checks import CONSUL
 from tests.engine.project import CHECKOUT, Project
 from tests.engine.test_docker_provider import Manager
 from tests.engine.test_docker_provider import manager as manager  # the fixture
@@ -56,9 +56,8 @@ def test_a_copy_with_servers_has_a_preview_after_init(tmp_path: Path, pulumi_bin
 def test_the_program_of_the_readme_needs_only_consul(tmp_path: Path, pulumi_bin: Path) -> None:
     blocks = Document(CHECKOUT / "README.md", (CHECKOUT / "README.md").read_text(encoding="utf-8")).blocks
     (program,) = [block.text for block in blocks if block.language == "python"]
-    (shown,) = [yaml.safe_load(block.text) for block in blocks if block.text.startswith("# Pulumi.prod.yaml")]
     project = Project(tmp_path, pulumi_bin).create(program)
-    project.config({"metalswarm:fleet": json.dumps({"consul": shown["config"]["metalswarm:fleet"]["consul"]})})
+    project.config({"metalswarm:fleet": json.dumps({"consul": CONSUL})})
     assert "blue: n4, n5 join as worker" in project.preview().expect().output
 
 

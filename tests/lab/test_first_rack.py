@@ -15,7 +15,7 @@ from tests.lab.test_netboot import booting_stack
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
 COVERS = (
-    "docs/bare-metal/installation.md",
+    "docs/bare-metal",
     "lab/machine",
     "metalswarm/discover",
     "metalswarm/netboot",

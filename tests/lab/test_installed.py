@@ -103,7 +103,7 @@ def logins(lab: Lab) -> list[int]:
     ],
 )
 def test_an_empty_folder_becomes_a_swarm(source: Callable[[Path], list[str]], hosts: int, pulumi_bin: Path) -> None:
-    enter, make, install = documented("README.md", "## First real server", "pip install")
+    enter, make, install = documented("README.md", "## Quick start", "pip install")
     with TemporaryDirectory(prefix="metalswarm-team-") as home, small_lab(hosts=hosts, bmc_port=623) as lab:
         first, later = source(Path(home, "package"))
         machines = lab.spec.machines

@@ -20,11 +20,18 @@ from tests.lab.test_installed import YES, documented, environment, take_consul_f
 from tests.unit.docs.markdown import Document
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("README.md", "Pulumi.dev.yaml", "components", "metalswarm/cli/init.py", "metalswarm/project/setup")
+COVERS = (
+    "README.md",
+    "docs/demo.md",
+    "Pulumi.dev.yaml",
+    "components",
+    "metalswarm/cli/init.py",
+    "metalswarm/project/setup",
+)
 
 
 def test_three_commands_make_a_swarm(pulumi_bin: Path, tmp_path: Path) -> None:
-    init, load, up = documented("README.md", "## First real server", "--setup")
+    init, load, up = documented("README.md", "## Quick start", "--setup")
     folder, keys, names = tmp_path / "servers", tmp_path / ".ssh", ["n1", "n2", "n3"]
     folder.mkdir()
     keys.mkdir()
@@ -57,8 +64,8 @@ def test_three_commands_make_a_swarm(pulumi_bin: Path, tmp_path: Path) -> None:
 
 
 def test_the_edit_does_what_is_shown(pulumi_bin: Path, tmp_path: Path) -> None:
-    readme = Document(CHECKOUT / "README.md", (CHECKOUT / "README.md").read_text(encoding="utf-8"))
-    (shown,) = [block.text for block in readme.blocks if block.text.startswith("$ metalswarm scale ")]
+    demo = Document(CHECKOUT / "docs/demo.md", (CHECKOUT / "docs/demo.md").read_text(encoding="utf-8"))
+    (shown,) = [block.text for block in demo.blocks if block.text.startswith("$ metalswarm scale ")]
     scale, first, *expected = [line for line in shown.splitlines() if line and line != "..."]
     with small_lab(hosts=6) as lab:
         stack = LabStack(tmp_path / "project", pulumi_bin, lab)

@@ -1,4 +1,4 @@
-"""A cluster loses all managers, all servers or its state: the steps of docs/failures/recovery.md bring it back."""
+"""A cluster loses all managers, all servers or its state: the steps of docs/failures bring it back."""
 
 from __future__ import annotations
 

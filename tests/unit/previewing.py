@@ -132,7 +132,8 @@ def _outputs(kind: str, inputs: dict[str, Any], installed: dict[str, int]) -> di
         made = {"device": inputs.get("boot_device", "default"), "installed": installed.get(inputs["host"], generation)}
         return {**made, "system": system}
     if kind == "DockerEngine":
-        return {"engine_version": f"{inputs['version'].rstrip('*')}+dfsg1"}
+        version = inputs.get("version", "26.1").rstrip("*")
+        return {"engine_version": f"{version}+dfsg1", **revision_outputs(kind, inputs)}
     if kind == "HostReady":
         return revision_outputs(kind, inputs)
     if kind == "DockerStacks":

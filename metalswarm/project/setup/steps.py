@@ -45,6 +45,7 @@ def set_up(
         edits = [command for command in commands if command.startswith("#")]
         typer.echo("\n  ".join(["\nNext:", *edits, typed_in(stack.folder, LOAD_ENVRC), "pulumi up"]))
     kept += [f"the seed, without which a cluster cannot be managed: `{credentials.command('seed', '')}`"]
+    kept += [f"the stack file, which has the stored secrets: Pulumi.{stack.short_name}.yaml"]
     typer.echo("\n  ".join(["\nKeep copies of these in a safe place:", *kept]))
     if failures:
         raise typer.Exit(1)

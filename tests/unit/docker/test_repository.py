@@ -38,7 +38,7 @@ def test_a_system_gets_the_packages_of_its_release_and_the_key_in_the_manual(
     assert found.key_path in str(found.source.content)
     assert found.key_url == f"{DOCKER}/{directory}/gpg"
     assert found.fingerprint.endswith(key)
-    assert " ".join(re.findall("....", found.fingerprint)) in (CHECKOUT / "docs/settings.md").read_text()
+    assert " ".join(re.findall("....", found.fingerprint)) in (CHECKOUT / "docs/servers/upgrade-docker.md").read_text()
 
 
 @pytest.mark.parametrize("system", SYSTEMS)

@@ -27,7 +27,7 @@ def dhcpd(tmp_path_factory: pytest.TempPathFactory) -> str:
 
 
 def test_isc_dhcp_accepts_the_example(dhcpd: str, tmp_path: Path) -> None:
-    path = CHECKOUT / "docs/bare-metal/installation.md"
+    path = CHECKOUT / "docs/bare-metal/boot-network.md"
     document = Document(path, path.read_text(encoding="utf-8"))
     (example,) = [block.text for block in document.blocks if "next-server" in block.text]
     file = tmp_path / "dhcpd.conf"

@@ -166,12 +166,12 @@ def test_the_table_of_errors_has_only_messages_of_other_programs() -> None:
 
 
 def test_every_variable_of_envrc_is_explained() -> None:
-    commands = (CHECKOUT / "docs/reference/commands.md").read_text(encoding="utf-8")
+    commands = (CHECKOUT / "docs/reference/environment.md").read_text(encoding="utf-8")
     exported = set(re.findall(r"^export ([A-Z_]+)=", (CHECKOUT / ".envrc").read_text(), re.MULTILINE))
     assert exported <= set(re.findall(r"^\| `([A-Z_]+)` \|", commands, re.MULTILINE))
 
 
-def test_the_readme_links_every_document() -> None:
-    (readme,) = [document for document in DOCUMENTS if document.path == CHECKOUT / "README.md"]
-    linked = {(CHECKOUT / link.partition("#")[0]).resolve() for link in readme.links}
-    assert {document.path for document in DOCUMENTS} - {readme.path} <= linked
+def test_the_readme_or_the_contents_link_every_document() -> None:
+    starts = [document for document in DOCUMENTS if document.path.name in ("README.md", "index.md")]
+    linked = {(start.path.parent / link.partition("#")[0]).resolve() for start in starts for link in start.links}
+    assert {document.path for document in DOCUMENTS} - {CHECKOUT / "README.md"} <= linked

@@ -75,3 +75,10 @@ def test_a_page_has_its_path_in_a_checkout_and_in_an_environment(tmp_path: Path,
     monkeypatch.setattr(module, "_INSTALLED", tmp_path / ".venv" / "share" / "metalswarm" / "docs")
     monkeypatch.chdir(tmp_path)
     assert manual("operations/daily.md") == ".venv/share/metalswarm/docs/operations/daily.md"
+
+
+def test_every_page_that_a_message_names_exists() -> None:
+    sources = "".join(path.read_text() for folder in FOLDERS for path in (CHECKOUT / folder).rglob("*.py"))
+    pages = set(re.findall(r"\bmanual\(.([\w/-]+\.md)", sources))
+    assert pages
+    assert [page for page in pages if not (CHECKOUT / "docs" / page).is_file()] == []

@@ -24,7 +24,7 @@ def ports_of_a_manager(folder: Path, **manager: object) -> set[str]:
 
 
 def test_the_kickstart_example_opens_the_ports_of_a_cluster(tmp_path: Path) -> None:
-    text = (DOCS / "bare-metal/installation.md").read_text()
+    text = (DOCS / "bare-metal/systems.md").read_text()
     (answers,) = re.findall(r"^```\n(text\n.*?)^```", text, re.MULTILINE | re.DOTALL)
     assert list(check_answers(Installer.KICKSTART, answers, release="https://m/rocky/9/x")) == []
     (line,) = re.findall(r"^firewall .*\n", answers, re.MULTILINE)

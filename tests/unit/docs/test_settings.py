@@ -11,25 +11,13 @@ import yaml
 
 from metalswarm.settings import workloads_model
 from metalswarm.settings.answers import check_cloud_config
-from metalswarm.settings.boot_model import BootModel, SystemModel
-from metalswarm.settings.hooks import HookModel
-from metalswarm.settings.host_settings import HostSettingsModel
-from metalswarm.settings.inventory_model import BmcModel, HostModel
-from metalswarm.settings.keys import keys_at
-from metalswarm.settings.spec import Deadlines, DockerStackSpec, SwarmSpec
+from metalswarm.settings.spec import Deadlines
 from metalswarm.settings.stack_model import (
-    ClusterModel,
     FleetModel,
-    HostNetworkModel,
-    ManagerModel,
-    PoolModel,
-    ReadyModel,
-    StorageModel,
 )
-from metalswarm.settings.tuning import TuningModel
 from metalswarm.settings.validate import json_schema, validate_files
 from metalswarm.settings.workloads_model import WorkloadsModel
-from tests.unit.docs.markdown import CHECKOUT, Document, documents
+from tests.unit.docs.markdown import CHECKOUT, documents
 
 HOST_KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIBYWDaj73lhUnC/S10CIBX0xbcPUJ04nxiSPfw2JH+xg"
 FRAGMENTS = {
@@ -46,9 +34,9 @@ SNIPPETS = [
 
 
 @pytest.fixture(scope="module")
-def settings() -> Document:
-    path = CHECKOUT / "docs" / "settings.md"
-    return Document(path, path.read_text(encoding="utf-8"))
+def references() -> str:
+    pages = [CHECKOUT / "docs" / "reference" / name for name in ("inventory.md", "stack-file.md")]
+    return "".join(page.read_text(encoding="utf-8") for page in pages)
 
 
 def test_there_are_snippets() -> None:
@@ -85,48 +73,17 @@ def _filled(value: Any) -> Any:
     return {"ssh-ed25519 AAAA...": HOST_KEY, "https://...": "https://mirror.example.net/a"}.get(value, value)
 
 
-def _rows(document: Document, head: str) -> list[list[str]]:
-    """Return the cells of the table whose head begins with `head`."""
-    _, _, rest = document.text.partition(f"\n{head}")
-    return [[cell.strip() for cell in row.split("|")[1:-1]] for row in rest.split("\n\n", 1)[0].splitlines()[2:]]
-
-
-@pytest.mark.parametrize(
-    ("head", "model"),
-    [
-        ("| key of a host |", HostModel),
-        ("| key of `bmc` |", BmcModel),
-        ("| key | holds |", FleetModel),
-        ("| key of a pool |", PoolModel),
-        ("| key of `boot` |", BootModel),
-        ("| key of `storage` |", StorageModel),
-        ("| key of `network` |", HostNetworkModel),
-        ("| key of a system |", SystemModel),
-        ("| key of `ready` |", ReadyModel),
-        ("| key of `settings` |", HostSettingsModel),
-        ("| key of a hook |", HookModel),
-        ("| key of a profile |", TuningModel),
-        ("| key of a cluster |", ClusterModel),
-        ("| key of `swarm` |", SwarmSpec),
-        ("| key of `manager` |", ManagerModel),
-        ("| key of a stack |", DockerStackSpec),
-    ],
-)
-def test_a_table_has_every_key(settings: Document, head: str, model: type) -> None:
-    named = {key for row in _rows(settings, head) for key in re.findall(r"`([a-z_0-9]+)`", row[0])}
-    assert named == set(keys_at(model, ()))
-
-
-def test_every_key_of_any_depth_is_named(settings: Document) -> None:
+def test_every_key_of_any_depth_is_named(references: str) -> None:
     # The manual of Compose has the keys of `workloads`.
     compose = {name for name, value in vars(workloads_model).items() if isinstance(value, type)} - {"Model"}
     schemas = [json_schema(kind)["$defs"].items() for kind in ("inventory", "stack")]
     definitions = [part for schema in schemas for name, part in schema if name not in compose]
     keys = {key for part in definitions for key in part.get("properties", {})}
     assert len(keys) > 80
-    assert not [key for key in sorted(keys) if not re.search(rf"\b{key}\b", settings.text)]
+    assert not [key for key in sorted(keys) if f"\n| `{key}` |" not in references]
 
 
-def test_deadlines_have_these_defaults(settings: Document) -> None:
-    told = {row[0].strip("`"): float(row[1]) for row in _rows(settings, "| deadline | seconds |")}
+def test_deadlines_have_these_defaults(references: str) -> None:
+    table = references.partition("## `deadlines`")[2].partition("##")[0]
+    told = {key: float(seconds) for key, seconds in re.findall(r"^\| `(\w+)` .* `(\d+)` \|$", table, re.MULTILINE)}
     assert told == {name: getattr(Deadlines(), name) for name in Deadlines.__dataclass_fields__}

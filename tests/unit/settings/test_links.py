@@ -124,7 +124,7 @@ def test_the_preview_shows_old_and_new_gateway_and_dns_servers(tmp_path):
 
 
 def test_the_example_of_the_manual_finds_its_cards(tmp_path):
-    manual = (Path(__file__).parents[3] / "docs/bare-metal/layout.md").read_text()
+    manual = (Path(__file__).parents[3] / "docs/bare-metal/network.md").read_text()
     example = next(text for text in re.findall("```yaml(.*?)```", manual, re.DOTALL) if "links:" in text)
     network = yaml.safe_load(example.replace("r1-02", "n1").replace("r2-02", "n2"))["pools"]["web"]["network"]
     cards = [Nic(name=mac, mac=mac, speed=speed) for mac, speed in (("aa", 25000), ("bb", 25000), ("cc", 1000))]

@@ -52,7 +52,7 @@ def with_backups(*hours_ago: int) -> FleetStatus:
     ],
 )
 def test_the_right_alert_fires_after_its_delay(tmp_path: Path, found: FleetStatus, alert: str, minutes: int) -> None:
-    (rules,) = re.findall(r"^groups:\n(?: .*\n)+", (CHECKOUT / "docs/bare-metal/hardware.md").read_text(), re.MULTILINE)
+    (rules,) = re.findall(r"^groups:\n(?: .*\n)+", (CHECKOUT / "docs/operations/alerts.md").read_text(), re.MULTILINE)
     (tmp_path / "rules.yml").write_text(rules)
     metrics = format_metrics(found, "dev")
     subprocess.run([promtool(), "check", "metrics"], input=metrics, text=True, check=True)

@@ -48,7 +48,7 @@ def test_label_values_are_escaped() -> None:
 
 
 def test_the_manual_lists_every_metric_and_uses_no_other() -> None:
-    manual = (CHECKOUT / "docs/bare-metal/hardware.md").read_text()
+    manual = (CHECKOUT / "docs/operations/alerts.md").read_text()
     found = replace(FOUND, hosts={"n1": replace(N1, expiries=(Mock(layer="engine", end=datetime.now(UTC)),))})
     found = replace(found, volumes=(VolumeStatus("shop_data", "blue", ("n1",), backup=BackupStatus(age=60)),))
     printed = re.findall(r"^# TYPE (\w+) gauge$", format_metrics(found, "dev"), re.MULTILINE)

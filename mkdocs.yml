@@ -1,0 +1,103 @@
+site_name: Metalswarm
+site_dir: build/manual
+strict: true
+theme:
+  name: readthedocs
+  highlightjs: false # it would be loaded from another site
+plugins: [search]
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+nav:
+  - index.md
+  - Start:
+      - concepts.md
+      - demo.md
+      - operations/project.md
+      - settings.md
+  - Applications:
+      - applications/deploy-service.md
+      - applications/releases.md
+      - applications/logs.md
+      - applications/services.md
+      - applications/compose.md
+      - applications/push-images.md
+      - applications/https-proxy.md
+      - applications/floating-address.md
+      - applications/portainer.md
+      - applications/stackengine.md
+  - Data:
+      - data/volumes.md
+      - data/move-database.md
+      - data/volume-backups.md
+      - data/repositories.md
+      - data/back-up-volume.md
+      - data/copies.md
+      - data/give-up-data.md
+  - Servers:
+      - servers/requirements.md
+      - servers/import-servers.md
+      - servers/adopt-swarm.md
+      - servers/add-worker.md
+      - servers/remove-worker.md
+      - servers/change-managers.md
+      - servers/rename.md
+      - servers/patch-pool.md
+      - servers/upgrade-docker.md
+      - servers/docker-networks.md
+      - servers/run-commands.md
+      - servers/tune-pool.md
+      - servers/delete-cluster.md
+      - servers/updates.md
+      - servers/refused-changes.md
+  - Bare metal:
+      - bare-metal/installation.md
+      - bare-metal/boot-network.md
+      - bare-metal/systems.md
+      - bare-metal/disks.md
+      - bare-metal/network.md
+      - bare-metal/reinstall.md
+      - bare-metal/boot-process.md
+      - bare-metal/boot-server.md
+      - bare-metal/console.md
+      - bare-metal/hardware.md
+      - bare-metal/change-bios.md
+      - bare-metal/bmc-jump-host.md
+      - bare-metal/quirks.md
+  - Operations:
+      - operations/daily.md
+      - operations/status.md
+      - operations/alerts.md
+      - operations/access.md
+      - operations/pull-requests.md
+      - operations/programs.md
+      - operations/own-resources.md
+      - upgrade.md
+      - operations/earlier-releases.md
+  - Failures:
+      - failures/recovery.md
+      - failures/replace-dead-host.md
+      - failures/repair-server.md
+      - failures/lost-cluster.md
+      - failures/dead-hosts.md
+  - Security:
+      - security/credentials.md
+      - security/firewall.md
+      - security/ssh-keys.md
+      - security/rotate-secrets.md
+      - security/change-bmc-passwords.md
+      - security/someone-left.md
+  - Reference:
+      - reference/inventory.md
+      - reference/stack-file.md
+      - reference/commands.md
+      - reference/environment.md
+      - reference/glossary.md
+      - reference/compatibility.md
+  - Development:
+      - architecture.md
+      - development/lab.md
+      - development/faults.md
+      - benchmarks.md
