@@ -120,3 +120,13 @@ def test_the_commands_of_the_manual_back_up_and_restore_a_volume(db: Database) -
         wait_for("the database has stopped", lambda: not stack.ssh(host, "docker ps --quiet"), seconds=30)
         for arguments in (save, *restore, start):
             run(arguments)
+
+
+def test_a_new_image_and_a_restart_of_its_docker_engine_take_turns(db: Database) -> None:
+    stack, host = db.stack, db.host()
+    stack.ssh(host, f"docker tag {DB['image']} shop/db:2")
+    db.write({"db": {**DB, "image": "shop/db:2"}})
+    stack.fleet["docker"].setdefault("daemon", {})["max-concurrent-downloads"] = 4
+    with db.keeping_rows():
+        stack.up().expect()
+    assert stack.ssh(host, "docker ps --filter name=shop_db --format '{{.Image}}'") == "shop/db:2"
