@@ -78,7 +78,8 @@ def read_project(
         # As in a new clone, where the update would take away the passwords.
         what = f"no value for {', '.join(reading.unset)}, and there is no {project.dotenv}"
         result.refuse((), what, "a value in that file, or in `environment` or `secrets` of the stack")
-    source = replace(project.source(result), renamed=renamed, is_adapted=result.adapt)
+    by_default = spec.adapt is None and result.adapt and bool(result.risks)
+    source = replace(project.source(result), renamed=renamed, is_adapted=result.adapt, adapts_by_default=by_default)
     notes = [
         *project.notes(reading),
         *undecodable_values(result, project.variables),

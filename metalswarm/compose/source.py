@@ -57,6 +57,7 @@ class Source:
     :ivar depends: with `compose: true`, the names in `depends_on` of each service, which the translation drops.
     :ivar safe_updates: that key of its cluster.
     :ivar is_adapted: the translation has all adaptations that the files need.
+    :ivar adapts_by_default: it has some, and the key `adapt` is not set.
     :ivar used_dotenv, missing_dotenv: with `compose: true`, path of a `.env` that has values, or that does not exist.
     :ivar renamed: the name in `written` of each service that has another one in `files`.
     :ivar unread: note about a file that Compose would read, and that may explain a refusal.
@@ -80,6 +81,7 @@ class Source:
     depends: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     safe_updates: bool | None = False
     is_adapted: bool = False
+    adapts_by_default: bool = False
     used_dotenv: str = ""
     missing_dotenv: str = ""
     renamed: Mapping[str, str] = field(default_factory=dict)

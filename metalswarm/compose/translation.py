@@ -287,6 +287,8 @@ def _one_shot(service: Service) -> None:
     serves = "service_healthy" in awaited or any(read.get(key) for key in ("ports", "expose", "healthcheck"))
     ends = _COMPLETED in awaited or (_restarts(read) == "none" and not serves and not awaited)
     deploy = service.keys.get("deploy", {})
+    if _COMPLETED in awaited and deploy.get("mode") in ("replicated", "global"):
+        service.note(f"no service waits for the end of {service.name}, unless it has `deploy.mode: replicated-job`")
     if not ends or "mode" in deploy:
         if read.get("restart") == "no":
             service.ignore("restart")

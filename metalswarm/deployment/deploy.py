@@ -15,7 +15,7 @@ from metalswarm.deployment.changed import Bound
 from metalswarm.deployment.cleanup import make_way, read_contents, remove_unused
 from metalswarm.deployment.command import normalise_on
 from metalswarm.deployment.drift import FAILED_UPDATE, describe_left_alone, digest_services
-from metalswarm.deployment.failure import explain_failures
+from metalswarm.deployment.failure import explain_failures, secrets_mask
 from metalswarm.deployment.manager import newest_manager
 from metalswarm.deployment.objects import Entry
 from metalswarm.deployment.plan import StackPlan, plan_stacks
@@ -23,6 +23,7 @@ from metalswarm.deployment.record import Scope
 from metalswarm.deployment.release import plan_releases
 from metalswarm.deployment.steps import Steps
 from metalswarm.deployment.turn import Turn
+from metalswarm.deployment.unadapted import unasked_adaptations
 from metalswarm.deployment.values import read_values
 from metalswarm.deployment.verify import failed_updates
 from metalswarm.errors import ClusterError, PlanRefused
@@ -67,13 +68,15 @@ def deploy_stacks(
     managers, prepared = any_manager(ctx, cluster), _read_previewed(ctx, cluster, root, digests)
     seed = ctx.credentials.seed()
     wanted = [deployment_of(source, prepared.normal[source.name], seed) for source in prepared.sources]
-    plan, services = _plan(ctx, cluster, wanted, scope)
+    plan, services = _plan(ctx, cluster, prepared, wanted, scope)
     releases, turn = plan_releases(prepared, plan, scope, services), Turn(ctx, cluster, binding)
-    steps = Steps(ctx, cluster, managers, releases, services, dict(scope.recorded), turn.give_way)
+    masks = [*map(secrets_mask, prepared.sources, wanted)]
+    steps = Steps(ctx, cluster, managers, releases, services, dict(scope.recorded), turn.give_way, masks)
 
     # 2. Fetch the images, while the old versions serve.
     steps.fetch_images()
     steps.await_earlier_updates()
+    steps.await_earlier_jobs()
     for stack in before.keys() & digests.keys():
         before[stack](ctx, cluster)
 
@@ -121,15 +124,17 @@ def _read_previewed(ctx: Context, cluster: str, root: Path, digests: Mapping[str
     return prepared
 
 
-def _plan(ctx: Context, cluster: str, wanted: Sequence[Deployment], scope: Scope) -> tuple[StackPlan, Sequence[Entry]]:
+def _plan(
+    ctx: Context, cluster: str, prepared: Prepared, wanted: Sequence[Deployment], scope: Scope
+) -> tuple[StackPlan, Sequence[Entry]]:
     """Return the plan, and the services that the swarm has."""
     with any_manager(ctx, cluster)() as api:
         contents = read_contents(api)
         plan = plan_stacks(wanted, contents, ctx.fleet.owner, manager=api.host, deployed=scope.recorded)
-    if plan.refused:
+    if refused := [*plan.refused, *unasked_adaptations(prepared, contents.services, scope.recorded)]:
         raise PlanRefused(
-            f"the Docker stacks of {cluster} cannot be deployed:\n  " + "\n  ".join(one.what for one in plan.refused),
-            next_step="\n    ".join(one.next_step for one in plan.refused),
+            f"the Docker stacks of {cluster} cannot be deployed:\n  " + "\n  ".join(one.what for one in refused),
+            next_step="\n    ".join(one.next_step for one in refused),
         )
     return plan, contents.services
 

@@ -120,7 +120,10 @@ class Record:
         removed = self.stacks.keys() - wanted.keys()
         # A stack's new network also stops the services of other stacks that use it.
         recreated = {stack_of(name, wanted) for name in StacksUpdate(self.plans, plans).recreated}
-        names = {*self.scope(inputs).stacks, *removed, *recreated, *inputs.get("unfinished", ())}
+        scope = self.scope(inputs)
+        # A restored job matches its record even if it fails, so a second repair would leave it out.
+        with_jobs = {stack for stack, plan in plans.items() if _may_restore_job(stack, plan, scope)}
+        names = {*scope.stacks, *removed, *recreated, *with_jobs, *inputs.get("unfinished", ())}
         return replace(
             self,
             unfinished={**self.unfinished, **{name: _images(plans.get(name, {})) for name in names}},
@@ -168,6 +171,13 @@ class Record:
 def stack_of(service: str, stacks: Collection[str]) -> str:
     """Return the stack that a service's name begins with. The name of a stack may have the character _ too."""
     return max((stack for stack in stacks if service.startswith(f"{stack}_")), key=len, default="")
+
+
+def _may_restore_job(stack: str, plan: _Props, scope: Scope) -> bool:
+    if "services" not in plan:  # without the docker command, any service may be a job
+        return scope.may_be_empty or any(name.startswith(f"{stack}_") for name in scope.repairs)
+    jobs = (name for name, service in plan["services"].items() if service.get("deploy.mode", "").endswith("-job"))
+    return any(scope.may_be_empty or name in scope.repairs for name in jobs)
 
 
 def _plans(props: _Props) -> Plans:

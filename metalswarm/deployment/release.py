@@ -24,6 +24,7 @@ class Release:
 
     :ivar stages: those that have not begun. A stack that the preview has not named has none.
     :ivar removals: services that are removed only before the last stage, name by ID.
+    :ivar ports: those that a service hands over only then, by its ID.
     :ivar deployed: services of the stages that have begun.
     :ivar awaited: those that the next stage waits for.
     :ivar refusal: error of `docker stack deploy`.
@@ -32,6 +33,7 @@ class Release:
     stack: Deployment
     stages: list[Stage]
     removals: Mapping[str, str] = field(default_factory=dict)
+    ports: Mapping[str, frozenset[tuple[int, str]]] = field(default_factory=dict)
     deployed: frozenset[str] = frozenset()
     awaited: frozenset[str] = frozenset()
     refusal: str = ""
@@ -104,6 +106,7 @@ def plan_releases(prepared: Prepared, plan: StackPlan, scope: Scope, services: S
     for release in releases:
         if len(release.stages) > 1:
             release.removals = dict(_late_removals(release, releases, plan, services))
+            release.ports = _late_ports(release, plan, services)
     return releases
 
 
@@ -122,6 +125,15 @@ def _late_removals(
         is_in_the_way = name_of(entry) in earlier or _published(entry) & ports or networks_of(entry) & {*plan.networks}
         if not (is_in_the_way or _writes_data(entry)):
             yield id_of(entry), name_of(entry)
+
+
+def _late_ports(release: Release, plan: StackPlan, services: Sequence[Entry]) -> dict[str, frozenset[tuple[int, str]]]:
+    """Return the ports that move between services of the last stage."""
+    last_stage = release.stages[-1].services
+    ports = (port for name in last_stage for port in release.services[name].get("ports") or ())
+    taken = {(int(port["published"]), port.get("protocol") or "tcp") for port in ports if port.get("published")}
+    givers = {id_of(entry) for entry in services if name_of(entry) in last_stage}
+    return {id_: given for id_, given in plan.ports.items() if id_ in givers and given <= taken}
 
 
 def _published(entry: Entry) -> set[str]:

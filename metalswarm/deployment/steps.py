@@ -15,9 +15,9 @@ from metalswarm.deployment.objects import Entry, id_of, name_of
 from metalswarm.deployment.plan import StackPlan
 from metalswarm.deployment.prefetch import images_before_deployment
 from metalswarm.deployment.release import Release
-from metalswarm.deployment.verify import await_rollbacks, failed_updates, wrong_versions
+from metalswarm.deployment.verify import REMOVED, await_rollbacks, await_running_job, failed_updates, wrong_versions
 from metalswarm.swarm.record import open_record
-from metalswarm.swarm.service_state import is_job
+from metalswarm.swarm.service_state import Phase, ServiceState, is_job
 from metalswarm.swarm.services import Managers, await_services
 
 __all__ = ["Steps"]
@@ -29,7 +29,7 @@ class Steps:
 
     :ivar before: the services before the update, as the API lists them.
     :ivar digests: of each service after its last release. The steps renew those of the services that they change.
-    :ivar give_way: see :func:`metalswarm.swarm.services.await_services`.
+    :ivar give_way, masks: see :func:`metalswarm.swarm.services.await_services`.
     """
 
     ctx: Context
@@ -39,6 +39,7 @@ class Steps:
     before: Sequence[Entry]
     digests: dict[str, str]
     give_way: Callable[[], bool]
+    masks: Sequence[Callable[[str], str]]
     _intact: set[str] = field(default_factory=set)
 
     def fetch_images(self) -> None:
@@ -51,10 +52,19 @@ class Steps:
         """Swarm remembers one earlier version. A deployment during an update would make the unproved one that."""
         await_rollbacks(self.ctx, self.managers, {name for release in self.releases for name in release.waiting})
 
+    def await_earlier_jobs(self) -> None:
+        """A deployment would cut off the migration that an interrupted update has left running."""
+        awaited = {name for release in self.releases for stage in release.stages for name in stage.awaited}
+        for entry in self.before:
+            if is_job(entry) and name_of(entry) in awaited:
+                await_running_job(self.ctx, self.managers, entry)
+
     def make_way(self, plan: StackPlan) -> None:
         late = {id_ for release in self.releases for id_ in release.removals}
         early = {id_: name for id_, name in plan.services.items() if id_ not in late}
-        make_way(self.ctx, self.cluster, self.managers, replace(plan, services=early))
+        late_ports = {id_ for release in self.releases for id_ in release.ports}
+        ports = {id_: given for id_, given in plan.ports.items() if id_ not in late_ports}
+        make_way(self.ctx, self.cluster, self.managers, replace(plan, services=early, ports=ports))
 
     def bind_untouched(self, bound: Bound) -> list[str]:
         """Bind the services that are not deployed, which restarts none. Return those that differ from their record."""
@@ -121,7 +131,9 @@ class Steps:
         ctx, cluster = self.ctx, self.cluster
         stage = release.begin_stage()
         if not release.stages:
-            make_way(ctx, cluster, self.managers, StackPlan(services=release.removals))
+            make_way(ctx, cluster, self.managers, StackPlan(services=release.removals, ports=release.ports))
+        if release.deployed and not stage.services:  # only jobs were restored
+            return
         part = "" if stage.services == {*release.services} else f" ({', '.join(sorted(stage.services))})"
         ctx.run.progress(f"{cluster}: deploying stack {release.name}{part}")
         for entry in self._entries(stage.services):
@@ -138,7 +150,9 @@ class Steps:
 
     def _await(self, services: Collection[str], step: str) -> None:
         ids = [id_of(entry) for entry in self._entries(services)]
-        failures = await_services(self.ctx, self.cluster, self.managers, ids, self.give_way, step)
+        failures = await_services(self.ctx, self.cluster, self.managers, ids, self.give_way, step, self.masks)
+        removed = {*services} - {name_of(entry) for entry in self._entries(services)}
+        failures |= dict.fromkeys(removed, ServiceState(Phase.FAILS, REMOVED))
         for release in self.releases:
             release.note_failures(failures)
 

@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
+from datetime import datetime
 
+from metalswarm.advice import on_host
 from metalswarm.context import Context
 from metalswarm.deployment.images import image_of, is_image
 from metalswarm.deployment.objects import Entry, id_of, name_of
@@ -14,10 +16,12 @@ from metalswarm.errors import ClusterError
 from metalswarm.swarm.listing import read_candidates
 from metalswarm.swarm.service_state import STOPPED, Phase, ServiceState, examine_service
 from metalswarm.swarm.services import Managers, group_tasks, own_update_seconds
+from metalswarm.swarm.steady import read_clock
 from metalswarm.wait import Pending, wait_until
 
-__all__ = ["await_rollbacks", "failed_updates", "running_images", "wrong_versions"]
+__all__ = ["REMOVED", "await_rollbacks", "await_running_job", "failed_updates", "running_images", "wrong_versions"]
 
+REMOVED = "was removed during the update"
 _PASSING = (EngineSilent, EngineUnready)
 # Time in which Swarm begins an update, also if it elects a leader first.
 _NOTICE_SECONDS = 30.0
@@ -68,7 +72,7 @@ def _compare(api: DockerApi, images: Mapping[str, str]) -> dict[str, str]:
     # Swarm does not update the task of a global service on a paused node.
     active = {node.id for node in read_candidates(api) if node.open}
     tasks = [task for task in api.service_tasks([*map(id_of, entries.values())]) if task.get("NodeID") in active]
-    problems = dict.fromkeys(images.keys() - entries.keys(), "was removed during the update")
+    problems = dict.fromkeys(images.keys() - entries.keys(), REMOVED)
     for name, entry in entries.items():
         for image in (image_of(entry), *running_images(tasks, entry)):
             if not is_image(image, images[name]):
@@ -106,6 +110,42 @@ def await_rollbacks(ctx: Context, managers: Managers, services: Collection[str])
             "Swarm has finished or rolled back its updates",
             probe,
             deadline=ctx.run.deadline(max(durations) + _NOTICE_SECONDS),
+            fail=lambda late, seen: _Late(late, seen=seen),
+            passing=_PASSING,
+        )
+
+
+def await_running_job(ctx: Context, managers: Managers, job: Entry) -> None:
+    """Wait for the tasks of a job that run now, until they are as old as the deadline `job`."""
+
+    def running(api: DockerApi) -> dict[str, datetime]:
+        if api.service(id_of(job)) is None:
+            return {}
+        # A task on a dead node keeps its last state, but is no longer wanted.
+        wanted = (task for task in api.service_tasks([id_of(job)]) if task["DesiredState"] in ("running", "complete"))
+        return {
+            task["ID"]: datetime.fromisoformat(task["CreatedAt"])
+            for task in wanted
+            if task["Status"]["State"] == "running"
+        }
+
+    with managers() as api:
+        if not (starts := running(api)):
+            return
+        age = (read_clock(api) - max(starts.values())).total_seconds()
+        pending = Pending(f"if it hangs, {on_host(api.host, f'docker service rm {name_of(job)}')} ends it")
+
+    def probe() -> bool | Pending:
+        with managers() as api:
+            return pending if starts.keys() & running(api).keys() else True
+
+    if age >= ctx.fleet.deadlines.job:
+        return
+    with suppress(_Late):
+        wait_until(
+            f"the last run of job {name_of(job)} has ended",
+            probe,
+            deadline=ctx.run.deadline(ctx.fleet.deadlines.job - age),
             fail=lambda late, seen: _Late(late, seen=seen),
             passing=_PASSING,
         )

@@ -58,6 +58,8 @@ _ALIVE = ("starting", "running")
 _ENDED = {"complete", "failed", "rejected", "shutdown", "orphaned"}
 # Time in which Swarm creates the next task of a job, also if it elects a leader first.
 _IDLE_SECONDS = 25.0
+# Docker's defaults for the interval and the timeout of a health check, and for its retries.
+_CHECK_SECONDS, _CHECK_RETRIES = 30.0, 3
 
 
 def group_tasks(api: DockerApi, services: Sequence[str]) -> dict[str, list[Task]]:
@@ -139,12 +141,13 @@ class _Watches:
         cluster: str,
         entries: Sequence[Mapping[str, Any]],
         give_way: Callable[[], bool] = lambda: False,
+        masks: Sequence[Callable[[str], str]] = (),
     ) -> None:
         self._ctx = ctx
         self._give_way = give_way
         self._progress_at = ctx.run.clock()
         self._cluster = cluster
-        self._errors = TaskErrors(ctx)
+        self._errors = TaskErrors(ctx, masks)
         self._services = {
             str(entry["ID"]): _Watch(str(entry["Spec"]["Name"]), _monitor(entry), _attempts(entry)) for entry in entries
         }
@@ -261,6 +264,7 @@ def await_services(
     services: Collection[str],
     give_way: Callable[[], bool] = lambda: False,
     step: str = "the deployment",
+    masks: Sequence[Callable[[str], str]] = (),
 ) -> dict[str, ServiceState]:
     """Wait until all tasks of the services run, and go on running for the time that updates are monitored.
 
@@ -270,6 +274,7 @@ def await_services(
     :param services: IDs.
     :param give_way: called while all tasks wait for a node. Returns True if hosts are still being changed.
     :param step: subject of the progress messages.
+    :param masks: see :class:`TaskErrors`.
     :returns: the problem of each service that does not run, by name. The wait ends when no other attempt can help.
     """
     with managers() as api:
@@ -277,8 +282,8 @@ def await_services(
         nodes = len(api.nodes())
     if not entries:
         return {}
-    watched = _Watches(ctx, cluster, entries, give_way)
-    whole = max(own_update_seconds(entry, nodes) for entry in entries)
+    watched = _Watches(ctx, cluster, entries, give_way, masks)
+    whole = max(own_update_seconds(entry, nodes, start=_seconds_until_rollback(entry)) for entry in entries)
 
     def has_workers() -> bool | Pending:
         with managers() as api:
@@ -343,17 +348,28 @@ def _monitor(entry: Mapping[str, Any]) -> float:
     return float(own.get("Monitor") or 0) / _NANO or MONITOR_SECONDS
 
 
-def own_update_seconds(entry: Mapping[str, Any], nodes: int) -> float:
+def _seconds_until_rollback(entry: Mapping[str, Any]) -> float:
+    """Return how long a new task may fail its health check before Swarm rolls the update back; 0 if it would not."""
+    check = entry["Spec"]["TaskTemplate"].get("ContainerSpec", {}).get("Healthcheck")
+    rolls_back = (entry["Spec"].get("UpdateConfig") or {}).get("FailureAction") == "rollback"
+    if not (check and rolls_back and "PreviousSpec" in entry):
+        return 0.0
+    attempt = sum(float(check.get(key) or 0) / _NANO or _CHECK_SECONDS for key in ("Interval", "Timeout"))
+    return float(check.get("StartPeriod") or 0) / _NANO + int(check.get("Retries") or _CHECK_RETRIES) * attempt
+
+
+def own_update_seconds(entry: Mapping[str, Any], nodes: int, *, start: float = 0.0) -> float:
     """Return how long an update of a service takes by its own settings.
 
     :param entry: as the API lists it.
     :param nodes: number of tasks of a global service.
+    :param start: seconds that each task may need to become healthy.
     """
     own, service = entry["Spec"].get("UpdateConfig") or {}, service_of(entry)
     return update_seconds(
         nodes if service.replicas is None else service.replicas,
         parallelism=int(own.get("Parallelism", 1)),
-        delay=float(own.get("Delay") or 0) / _NANO,
+        delay=start + float(own.get("Delay") or 0) / _NANO,
         monitor=_monitor(entry),
     )
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 
 from metalswarm.context import Context
@@ -34,10 +34,11 @@ class TaskErrors:
     """Adds details to the errors of tasks. It asks a host once for each service and error.
 
     :param ctx: its run may be cancelled.
+    :param masks: each hides the secrets of a Docker stack in a line of output.
     """
 
-    def __init__(self, ctx: Context) -> None:
-        self._ctx = ctx
+    def __init__(self, ctx: Context, masks: Sequence[Callable[[str], str]] = ()) -> None:
+        self._ctx, self._masks = ctx, masks
         self._known: dict[tuple[str, str], str] = {}
         self._silent: set[str] = set()
 
@@ -71,7 +72,10 @@ class TaskErrors:
             return task
         key = task.service, task.message
         if key not in self._known:
-            self._known[key] = _detail(self._ask(host, kind, task.id, port), kind, host)
+            answer = self._ask(host, kind, task.id, port)
+            for mask in self._masks if kind == "output" else ():
+                answer = mask(answer)
+            self._known[key] = _detail(answer, kind, host)
         detail = self._known[key]
         return replace(task, message=f"{task.message} ({detail})") if detail else task
 

@@ -102,3 +102,9 @@ def test_aliases_that_multiply_are_refused_before_they_are_expanded(tmp_path: Pa
 def test_services_that_may_be_setup_steps_take_one_line(tmp_path: Path) -> None:
     (note,) = prepare(tmp_path, from_anchor("command: work", 3), compose=True).notes
     assert note.startswith("shop: s0, s1, s2 must keep running. If one is meant to end")
+
+
+def test_an_awaited_migration_that_is_no_job_is_told_the_edit(tmp_path: Path) -> None:
+    text = db("depends_on: {migrate: {condition: service_completed_successfully}}")
+    notes = prepare(tmp_path, text + "  migrate: {image: app, deploy: {mode: replicated}}", compose=True).notes
+    assert "shop: no service waits for the end of migrate, unless it has `deploy.mode: replicated-job`" in notes

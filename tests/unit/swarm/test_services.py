@@ -11,7 +11,7 @@ import pytest
 
 from metalswarm.swarm.placement import NodeCandidate, Service, Task
 from metalswarm.swarm.service_state import Phase, ServiceState, changed_at, state_of
-from metalswarm.swarm.services import _Watches
+from metalswarm.swarm.services import _seconds_until_rollback, _Watches, own_update_seconds
 
 NO_IMAGE = "No such image: shop:9"
 NO_PORT = "no suitable node (host-mode port already in use on 1 node)"
@@ -68,6 +68,14 @@ def test_a_failed_update_is_an_error_with_its_cause(state: str) -> None:
     assert rejected == ServiceState(Phase.FAILS, words, NO_IMAGE, running=0, wanted=1)
     runs = state_of(service, update, [task("running")], NODES)
     assert runs == ServiceState(Phase.FAILS, words, update["Message"], running=1, wanted=1)
+
+
+@pytest.mark.parametrize(("action", "seconds"), [("rollback", 2 * (300 + 3 * (10 + 30) + 5)), ("pause", 2 * 5)])
+def test_the_wait_for_an_update_outlasts_the_health_checks_that_decide_its_rollback(action: str, seconds: int) -> None:
+    template = {"ContainerSpec": {"Healthcheck": {"StartPeriod": 300 * 10**9, "Interval": 10 * 10**9}}}
+    spec = {"Name": "web", "Mode": {"Replicated": {"Replicas": 2}}, "TaskTemplate": template}
+    entry = {"ID": "web", "PreviousSpec": spec, "Spec": {**spec, "UpdateConfig": {"FailureAction": action}}}
+    assert own_update_seconds(entry, 3, start=_seconds_until_rollback(entry)) == seconds
 
 
 class Clock:

@@ -10,12 +10,14 @@ from typing import Any
 
 import pytest
 
+from metalswarm.compose.source import Source
 from metalswarm.errors import HostError, HostFault
 from metalswarm.swarm.placement import NodeCandidate, Task
 from metalswarm.swarm.task_errors import TaskErrors
 from metalswarm.wait import Run
 
 NODES = [NodeCandidate("id4", "n4", "n4", "worker", open=True)]
+TOKEN = "made-up" * 40
 PULL = (
     r'time="2026-12-23T18:00:00Z" level=error msg="pulling image failed" '
     r'error="Get \"https://r.test/v2/\": no such host" '
@@ -32,7 +34,7 @@ def task(message: str, state: str = "rejected", *, number: int = 1) -> Task:
 def ask(tmp_path: Path) -> Callable[..., tuple[str, int]]:
     """Return a function that explains tasks on a host with the given programs, and counts the questions."""
 
-    def ask(*tasks: Task, programs: dict[str, str], is_silent: bool = False) -> tuple[str, int]:
+    def ask(*tasks: Task, programs: dict[str, str], is_silent: bool = False, output: bool = False) -> tuple[str, int]:
         asked: list[str] = []
         for name, text in programs.items():
             (tmp_path / name).write_text(f"#!/bin/sh\n{text}\n")
@@ -50,7 +52,10 @@ def ask(tmp_path: Path) -> Callable[..., tuple[str, int]]:
         fleet = SimpleNamespace(facts=lambda _: SimpleNamespace(hold=None))
         ctx: Any = SimpleNamespace(run=Run(), fleet=fleet, ssh=SimpleNamespace(connect=lambda *_, **__: ssh))
         ctx.access = lambda _: None
-        found = TaskErrors(ctx).explain({"web": tasks}, NODES)["web"]
+        errors = TaskErrors(ctx, [Source("shop", {}, secrets={"TOKEN": TOKEN}).masked])
+        if output:
+            return " ".join(errors.last_output(tasks, NODES)), len(asked)
+        found = errors.explain({"web": tasks}, NODES)["web"]
         return found[0].message, len(asked)
 
     return ask
@@ -79,6 +84,16 @@ def test_the_last_output_of_a_container_is_shown(ask: Callable[..., tuple[str, i
     assert ask(task("task: non-zero exit (1)", "failed"), programs={"docker": docker})[0] == (
         "task: non-zero exit (1) (no database)"
     )
+
+
+def test_a_secret_is_hidden_before_its_line_is_shortened(ask: Callable[..., tuple[str, int]]) -> None:
+    programs = {"docker": f"echo refused {TOKEN}"}
+    assert ask(task("task: non-zero exit (1)", "failed"), programs=programs)[0].endswith("(refused ${TOKEN})")
+
+
+def test_a_failed_release_gets_the_last_ten_lines(ask: Callable[..., tuple[str, int]]) -> None:
+    failed = task("task: non-zero exit (1)", "failed")
+    assert ask(failed, programs={"docker": "seq 12"}, output=True)[0] == "3 4 5 6 7 8 9 10 11 12"
 
 
 def test_colour_codes_do_not_crowd_out_the_reason(ask: Callable[..., tuple[str, int]]) -> None:
