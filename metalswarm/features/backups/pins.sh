@@ -172,9 +172,12 @@ do_plan_exchange() {
 
 # overwrite SOURCE TARGET. The target may be a mount point or a link, so it is never renamed.
 overwrite() {
+    local method=--inplace
     if [ -d "$1" ]; then
         mkdir -p -- "$2"
-        copy_exactly --checksum --inplace --delete-before "$1/" "$2/"
+        # Writing in place needs no space, but would also change the other names of a file with hard links.
+        [ -z "$(find "$2/" -type f -links +1 -print -quit)" ] || method=--no-inplace
+        copy_exactly --checksum "$method" --delete-before "$1/" "$2/"
     else
         mkdir -p -- "${2%/*}/"
         copy_exactly --checksum --inplace --copy-links "$1" "$(realpath -m -- "$2")"

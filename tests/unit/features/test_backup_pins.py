@@ -94,3 +94,26 @@ def test_a_stopped_service_is_backed_up_only_if_its_directories_are_known(host: 
 def test_a_directory_that_contains_its_own_copy_is_refused(host: Host, wiki: Path) -> None:
     host.start("shop_wiki", host.root)
     assert "backup.volumes.exclude" in host.run("now", PIN, check=False)
+
+
+def test_a_restore_does_not_write_through_hard_links(host: Host, wiki: Path) -> None:
+    page, draft, outside = wiki / "page", wiki / "draft", wiki.with_name("own copy")
+    draft.write_text("other")
+    back_up_and_fetch(host)
+    page.write_text("later")
+    draft.unlink()
+    for link in (draft, outside):
+        link.hardlink_to(page)
+    host.run("plan_exchange", PIN, COPY, "replace", str(wiki))
+    host.run("exchange", f"{PIN}/{COPY}")
+    assert [path.read_text() for path in (page, draft, outside)] == ["saved", "other", "later"]
+
+
+def test_a_directory_with_an_odd_name_is_saved_and_restored(host: Host, wiki: Path) -> None:
+    odd = wiki.rename(wiki.with_name("a+b%2B:c [*] $(x) 'ü\" \\n"))
+    host.start("shop_wiki", odd)
+    back_up_and_fetch(host)
+    (odd / "page").write_text("later")
+    host.run("plan_exchange", PIN, COPY, "replace", str(odd))
+    host.run("exchange", f"{PIN}/{COPY}")
+    assert ((odd / "page").read_text(), kept_pages(host)) == ("saved", ["later"])
