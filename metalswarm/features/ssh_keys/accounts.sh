@@ -14,8 +14,12 @@ files_of() {
 files=$(files_of "$login")
 printf '%s\n' "$files" | sed -n 's/^./own &/p'
 
-accounts=$(getent passwd)
-printf '%s\n' "$accounts" | while IFS=: read -r account _; do
+accounts=$(
+    getent passwd || exit
+    # A directory service usually lists no accounts, but finds them by name.
+    for home in /home/*; do getent passwd "${home##*/}" || :; done
+)
+printf '%s\n' "$accounts" | sort -u | while IFS=: read -r account _; do
     [ "$account" != "$login" ] || continue
     files=$(files_of "$account")
     printf '%s\n' "$files" | while IFS= read -r file; do

@@ -39,7 +39,9 @@ _BOOT = "/proc/sys/kernel/random/boot_id"
 _PROGRAMS = f"""
 timedatectl() {{ if [ "$1" = show ]; then cat {ZONE}; else echo "$2" >{ZONE}; fi; }}
 ip() {{ echo []; }}
-getent() {{ {{ echo root:x:0:0::/var/root:; echo deploy:x:9:9::/var/deploy:; }} | grep "^${{2-}}"; }}
+getent() {{
+  printf '%s\\n' root:x:0:0::/var/root: deploy:x:9:9::/var/deploy: ${{2:+remote:x:7:7::/home/remote:}} | grep "^${{2-}}"
+}}
 id() {{ echo 0; }}
 sshd() {{ case $3 in user=root*) echo authorizedkeysfile {KEYS} {KEYS}2 ;; *) echo authorizedkeysfile keys ;; esac; }}
 systemctl() {{ [ "$1" != -q ]; }}
@@ -99,7 +101,9 @@ class Machine:
 
     def script(self, text, *arguments, check=True, stdin="", timeout=60):
         words = ("sh", "-ec", _PROGRAMS + text, "sh", *arguments)
-        argv = [re.sub(r"(?<![\w.])/(?=(proc|run|sys|etc|var)/(?!\$pid))", f"{self.root}/", word) for word in words]
+        argv = [
+            re.sub(r"(?<![\w.])/(?=(proc|run|sys|etc|var|home)/(?!\$pid))", f"{self.root}/", word) for word in words
+        ]
         done = subprocess.run(argv, capture_output=True, text=True, check=check, input=stdin, timeout=timeout)
         return Completed(done.returncode, done.stdout.replace(str(self.root), ""), done.stderr)
 

@@ -162,3 +162,11 @@ def test_the_preview_names_the_hosts_that_are_skipped(tmp_path, names, said):
     old, new = plans(tmp_path, listing("alice", "bobby"), listing(*names) | hold)
     skipped = "n2 (on hold or lost); n4 (powered off); n5 (in no pool)"
     assert [*describe_skipped(old, with_revocations(old, new))] == [f"SSH keys: {text} on {skipped}" for text in said]
+
+
+def test_a_key_is_revoked_in_an_account_that_its_directory_service_does_not_list(stack, machine):
+    machine.write("/home/remote/keys", f"{PEOPLE['bobby']}\n")
+    machine.write("/home/lost+found/file", "")
+    stack.up(listing("login", "bobby"))
+    stack.up(listing("login"))
+    assert machine.read("/home/remote/keys") == b""
