@@ -18,6 +18,8 @@ from metalswarm.status.report import NO_JUMP, FleetStatus, HostStatus
 __all__ = ["Finding", "heal"]
 
 _SILENT = "does not answer"
+# The states of a host that is slow, or that keeps this workstation out.
+_UNASKED = ("not asked", "not examined")
 
 
 @dataclass(frozen=True)
@@ -47,10 +49,11 @@ def heal(
     """
     running = [host for host in found.hosts.values() if _should_answer(host)]
     dead = [host for host in running if host.ready.state == "unreachable"]
+    unasked = [host for host in running if host.ready.state in _UNASKED]
     obstacles = {
         "an update is running": found.updating,
         "a cluster has lost its quorum": found.lost,
-        "most running hosts do not answer": len(dead) * 2 > len(running),
+        "most running hosts do not answer": (len(dead) + len(unasked)) * 2 > len(running),
     }
     obstacle = next((reason for reason, applies in obstacles.items() if applies), "")
     draft.faulty = [name for name, host in found.hosts.items() if not host.good or name in named]
@@ -62,19 +65,15 @@ def heal(
         findings = {
             name: _restored(draft, found, name)
             if name in gone
-            else _replaced(draft, found, found.hosts[name], restores)
+            else _requested(draft, found, found.hosts[name], restores)
             for name in sorted({*named}, key=natural)
         }
         return [_fenced(draft, found, name, finding, powered_off) for name, finding in findings.items()]
     if obstacle:
         return []
     dead.sort(key=lambda host: natural(host.host))
-    unknown = [
-        Finding(f"{host.host} does not answer, and may only be off: the jump host of its BMC has failed, so it stays")
-        for host in dead
-        if host.power.state == NO_JUMP
-    ]
-    dead = [host for host in dead if host.power.state != NO_JUMP]
+    unknown = [Finding(doubt) for host in dead if (doubt := _doubt_of_death(host))]
+    dead = [host for host in dead if not _doubt_of_death(host)]
     dark = [
         Finding(f"{name} is off. If `pulumi up --refresh` cannot switch it on, run `metalswarm heal {name}`")
         for name, host in found.hosts.items()
@@ -82,6 +81,29 @@ def heal(
     ]
     replaced = [_fenced(draft, found, host.host, _replaced(draft, found, host), powered_off=False) for host in dead]
     return [*replaced, *unknown, *dark, *_enlarged(draft, found)]
+
+
+def _doubt_of_death(host: HostStatus) -> str:
+    """Return why a silent host is replaced only if the operator names it; empty if it counts as dead."""
+    name = host.host
+    if host.power.state == NO_JUMP:
+        return f"{name} does not answer, and may only be off: the jump host of its BMC has failed, so it stays"
+    if host.power.state == "on" and host.swarm.good:
+        return (
+            f"{name} does not answer over SSH, but its swarm reports it as ready, so it stays. Check its sshd, and "
+            f"whether it has banned this machine. To power it off and replace it, run `metalswarm heal {name}`"
+        )
+    return ""
+
+
+def _requested(draft: Draft, status: FleetStatus, host: HostStatus, restores: bool) -> Finding:
+    """Replace a named host, unless it may be at work: an update cuts the power of a leaver that it cannot reach."""
+    if host.ready.state in _UNASKED and host.power.state != "off" and host.swarm.good is not False:
+        return Finding(
+            f"{host.host} could not be asked ({host.ready.detail}), so it stays. Run `metalswarm status {host.host}`. "
+            "If the host is hung, power it off, and run this command again"
+        )
+    return _replaced(draft, status, host, restores)
 
 
 def _fenced(draft: Draft, status: FleetStatus, name: str, finding: Finding, powered_off: bool) -> Finding:

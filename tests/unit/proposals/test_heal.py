@@ -240,3 +240,27 @@ def test_a_worker_with_failing_hardware_becomes_a_manager_last(tmp_path: Path) -
         return draft.changes["clusters", "blue", "managers"][0]
 
     assert (promoted(), promoted(n4=Check("warning", False))) == ("n4", "n5")
+
+
+def with_checks(found: FleetStatus, *names: str, **checks: Check) -> FleetStatus:
+    return replace(found, hosts={**found.hosts, **{name: replace(found.hosts[name], **checks) for name in names}})
+
+
+def test_a_working_node_without_ssh_is_powered_off_only_on_request(tmp_path: Path) -> None:
+    draft = draft_of(tmp_path)
+    banned = with_checks(status(draft, "n4"), "n4", power=Check("on", True), swarm=Check("worker", True))
+    (finding,) = heal(draft, banned)
+    assert (finding.what.endswith("run `metalswarm heal n4`"), draft.changes) == (True, {})
+    heal(draft, banned, ["n4"])
+    assert draft.changes["hosts", "n4", "fence"] == "bmc"
+
+
+@pytest.mark.parametrize("state", ["not asked", "not examined"])
+def test_a_host_that_could_not_be_asked_counts_neither_as_dead_nor_as_answering(tmp_path: Path, state: str) -> None:
+    draft, unknown = draft_of(tmp_path), Check(state, False, "the login is slow")
+    found = with_checks(status(draft), "n4", ready=unknown)
+    assert heal(draft, found) == []
+    (finding,) = heal(draft, found, ["n4"])
+    assert "n4 could not be asked (the login is slow)" in finding.what
+    assert heal(draft, with_checks(status(draft, "n5"), "n2", "n3", "n4", ready=unknown)) == []
+    assert draft.changes == {}

@@ -13,6 +13,7 @@ from metalswarm.errors import HostError
 from metalswarm.features.firewall import silence
 from metalswarm.host.ready import make_ready, observe_ready
 from metalswarm.host.spec import ReadySpec
+from metalswarm.machine.eviction import answers_ssh
 from metalswarm.ssh.pool import SshPool
 from metalswarm.status.next_step import choose_next_step
 from metalswarm.status.observe import observe_fleet
@@ -94,6 +95,11 @@ def test_the_refusal_stays_the_cause_after_a_ban(start, tmp_path):
         status = observe_ready(ctx, ctx.access("n1"), owner=OWNER, timeout=1)
     assert "after a refused login" in status.cause
     assert status.next_step.startswith("check `hosts.n1.ssh`")
+
+
+def test_an_evicted_host_that_refuses_the_key_is_known_to_run(start, tmp_path):
+    with context(tmp_path, start(), user="misspelt") as ctx:
+        assert answers_ssh(ctx, "n1")
 
 
 def test_a_slow_login_is_not_taken_for_a_dead_host(start, tmp_path):
