@@ -32,6 +32,7 @@ class Known:
     :ivar warned: those of `unbound` that have had their warning.
     :ivar homes: by volume, the hosts to which it was bound, until they answer that they have no usable copy.
     :ivar rivals: by volume, the hosts with different copies, until an update has found the current one.
+    :ivar replaced: by host, the volumes whose copy there was replaced by a backup, until the host answers without it.
     """
 
     members: str = ""
@@ -45,6 +46,7 @@ class Known:
     devices: Mapping[str, str] = field(default_factory=dict)
     homes: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     rivals: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    replaced: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
 
 
 def digest_members(fleet: Fleet, cluster: str) -> str:

@@ -61,14 +61,35 @@ class VolumesUpdate:
                 f"volume {name} is no longer bound to {bound[name]}; tasks on other hosts start without its data"
             )
         backups = self.old.clusters[self.cluster].backup.volumes
-        for host in backups.keepers if backups else ():
-            if host in self.erased and host in self.new.hosts and self._is_installed(host):
-                yield Line(f"the volume backups on {host} WILL BE ERASED, after they are copied to the other keepers")
+        for host in sorted(self.old.hosts.keys() & self.new.hosts.keys() & {*self.erased}):
+            if self._is_installed(host):
+                yield from self._erased_backups(host)
+                yield from self._erased_copies(host)
         yield from self._unbound({name for group in groups for name in group.volumes})
         if wanted := self.new.clusters[self.cluster].backup.volumes:
             saved_before = consumers_of(self.stacks.last) if backups else []
             yield from map(Line, describe_new_pins(saved_before, consumers_of(self.stacks.now), wanted.excluded))
             yield from map(Line, describe_image_volumes(self._consumers, self.known.anonymous, wanted.excluded))
+
+    def _erased_backups(self, host: str) -> Iterator[Line]:
+        backups = self.old.clusters[self.cluster].backup.volumes
+        if not backups or host not in backups.keepers:
+            return
+        if self.new.clusters[self.cluster].backup.volumes:
+            yield Line(f"the volume backups on {host} WILL BE ERASED, after they are copied to the other keepers")
+        else:
+            yield Line(f"the volume backups on {host} WILL BE ERASED, without a copy, because backups end")
+
+    def _erased_copies(self, host: str) -> Iterator[Line]:
+        """Name the copies that a backup has replaced. The state also knows those of another machine's restore."""
+        volumes, before = {*self.known.replaced.get(host, ())}, self.old.hosts[host]
+        if before.evict and before.cluster == self.cluster:
+            written = (name for service in self._consumers for name in service.written)
+            volumes.update(name for name in written if self.old.limits.restore_time(host, name))
+        for name in sorted(volumes):
+            yield Line(
+                f"volume {name}: its old copy on {host} WILL BE ERASED, with the writes that the restored backup lacks"
+            )
 
     @cached_property
     def _is_current(self) -> bool:

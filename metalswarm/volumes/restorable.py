@@ -30,7 +30,7 @@ def offer_backups(
         doubt, host = doubts[name], bindings[name].host
         advised[name] = replace(
             doubt,
-            cure=doubt.cure.replace(restore_by_hand(host), f"run `metalswarm volume restore {name}`"),
+            cure=doubt.cure.replace(restore_by_hand(host), f"run `metalswarm volume restore {name} --time latest`"),
             choices=tuple(choice for choice in doubt.choices if choice != give_up([host], [name])),
         )
     return advised

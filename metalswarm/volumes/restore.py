@@ -176,6 +176,8 @@ def restore_beside(record: Record, now: Review, backups: Mapping[str, FromBackup
     ctx, new_names = record.ctx, {name: backup.volume_name for name, backup in backups.items()}
     for name, new_name in new_names.items():
         _check_answers(now, name)
+        if now.seen.bindings[name].is_moving:  # the download would replace the copy that it switches to
+            raise _refusal(name, "has an unfinished restore or move", "run `pulumi up --refresh`")
         host = now.seen.bindings[name].host
         if (taken := now.census.usable(new_name, host)) and taken.filled:
             cure = f"use that volume; or delete it with {on_host(host, f'docker volume rm {new_name}')}"

@@ -8,11 +8,13 @@ from dataclasses import replace
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError
 from metalswarm.volumes.census import take_census
+from metalswarm.volumes.census_spec import Kind
 from metalswarm.volumes.copies import anonymous_volumes, connect, off_limits
 from metalswarm.volumes.hosts import RunNotes, list_hosts
 from metalswarm.volumes.known import Known, digest_members
 from metalswarm.volumes.observe import Seen
 from metalswarm.volumes.plan import find_groups, unbound_data
+from metalswarm.volumes.snapshots import restored_from
 
 __all__ = ["survey"]
 
@@ -57,7 +59,26 @@ def survey(ctx: Context, cluster: str, seen: Seen, last: Known, *, ask_hosts: bo
         rivals=last.rivals,
         devices=devices,
         homes=_homes(ctx, cluster, seen, last, ask_hosts=ask_hosts),
+        replaced=_replaced(ctx, seen, last),
     )
+
+
+def _replaced(ctx: Context, seen: Seen, last: Known) -> dict[str, tuple[str, ...]]:
+    """Follow the copies that a backup has replaced. A binding names them only until their hosts return."""
+    census = take_census(ctx, {node.host for node in seen.nodes if node.open and node.host in last.replaced})
+    copies = {
+        (host, name)
+        for host, names in last.replaced.items()
+        for name in names
+        if host not in census.stocks or any(copy.host == host for copy in census.copies(name, Kind.ABANDONED))
+    }
+    for name, binding in seen.bindings.items():
+        if restored_from(binding.copy):
+            copies.update((host, name) for host in binding.abandoned)
+    replaced: dict[str, tuple[str, ...]] = {}
+    for host, name in sorted(copies):
+        replaced[host] = (*replaced.get(host, ()), name)
+    return replaced
 
 
 def _homes(ctx: Context, cluster: str, seen: Seen, last: Known, *, ask_hosts: bool) -> dict[str, tuple[str, ...]]:

@@ -170,6 +170,9 @@ class ClusterVolumes:
             nodes = {node.id for node in seen.nodes if node.host == host}
             failing = {name for name in bound if cause_of(task for task in seen.tasks_of(name) if task.node in nodes)}
             await_running(self._record, {*bound} - failing, host)
+        elif host in recall(self._ctx, self._cluster).replaced:  # a reinstall has erased that copy
+            with volumes_lock(self._ctx, self._cluster, host):
+                self._remember()
 
     def refresh(self, members: tuple[str, ...]) -> None:
         """Note where the data is, for previews. Changes nothing in the cluster."""

@@ -98,7 +98,7 @@ def test_heal_names_the_constraint_that_ties_a_service_to_the_dead_host():
         ("die @a; hold @a evict; up", "heal"),
         ("lose @a; up", "heal"),
         ("die @a; reinstall @a; up", "heal"),
-        ("replicas a 0; up; delete-volume a; replicas a 1; up", "volume restore shop_data"),
+        ("replicas a 0; up; delete-volume a; replicas a 1; up", "volume restore shop_data --time latest"),
     ],
 )
 def test_no_advice_gives_up_a_volume_that_has_a_backup(steps, command):
@@ -140,3 +140,15 @@ def test_a_restored_host_that_a_lost_state_has_left_in_the_swarm_is_taken_back()
 def test_a_host_whose_eviction_has_failed_half_way_can_be_patched_on_its_return():
     trace = trace_of("cut n2; heal n2; fill others; up; repair; unhold; patch web; up; status")
     assert_order(trace, "n2: leave Consul", "error:", "n2: upgrade packages", "n2: join Consul", GREEN)
+
+
+@pytest.mark.parametrize(
+    "steps",
+    ["unhold; forget", "forget; up; unhold", "workstation; unhold; forget", "unhold; forget; up; abandon n2 a"],
+    ids=["still off", "consent removed", "another workstation", "set aside"],
+)
+def test_the_preview_of_a_reinstall_names_the_copy_that_a_backup_has_replaced(steps):
+    line = "volume shop_data: its old copy on n2 WILL BE ERASED"
+    trace = trace_of(f"cut n2; heal n2; up; reconnect; {steps}; reinstall n2; up; reinstall n2; up")
+    assert_order(trace, line, "n2: its disks are erased")
+    assert trace.count(line) == 1

@@ -163,3 +163,24 @@ def test_preview_and_status_name_a_mount_without_backup_until_it_is_excluded(sta
     assert named() == [True, True]
     user.simulation.fleet["clusters"]["blue"]["backup"]["volumes"]["exclude"] = ["/srv"]
     assert named() == [False, False]
+
+
+def test_a_restore_beside_the_live_data_leaves_the_copy_of_an_interrupted_one_alone():
+    refusals = 0
+    for step in itertools.count(1, 2):
+        with started("small").running() as simulation:
+            user = User(simulation)
+            user.succeeds("backups n1 n4; up; timers")
+            output = restore(user, VOLUME, time="latest", kill=step)
+            refusals += "has an unfinished" in restore(user, VOLUME, time="latest", beside=True)
+            user.succeeds("up refresh")
+            assert rows(user)
+        if "is killed" not in output:
+            break
+    assert refusals
+
+
+def test_the_preview_promises_no_copy_of_backups_that_end_with_a_reinstall(user):
+    del user.simulation.fleet["clusters"]["blue"]["backup"]
+    user.play("reinstall n4; up")
+    assert any("backups on n4 WILL BE ERASED, without a copy" in line for line in user.world.trace)
