@@ -60,6 +60,7 @@ class VolumesUpdate:
             yield Line(
                 f"volume {name} is no longer bound to {bound[name]}; tasks on other hosts start without its data"
             )
+        yield from self._drained_before_release(bound)
         backups = self.old.clusters[self.cluster].backup.volumes
         for host in sorted(self.old.hosts.keys() & self.new.hosts.keys() & {*self.erased}):
             if self._is_installed(host):
@@ -70,6 +71,16 @@ class VolumesUpdate:
             saved_before = consumers_of(self.stacks.last) if backups else []
             yield from map(Line, describe_new_pins(saved_before, consumers_of(self.stacks.now), wanted.excluded))
             yield from map(Line, describe_image_volumes(self._consumers, self.known.anonymous, wanted.excluded))
+
+    def _drained_before_release(self, bound: Mapping[str, str]) -> Iterator[Line]:
+        """Name the services that are still bound during a drain, because their deployment comes later."""
+        freed, drained = released(self._consumers), {*self.drained, *self.repaired} & self._hosts.keys()
+        for service in consumers_of(self.stacks.last):
+            volumes = freed.intersection(service.written)
+            homes = {bound[name] for name in volumes if name in bound} or drained
+            if service.is_bindable and volumes and (hosts := sorted(homes & drained)):
+                text = f"may be down while the host with the data is drained ({names_in_short(hosts)})"
+                yield Line(f"service {service.name} {text}", may=named([service.name], Verb.OUTAGE))
 
     def _erased_backups(self, host: str) -> Iterator[Line]:
         backups = self.old.clusters[self.cluster].backup.volumes

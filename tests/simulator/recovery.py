@@ -25,6 +25,8 @@ _STEPS = {
     r"refused: shop\w*.yml.* matches no host": ["place a any", "up"],
     r"refused: blog\w*.yml.* matches no host": ["place b any", "up"],
     r"refused: hosts.(n\d+).fence .* needs an eviction": [r"bring-back \1", "up"],
+    r"^correct `placement` of shop": ["place a any", "up"],
+    r"^correct `placement` of blog": ["place b any", "up"],
     r"^bring these hosts back": ["unhold", "up refresh"],
     r"^remove (n\d+) from its pool, run `pulumi up`, and add": [r"remove \1", "up"],
     r"^switch (n\d+) off, or add": [r"off \1", "up"],

@@ -19,6 +19,7 @@ HISTORIES = {
         "status: good",
     ),
     "a move after the upgrade from 0.3": ("avoid a; up; release 0.3; up; avoid a; up; prune", "moved here"),
+    "a second replica together with a drain": ("replicas a 2; daemon; up", "shop_db may be down while"),
     "start-first": ("start-first a; image a; up", "status: good"),
     "a disk fills up during a move": ("avoid a; up fill=3:others", "No space left"),
     "the host of a database dies": ("avoid a; up; lose @a; up; follow 1; forget; up", "limits.fall_back"),
