@@ -10,7 +10,7 @@ from metalswarm.compose.source import Source
 from metalswarm.compose.volumes import bound_volumes
 from metalswarm.context import Context
 from metalswarm.deployment.images import image_of, is_image
-from metalswarm.deployment.objects import Entry, id_of, name_of, written_by
+from metalswarm.deployment.objects import Entry, id_of, labels_of, name_of, written_by
 from metalswarm.deployment.release import Release
 from metalswarm.deployment.steps import Steps
 from metalswarm.deployment.verify import running_images
@@ -18,6 +18,7 @@ from metalswarm.errors import ClusterError
 from metalswarm.swarm.advice import SwarmServices, advise, read_swarm
 from metalswarm.swarm.listing import service_of, task_of
 from metalswarm.swarm.service_state import is_job
+from metalswarm.swarm.spec import NAMESPACE
 from metalswarm.swarm.task_errors import TaskErrors
 
 __all__ = ["explain_failures", "secrets_mask"]
@@ -107,7 +108,8 @@ class _Failure:
 
     def way_back(self, before: Mapping[str, Entry]) -> Iterator[str]:
         release = self._release
-        if not release.deployed or before.keys().isdisjoint(release.services):
+        has_run = any(labels_of(entry).get(NAMESPACE) == release.name for entry in before.values())
+        if not (release.deployed and has_run):
             return
         yield f"To go back, revert the edit of stack {release.name} and run `pulumi up`"
         for name in sorted(release.deployed & before.keys()):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from itertools import count
 
 from metalswarm.compose.deployment import Deployment
 from metalswarm.context import Context
@@ -13,6 +14,7 @@ from metalswarm.deployment.objects import Entry, id_of, labels_of, name_of
 from metalswarm.deployment.plan import (
     newest_managers,
 )
+from metalswarm.deployment.verify import await_rollbacks
 from metalswarm.docker.api import EngineRefused, EngineSilent, EngineUnready
 from metalswarm.errors import HostError
 from metalswarm.ssh.session import Ssh
@@ -63,8 +65,11 @@ def deploy_stack(ctx: Context, cluster: str, managers: Managers, stack: Deployme
     """Run `docker stack deploy`. Return its errors, or an empty string."""
     registries = ctx.fleet.registries
     logins = {name: ctx.credentials.registry(registries[name]) for name in needed_registries(stack, registries)}
+    attempts = count()
 
     def probe() -> str | Pending:
+        if next(attempts):  # the last one may have begun some updates, which must keep their version to go back to
+            await_rollbacks(ctx, managers, [f"{stack.name}_{name}" for name in stack.document["services"]])
         manager = newest_manager(ctx, cluster, managers)
         answer = deploy_on(manager.ssh, stack, engine=manager.version, resolve=resolve, logins=logins)
         if answer.status and any(sign in answer.errors for sign in _PASSING_SIGNS):

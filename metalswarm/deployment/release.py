@@ -9,7 +9,8 @@ from metalswarm.compose.deployment import Deployment
 from metalswarm.compose.objects import networks_in
 from metalswarm.compose.prepare import Prepared
 from metalswarm.compose.stages import Dependencies, Stage
-from metalswarm.deployment.objects import Entry, id_of, labels_of, name_of, networks_of
+from metalswarm.compose.volumes import mounts_in
+from metalswarm.deployment.objects import Entry, id_of, labels_of, name_of, networks_of, written_by
 from metalswarm.deployment.plan import StackPlan
 from metalswarm.deployment.record import Scope
 from metalswarm.swarm.service_state import ServiceState
@@ -119,11 +120,17 @@ def _late_removals(
         name: service for other in releases for name, service in other.services.items() if name not in last_stage
     }
     ports = {str(port.get("published")) for service in earlier.values() for port in service.get("ports") or ()}
+    volumes = {
+        mount.source
+        for other in releases
+        for name in other.waiting - last_stage
+        for mount in mounts_in(other.name, other.stack.document, other.services[name])
+    }
     for entry in services:
         if id_of(entry) not in plan.services or labels_of(entry).get(NAMESPACE) != release.name:
             continue
         is_in_the_way = name_of(entry) in earlier or _published(entry) & ports or networks_of(entry) & {*plan.networks}
-        if not (is_in_the_way or _writes_data(entry)):
+        if not (is_in_the_way or written_by(entry) & volumes or _writes_to_host(entry)):
             yield id_of(entry), name_of(entry)
 
 
@@ -141,6 +148,6 @@ def _published(entry: Entry) -> set[str]:
     return {str(port["PublishedPort"]) for port in ports if port.get("PublishedPort")}
 
 
-def _writes_data(entry: Entry) -> bool:
+def _writes_to_host(entry: Entry) -> bool:
     mounts = entry["Spec"]["TaskTemplate"]["ContainerSpec"].get("Mounts") or ()
-    return any(mount.get("Type") != "tmpfs" and not mount.get("ReadOnly") for mount in mounts)
+    return any(mount.get("Type") == "bind" and not mount.get("ReadOnly") for mount in mounts)

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
+from metalswarm.deployment import manager
 from tests.simulator import test_releases
-from tests.simulator.site import MIGRATE, WEB
+from tests.simulator.site import MIGRATE, WEB, image_in
 from tests.simulator.test_guards import User
 from tests.simulator.test_releases import running, states
 
@@ -43,3 +46,35 @@ def test_a_running_migration_may_end_within_its_deadline(user: User, seconds: fl
     deadlines["job"] = 300
     user.succeeds("version; up")
     assert ("app:2" in user.world.swarm.migrated, running(user)) == (ends, ["app:3"] * 2)
+
+
+@pytest.mark.parametrize("job_needs_it", [False, True])
+def test_a_renamed_service_with_data_serves_under_one_name_after_a_failed_job(user: User, job_needs_it: bool) -> None:
+    services = user.simulation.stacks["shop"]["services"]
+    once = {"mode": "replicated-job", "restart_policy": {"condition": "none"}}
+    services["migrate"] = {"image": "db:2-unmigratable", "deploy": once, "depends_on": ["store"] * job_needs_it}
+    services["store"] = {**services.pop("db"), "depends_on": [] if job_needs_it else ["migrate"]}
+    services["front"] = {"image": "web:1", "depends_on": ["migrate"], "deploy": {"replicas": 1}}
+    assert "To go back" in user.fails("up")
+    assert [bool(running(user, name)) for name in ("shop_db", "shop_store")] == [not job_needs_it, job_needs_it]
+    services["migrate"]["image"] = "db:3"
+    user.succeeds("up")
+    assert (running(user, "shop_db"), running(user, "shop_store")) == ([], ["db:1"])
+
+
+def test_a_repeated_command_does_not_replace_the_version_to_go_back_to(
+    user: User, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    swarm, deploy_on, errors = user.world.swarm, manager.deploy_on, ["update out of sequence"]
+    add_task = swarm._add
+
+    def fail_once_at_the_end(ssh, stack, **options):
+        answer = deploy_on(ssh, stack, **options)
+        if errors and "web" in stack.document["services"]:
+            return replace(answer, status=1, errors=errors.pop())
+        return answer
+
+    monkeypatch.setattr(manager, "deploy_on", fail_once_at_the_end)
+    monkeypatch.setattr(swarm, "_add", lambda entry, place, delay=15.0, **more: add_task(entry, place, delay, **more))
+    user.fails("version crashing; up")
+    assert image_in(swarm.service(WEB)["Spec"]["TaskTemplate"]) == "app:1"

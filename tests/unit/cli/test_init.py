@@ -161,6 +161,7 @@ def test_a_cluster_has_three_managers_in_different_racks(project: Path, hosts, m
     fleet, _ = written(project, *hosts, "--cluster=blue")
     assert fleet.clusters["blue"].managers == managers
     assert len(fleet.clusters["blue"].hosts) == len(hosts)
+    assert fleet.clusters["blue"].safe_updates
 
 
 def test_the_networks_of_a_cluster_hold_no_host(project: Path) -> None:
