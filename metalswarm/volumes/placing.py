@@ -22,7 +22,7 @@ from metalswarm.volumes.observe import Seen
 from metalswarm.volumes.pinning import placement_edit
 from metalswarm.volumes.plan import choose_hosts
 from metalswarm.volumes.record import Record
-from metalswarm.volumes.restorable import backed_up
+from metalswarm.volumes.restorable import find_backups
 from metalswarm.volumes.review import Review, refuse
 from metalswarm.volumes.spec import Binding, Group, Host
 from metalswarm.volumes.takeover import prepare_restore, restore_lost
@@ -69,11 +69,11 @@ def _unreachable(record: Record, now: Review, group: Group, volumes: Sequence[st
         for name in volumes
         if not (ctx.fleet.limits.restore_time(host, name) or is_abandoned(ctx.fleet.limits.abandon, host, [name]))
     }
-    saved = backed_up(ctx, record.cluster, undecided)
+    backups = find_backups(ctx, record.cluster, undecided)
+    saved = backups.volumes
+    unsaved = [name for name in undecided if name not in saved]
     why = f"the host is {census.silent[host]}"
-    doubts = _cannot_move(
-        ctx, census, group, [name for name in undecided if name not in saved], host, why, _bring_back(host)
-    )
+    doubts = _cannot_move(ctx, census, group, unsaved, host, why + backups.caveat(host), _bring_back(host))
     if saved:
         cure = f"{_bring_back(host)}. To restore a backup instead, run `metalswarm heal {host}`"
         doubts = [replace(doubt, cure=cure) for doubt in doubts]

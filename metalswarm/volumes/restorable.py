@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from metalswarm.context import Context
 from metalswarm.volumes.doubts import Doubt, give_up, restore_by_hand
@@ -11,13 +11,30 @@ from metalswarm.volumes.repositories import read_catalog
 from metalswarm.volumes.spec import Binding
 
 
-def backed_up(ctx: Context, cluster: str, bindings: Mapping[str, Binding]) -> list[str]:
-    """Return the volumes of which a repository has a backup of the bound copy."""
+@dataclass(frozen=True)
+class Backups:
+    """The answers of the repositories.
+
+    :ivar volumes: those with a backup of the bound copy.
+    :ivar silent: places that may have a backup of the others.
+    """
+
+    volumes: tuple[str, ...] = ()
+    silent: frozenset[str] = frozenset()
+
+    def caveat(self, host: str) -> str:
+        """Return the end of a sentence about a volume of this host, of which no backup was found."""
+        places = ", ".join(sorted(self.silent - {host}))
+        return f"; {places} could not be asked, and MAY HAVE A BACKUP" if places else ""
+
+
+def find_backups(ctx: Context, cluster: str, bindings: Mapping[str, Binding]) -> Backups:
     spec = ctx.fleet.clusters.get(cluster)
     if not (bindings and spec and spec.backup.volumes):
-        return []
+        return Backups()
     catalog = read_catalog(ctx, cluster)
-    return [name for name, binding in bindings.items() if catalog.current(name, binding.copy)]
+    saved = tuple(name for name, binding in bindings.items() if catalog.current(name, binding.copy))
+    return Backups(saved, frozenset(catalog.silent))
 
 
 def offer_backups(
@@ -26,7 +43,10 @@ def offer_backups(
     """Advise a restore instead of an empty start for the volumes that are gone from their hosts."""
     missing = {name: bindings[name] for name, doubt in doubts.items() if doubt.missing and name in bindings}
     advised = dict(doubts)
-    for name in backed_up(ctx, cluster, missing):
+    backups = find_backups(ctx, cluster, missing)
+    for name in missing.keys() - backups.volumes:
+        advised[name] = replace(doubts[name], why=doubts[name].why + backups.caveat(bindings[name].host))
+    for name in backups.volumes:
         doubt, host = doubts[name], bindings[name].host
         advised[name] = replace(
             doubt,

@@ -152,3 +152,10 @@ def test_the_preview_of_a_reinstall_names_the_copy_that_a_backup_has_replaced(st
     trace = trace_of(f"cut n2; heal n2; up; reconnect; {steps}; reinstall n2; up; reinstall n2; up")
     assert_order(trace, line, "n2: its disks are erased")
     assert trace.count(line) == 1
+
+
+@pytest.mark.parametrize(
+    "steps", ["die n2; cut n4; hold n2 evict", "replicas a 0; up; delete-volume a; cut n4; replicas a 1"]
+)
+def test_the_offer_to_give_up_a_volume_names_the_silent_keeper_of_its_backups(steps):
+    assert_order(trace_of(f"{steps}; up", "n2 n4"), "n4 could not be asked, and MAY HAVE A BACKUP", "limits.abandon")
