@@ -133,7 +133,7 @@ class _Case:
             (r"port already in use", self._port),
             (r"(?:address already in use|port is already allocated)(?: \((.*)\))?", self._taken_port),
             (r"max replicas per node", lambda _: self._enlarge("raise `max_replicas_per_node`")),
-            (r"insufficient resources", lambda _: self._enlarge("lower `resources.reservations`")),
+            (r"insufficient resources", self._resources),
             (r"missing plugin", lambda _: f"install the plugin that {self.name} needs on the hosts"),
             (r"unsupported platform", lambda _: self._edit("set an image for the processor of the hosts as `image`")),
             (r"bind source path does not exist: (\S+)", self._folder),
@@ -144,6 +144,13 @@ class _Case:
             if found := re.search(pattern, self.error):
                 return step(found)
         return f"run {self._docker(f'service ps --no-trunc {self.name}')}, which shows the error of each task"
+
+    def _resources(self, _: re.Match[str]) -> str:
+        step = self._enlarge("lower `resources.reservations`")
+        update = (self.entry or {"Spec": {}})["Spec"].get("UpdateConfig") or {}
+        if update.get("Order") != "start-first":
+            return step
+        return f"{step}. Its update needs room for one more task, unless you set `update_config.order: stop-first`"
 
     def _edit(self, what: str) -> str:
         """Return the edit of the service, with its name and file as the user has written them."""

@@ -60,10 +60,13 @@ def test_the_upgrade_brings_new_scripts_and_restarts_nothing(pulumi_bin: Path, c
         for feature in ("backups", "firewall", "floating", "images"):
             assert f"`{feature}` is updated to revision" in said
         assert "adapt" in said
-        assert "safe_updates" in said
         assert running() == before
         says(stack, "status")
         assert set(stack.preview("--refresh").expect().changes) == {"same"}
 
         says(stack, f"volume restore {VOLUME} --time {time}")
         assert stack.ssh("n2", f"cat {DATA}/release") == "before"
+
+        file = stack.project.folder / "shop.yml"
+        file.write_text(file.read_text().replace("sleep 1d", "sleep 2d"))
+        assert "safe_updates: true" in stack.preview().expect().output, "the next release gets the warning"

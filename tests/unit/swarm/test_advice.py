@@ -124,3 +124,13 @@ def test_hosts_that_somebody_has_drained_or_relabelled_come_back_with_a_refresh(
     assert advise(replace(seen, nodes=[node("n2")]), "web", full).endswith("which lets n2 run tasks again")
     held = replace(seen, nodes=[node("n2")], hosts={"n2": replace(seen.hosts["n2"], hold="RMA 4711")})
     assert advise(held, "web", NO_PLACE).startswith("correct `placement`"), "a host on hold does not come back"
+
+
+@pytest.mark.parametrize("order", ["start-first", "stop-first"])
+def test_a_release_without_room_for_both_versions_names_the_order(order: str) -> None:
+    entry = service("shop_web")
+    entry["Spec"]["UpdateConfig"] = {"Order": order}
+    swarm = SwarmServices([entry], nodes=[node("n4")], files=SEEN.files, manager="n1")
+    step = advise(swarm, "shop_web", "no suitable node (insufficient resources on 1 node)")
+    assert "lower `resources.reservations`" in step
+    assert ("`update_config.order: stop-first`" in step) == (order == "start-first")
