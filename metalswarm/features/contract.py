@@ -62,6 +62,7 @@ class Feature(ABC, Generic[Spec, Seen]):
     :cvar spec_type: the dataclass of its spec; without one, the spec is the value in the configuration.
     :cvar revision: `revision_of` the scripts and templates that it leaves on a host. A new one starts an update, in
         which :meth:`plan` must find the difference, and which must restart none of the user's services.
+    :cvar first_revision: for the preview, the new effects on a host whose scripts are from release 0.4 or earlier.
     """
 
     name: ClassVar[str]
@@ -72,6 +73,7 @@ class Feature(ABC, Generic[Spec, Seen]):
     needs_bmc: ClassVar[bool] = False
     spec_type: ClassVar[type | None] = None
     revision: ClassVar[str] = ""
+    first_revision: ClassVar[str] = ""
 
     def spec(self, fleet: Fleet, host: str) -> Spec | None:
         """Return what the configuration wants for a host."""
@@ -131,6 +133,7 @@ class FeatureChange(Generic[Spec, Seen]):
     :ivar first: see :meth:`Feature.describe`.
     :ivar doubt: why the host may differ from `old`; empty without a reason.
     :ivar outdated: the host has the feature in another :attr:`Feature.revision`.
+    :ivar old_revision: that revision; empty for release 0.4 and earlier.
     """
 
     feature: Feature[Spec, Seen]
@@ -139,6 +142,7 @@ class FeatureChange(Generic[Spec, Seen]):
     first: bool = False
     doubt: str = ""
     outdated: bool = False
+    old_revision: str = ""
 
     @property
     def expected(self) -> bool:

@@ -49,7 +49,8 @@ def compare_features(
         cut_short = killed is not None and (name in killed.get(TRIED, ()) or feature.stored(killed) != old)
         drifted = "the host differs from the configuration" if name in olds.get(DRIFTED, ()) else ""
         doubt = _UNFINISHED if failed or cut_short else drifted
-        found.append(FeatureChange(feature, old, new, not olds, doubt, is_outdated(feature, olds, news)))
+        revision = olds.get(REVISIONS, {}).get(name, "")
+        found.append(FeatureChange(feature, old, new, not olds, doubt, is_outdated(feature, olds, news), revision))
     return found
 
 
@@ -84,3 +85,5 @@ def describe_features(changes: Changes) -> Iterator[tuple[Feature[Any, Any], Lin
             yield feature, Line(text, may=line.will | line.may) if change.doubt else line
         if change.outdated:
             yield feature, Line(f"`{feature.name}` is updated to revision {feature.revision} (no service restarts)")
+            if feature.first_revision and not change.old_revision:
+                yield feature, Line(feature.first_revision)

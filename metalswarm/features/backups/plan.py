@@ -17,6 +17,7 @@ class Backups(Feature[BackupRole, Sequence[str]]):
 
     name = "backups"
     removable = True
+    first_revision = "pinned directories are backed up from now on, which briefly pauses their services"
     spec_type = BackupRole
     revision = REVISION
 

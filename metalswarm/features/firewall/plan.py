@@ -27,6 +27,7 @@ _SAMPLE = FirewallSpec(("::1",), ("127.0.0.1",), {"1/udp": ("all",)}, apis=(22,)
 class Firewall(Feature[FirewallSpec, Installed]):
     name = NAME
     removable = True
+    first_revision = "ports that are published in host mode are opened by IPv6, to the same clients as by IPv4"
     spec_type = FirewallSpec
     revision = revision_of(FILES_DIGEST, render_rules(_SAMPLE))
 

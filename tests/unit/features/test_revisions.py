@@ -23,7 +23,9 @@ def test_a_new_revision_is_announced_and_applied_once_without_a_drain(stack, mac
         del stack.state[feature.resource][REVISIONS][feature.name]
 
     stack.up(configuration)
-    assert stack.lines == [f"`{feature.name}` is updated to revision {feature.revision} (no service restarts)"]
+    revision, *effects = stack.lines
+    assert revision == f"`{feature.name}` is updated to revision {feature.revision} (no service restarts)"
+    assert bool(effects) == (stored != "another revision" and feature.name in ("backups", "firewall"))
     assert (machine.snapshot(), stack.done) == (wanted, [])
     assert stack.status().ready
 
