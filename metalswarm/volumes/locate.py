@@ -163,6 +163,8 @@ def _choose(
     if host not in known.nodes and not (binding and binding.host == host):
         if not (kept or binding):
             return None
+        if census.silent.get(host, UNREACHABLE) != UNREACHABLE:  # no update joins a host that is on hold or lost
+            return _silent(name, census, [host])
         why, cure = f"may be on {host}, which is not in the swarm", "run `pulumi up --refresh`, which joins it"
         return Doubt(why, cure, (host,), (give_up([host], [name]),))
     if binding is None and host not in census.stocks:

@@ -55,6 +55,7 @@ class Command:
     :ivar idle: the settings of the other services when it began.
     :ivar restores: the volumes of `metalswarm volume restore`.
     :ivar forced: hosts with `on_stuck: force`.
+    :ivar held: hosts on hold.
     :ivar adopted: hosts that the state lacks. Their layers are created one by one, and share no drain.
     :ivar drained: hosts that were in service until its rollout drained them.
     :ivar changed: hosts that it has upgraded or restarted.
@@ -69,6 +70,7 @@ class Command:
     idle: dict[str, dict] = field(default_factory=dict)
     has_quorum: bool = False
     forced: Collection[str] = ()
+    held: Collection[str] = ()
     adopted: Collection[str] = ()
     restores: Collection[str] = ()
     drained: set[str] = field(default_factory=set)
@@ -190,6 +192,9 @@ class Ledger:
             was_pending = entry and command.idle.get(container.service) == entry["Spec"]
             if (command.disturbed or was_pending) and not is_bound:
                 continue
+            if host.name in command.held and not directory.rows and (host.name, volume) in self.erased:
+                self.give_up(volume, self.erased[host.name, volume])  # deleted on a host that nobody may ask
+                had_data = False
             missing = self.lacking(volume, directory.rows)
             if not directory.rows and command.says(_EMPTY, volume) and not missing & self.stored(volume):
                 continue

@@ -155,6 +155,7 @@ class Simulation:
         command.forced = {name for name, own in self.fleet["hosts"].items() if own.get("on_stuck") == "force"}
         known = {stored.outputs["host"] for stored in state.values() if "machine_id" in stored.outputs}
         command.adopted = world.hosts.keys() - known
+        command.held = {name for name, own in self.fleet["hosts"].items() if own.get("hold")}
         with self.command(command, faults), engine.provider(config, outcome):
             try:
                 engine.update(wanted, state, outcome)

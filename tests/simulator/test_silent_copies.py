@@ -55,3 +55,8 @@ def test_a_lost_host_stays_while_the_settings_choose_its_copy():
     assert "error: volume shop_data of service shop_db may be on n3, which does not answer" in trace
     assert "To continue with the copy on n4" in trace
     assert "n3: has left the swarm" not in trace
+
+
+def test_the_advice_for_the_copy_of_an_evicted_host_is_to_end_its_hold():
+    trace = trace_of("start small 0; replicas a 2; up; off n2; hold n2 evict; up; replicas a 1; up; follow 1")
+    assert "n2 is on hold (repair): undo that for one update" in trace
