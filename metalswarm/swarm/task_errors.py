@@ -31,7 +31,7 @@ _KINDS = (
 
 
 class TaskErrors:
-    """Adds details to the errors of tasks. It asks a host once for each service and error.
+    """Adds details to the errors of tasks. It asks a host once for each service and error, and after a new exit.
 
     :param ctx: its run may be cancelled.
     :param masks: each hides the secrets of a Docker stack in a line of output.
@@ -50,11 +50,13 @@ class TaskErrors:
         :param overcome: see :func:`metalswarm.swarm.placement.cause_of`.
         """
         hosts = {node.id: node.host for node in nodes}
-        return {
-            service: [self._explained(task, hosts) if task.message == cause else task for task in own]
-            for service, own in tasks.items()
-            for cause in [cause_of(own, overcome=overcome)]
-        }
+        explained: dict[str, Sequence[Task]] = {}
+        for service, own in tasks.items():
+            cause = cause_of(own, overcome=overcome)
+            detail = self._detail_of([task for task in own if task.message == cause and task.node in hosts], hosts)
+            message = f"{cause} ({detail})" if detail else cause
+            explained[service] = [replace(task, message=message) if task.message == cause else task for task in own]
+        return explained
 
     def last_output(self, tasks: Sequence[Task], nodes: Sequence[NodeCandidate]) -> list[str]:
         """Return the last lines of the newest of these tasks that has exited or was unhealthy."""
@@ -65,19 +67,25 @@ class TaskErrors:
         newest = max(ended, key=lambda task: task.created)
         return _plain_lines(self._ask(hosts[newest.node], "output", newest.id, ""))[-_OUTPUT_LINES:]
 
-    def _explained(self, task: Task, hosts: Mapping[str, str]) -> Task:
+    def _detail_of(self, failed: Sequence[Task], hosts: Mapping[str, str]) -> str:
+        """Return what a host knows about the error that these tasks share."""
+        if not failed:
+            return ""
+        task = failed[0]
         kind, port = _kind_of(task.message)
-        host = hosts.get(task.node)
-        if not kind or host is None:
-            return task
+        if not kind:
+            return ""
         key = task.service, task.message
+        if kind == "output":  # an earlier release may have had the same exit code for another reason
+            task = max(failed, key=lambda task: task.created)
+            key = task.id, task.message
         if key not in self._known:
+            host = hosts[task.node]
             answer = self._ask(host, kind, task.id, port)
             for mask in self._masks if kind == "output" else ():
                 answer = mask(answer)
             self._known[key] = _detail(answer, kind, host)
-        detail = self._known[key]
-        return replace(task, message=f"{task.message} ({detail})") if detail else task
+        return self._known[key]
 
     def _ask(self, host: str, kind: str, task: str, port: str) -> str:
         """Return the output of the script; empty if the host does not answer."""

@@ -55,6 +55,8 @@ def ask(tmp_path: Path) -> Callable[..., tuple[str, int]]:
         errors = TaskErrors(ctx, [Source("shop", {}, secrets={"TOKEN": TOKEN}).masked])
         if output:
             return " ".join(errors.last_output(tasks, NODES)), len(asked)
+        if tasks[-1].message:  # a wait sees the first failure before the others
+            errors.explain({"web": tasks[:1]}, NODES)
         found = errors.explain({"web": tasks}, NODES)["web"]
         return found[0].message, len(asked)
 
@@ -84,6 +86,12 @@ def test_the_last_output_of_a_container_is_shown(ask: Callable[..., tuple[str, i
     assert ask(task("task: non-zero exit (1)", "failed"), programs={"docker": docker})[0] == (
         "task: non-zero exit (1) (no database)"
     )
+
+
+def test_the_output_is_not_that_of_an_earlier_release(ask: Callable[..., tuple[str, int]]) -> None:
+    docker = 'case "$*" in ps*t1) echo old ;; ps*t2) echo new ;; logs*) echo "$4 reason" ;; esac'
+    exits = [task("task: non-zero exit (1)", "failed", number=number) for number in (1, 2)]
+    assert ask(*exits, programs={"docker": docker}) == ("task: non-zero exit (1) (new reason)", 2)
 
 
 def test_a_secret_is_hidden_before_its_line_is_shortened(ask: Callable[..., tuple[str, int]]) -> None:
