@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from metalswarm.errors import InputError, PlanRefused
+from metalswarm.swarm.service_state import is_job
 from metalswarm.volumes.census_spec import Census, Copy, Kind, series_of
 from metalswarm.volumes.observe import Seen
 from metalswarm.volumes.snapshots import Catalog, Snapshot
@@ -170,8 +171,13 @@ def volumes_by_stack(seen: Seen, excluded: Collection[str]) -> dict[str, list[st
 
 def describe_effects(seen: Seen, volumes: Collection[str], excluded: Collection[str]) -> Iterator[str]:
     """Name the services that stop, and the volumes of the same Docker stacks that stay as they are."""
-    if services := seen.bound_to(volumes):
+    bound = seen.bound_to(volumes)
+    jobs = [name for name in bound if is_job(seen.entries[name])]
+    if services := [name for name in bound if name not in jobs]:
         yield f"these services stop and start again: {', '.join(services)}"
+    for job in jobs:
+        # Swarm rejects even a completed task when its node loses the volume's label, and then replaces it.
+        yield f"job {job} MAY RUN AGAIN on the restored data; to undo its work, deploy its earlier version first"
     for stack, names in volumes_by_stack(seen, excluded).items():
         others = [name for name in names if name not in volumes]
         if others and others != names:

@@ -73,6 +73,15 @@ def test_a_stack_on_two_hosts_is_restored_to_a_time_between_two_backups(user):
         assert rows(user, service) & (saved[service] | later[service]) == saved[service]
 
 
+def test_the_summary_warns_of_a_job_that_mounts_the_volume(user):
+    services = user.simulation.stacks["shop"]["services"]
+    services["migrate"] = {**services["db"], "deploy": {"mode": "replicated-job"}}
+    user.succeeds("up; timers")
+    summary = restore(user, VOLUME, time="latest")
+    assert "job shop_migrate MAY RUN AGAIN on the restored data" in summary
+    assert "these services stop and start again: shop_db\n" in summary
+
+
 def test_the_summary_names_the_volumes_of_the_stack_that_stay(user):
     add_uploads(user)
     assert f"although stack shop writes them too: {UPLOADS}" in restore(user, VOLUME, time="latest")
