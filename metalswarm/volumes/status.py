@@ -139,7 +139,11 @@ def compare_volumes(cluster: str, now: Review, *, can_bind: bool = True) -> Iter
         if binding and binding.is_moving:
             fault = f"its move has not finished; the data is on {binding.host}"
             yield replace(
-                status, hosts=(binding.host,), state=VolumeState.MOVING, fault=fault, next_step=f"{UP}, which continues"
+                status,
+                hosts=(binding.host,),
+                state=VolumeState.MOVING,
+                fault=fault,
+                next_step=_continue_move(cluster, can_bind=can_bind),
             )
         elif now.is_deleted(name):
             continue
@@ -159,3 +163,10 @@ def compare_volumes(cluster: str, now: Review, *, can_bind: bool = True) -> Iter
             yield replace(status, fault=fault, next_step=f"{UP}, which restores the services")
         elif not census.is_remote(name, census.stocks):
             yield replace(status, state=VolumeState.NOT_YET if name in grouped else status.state)
+
+
+def _continue_move(cluster: str, *, can_bind: bool) -> str:
+    if can_bind:
+        return f"{UP}, which continues"
+    # Without a Docker stack, a refresh does not look at the volumes.
+    return f"add a Docker stack to {cluster} or change any other setting, then run `pulumi up`, which continues"

@@ -27,6 +27,7 @@ _STEPS = {
     r"refused: hosts.(n\d+).fence .* needs an eviction": [r"bring-back \1", "up"],
     r"^correct `placement` of shop": ["place a any", "up"],
     r"^correct `placement` of blog": ["place b any", "up"],
+    r"^add a Docker stack": ["add-stack a", "up"],
     r"^bring these hosts back": ["unhold", "up refresh"],
     r"^remove (n\d+) from its pool, run `pulumi up`, and add": [r"remove \1", "up"],
     r"^switch (n\d+) off, or add": [r"off \1", "up"],

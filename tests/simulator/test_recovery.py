@@ -24,6 +24,10 @@ FAULTS = {
         "up; label n4; up kill=1; hold n4; up; by-hand a",
         "status: run `pulumi up --refresh`",
     ),
+    "the last stack is removed during an interrupted move": (
+        "avoid a; up off=12:n2; remove-stack a; up",
+        "add a Docker stack to blue",
+    ),
     "a partition ends after a deployment by hand": ("by-hand a; flap @a", "compare the copies"),
 }
 
