@@ -3,6 +3,7 @@
 # The empty volume SERVICE.pinned stands for these directories. Each copy of it has an entry for each of them, named
 # after its path. A single file that is mounted counts as a directory here.
 # shellcheck shell=bash disable=SC2154 # backup.sh and the settings assign the variables
+# shellcheck disable=SC2030,SC2031 # read_fields assigns its variables anew in each loop
 
 is_pin() { [[ $1 == *.pinned ]]; }
 
@@ -10,6 +11,18 @@ is_pin() { [[ $1 == *.pinned ]]; }
 is_within() { [[ $1/ == "$2"/* ]]; }
 
 overlap() { is_within "$1" "$2" || is_within "$2" "$1"; }
+
+# read_fields NAME...: like `read -r`, but the last field keeps the blanks at its end.
+read_fields() {
+    local rest
+    IFS= read -r rest || return
+    while (($# > 1)); do
+        printf -v "$1" %s "${rest%% *}"
+        rest=${rest#* }
+        shift
+    done
+    printf -v "$1" %s "$rest"
+}
 
 # Prints srv+wiki for /srv/wiki.
 entry_of() {
@@ -50,7 +63,7 @@ note_directories() {
     local container listed volume path
     container=$(docker ps --quiet --latest --filter "label=com.docker.swarm.service.name=${1%.pinned}")
     [ -n "$container" ] || return 0
-    listed=$(mounts_of "$container" | while read -r _ _ volume path; do
+    listed=$(mounts_of "$container" | while read_fields _ _ volume path; do
         [[ -z $volume || $volume == - ]] || path=$(device_of "$volume")
         is_skipped "$path" || echo "$volume $(realpath -ms -- "$path")"
     done | sort -u)
@@ -62,13 +75,13 @@ note_directories() {
 
 directories_of() {
     local path
-    while read -r _ path; do is_skipped "$path" || echo "$path"; done <"$1/directories"
+    while read_fields _ path; do is_skipped "$path" || echo "$path"; done <"$1/directories"
 }
 
 # pin_has PIN VOLUME PATH: succeeds if a mount reaches one of the pin's directories.
 pin_has() {
     local volume path
-    while read -r volume path; do
+    while read_fields volume path; do
         if [ "$2" = - ]; then
             is_skipped "$3" || ! overlap "$3" "$path" || return 0
         elif [ "$2" = "$volume" ]; then
@@ -84,7 +97,7 @@ pin_writers() {
     ids=$(docker ps --quiet)
     [[ -n $ids && -s $1/directories ]] || return 0
     # shellcheck disable=SC2086 # a list of IDs
-    mounts_of $ids | while read -r id status volume path; do
+    mounts_of $ids | while read_fields id status volume path; do
         ! pin_has "$1" "$volume" "$path" || echo "$id $status"
     done
 }
@@ -102,7 +115,7 @@ check_pin() {
     local path
     [ -e "$1/directories" ] || fail "the directories of ${1%.pinned} are unknown until it has run on this host"
     [ -z "$(ls -A -- "$1/_data")" ] || fail "$1 is being restored"
-    while read -r path; do
+    while IFS= read -r path; do
         [ -e "$path" ] || fail "$path is missing"
         check_apart "$path"
     done < <(directories_of "$1")
@@ -112,7 +125,7 @@ check_pin() {
 refresh_pin() {
     local path staged
     local -A wanted=()
-    while read -r path; do
+    while IFS= read -r path; do
         staged=staging/$(entry_of "$path")
         wanted[$staged]=yes
         [[ -d $path && -d $staged ]] || rm -rf --one-file-system -- "$staged"
@@ -189,7 +202,7 @@ overwrite() {
 keep_present() {
     local path entry
     mkdir -p -- "$1/_data"
-    while read -r path; do
+    while IFS= read -r path; do
         entry=$(entry_of "$path")
         [[ -e $path && -e $1/$2/$entry && ! -e $1/_data/$entry ]] || continue
         rm -rf --one-file-system -- "$1/incoming-exchange"
@@ -202,7 +215,7 @@ keep_present() {
 # put_in_place PIN COPY
 put_in_place() {
     local path entry
-    while read -r path; do
+    while IFS= read -r path; do
         entry=$1/$2/$(entry_of "$path")
         rm -rf --one-file-system -- "$1/incoming-exchange"
         [ -e "$entry" ] || continue

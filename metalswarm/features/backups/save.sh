@@ -333,7 +333,7 @@ mirror() {
 do_copy_live() {
     for volume in "$@" "$@"; do
         touch -d '1 second ago' "$volume/.backup/next"
-        sources_of "$volume" | while read -r path; do [[ ! -d $path && ! -f $path ]] || sync -f "$path"; done
+        sources_of "$volume" | while IFS= read -r path; do [[ ! -d $path && ! -f $path ]] || sync -f "$path"; done
         refresh "$volume" '2[34]' # files have changed or vanished
         mv "$volume/.backup/next" "$volume/.backup/staged"
     done
@@ -350,7 +350,7 @@ do_copy_paused() {
     # Swarm wakes a paused container in order to stop it, and may start another one.
     after=$(writers "$@")
     [ "$after" = "$before" ] || fail "a container ran during the copy"
-    while read -r path; do
+    while IFS= read -r path; do
         written=$(find -H "$path" -cnewer "$1/.backup/frozen" -print -quit)
         [ -z "$written" ] || fail "$written was written during the copy"
     done < <(sources_of "$@")

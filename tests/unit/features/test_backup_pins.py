@@ -110,7 +110,7 @@ def test_a_restore_does_not_write_through_hard_links(host: Host, wiki: Path) -> 
 
 
 def test_a_directory_with_an_odd_name_is_saved_and_restored(host: Host, wiki: Path) -> None:
-    odd = wiki.rename(wiki.with_name("a+b%2B:c [*] $(x) 'ü\" \\n"))
+    odd = wiki.rename(wiki.with_name("a+b%2B:c [*] $(x) 'ü\" \\n "))
     host.start("shop_wiki", odd)
     back_up_and_fetch(host)
     (odd / "page").write_text("later")
