@@ -6,8 +6,9 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 
+from metalswarm.compose.source import Source
 from metalswarm.context import Context
-from metalswarm.errors import Cancelled, MetalError
+from metalswarm.errors import Cancelled, MetalError, SettingsError
 from metalswarm.host.script import HostScript
 from metalswarm.swarm.placement import NodeCandidate, Task, cause_of
 
@@ -34,7 +35,8 @@ class TaskErrors:
     """Adds details to the errors of tasks. It asks a host once for each service and error, and after a new exit.
 
     :param ctx: its run may be cancelled.
-    :param masks: each hides the secrets of a Docker stack in a line of output.
+    :param masks: each hides the secrets of a Docker stack in a line of output. Without any, `explain` hides the
+        secrets that the configuration gives to services.
     """
 
     def __init__(self, ctx: Context, masks: Sequence[Callable[[str], str]] = ()) -> None:
@@ -82,10 +84,22 @@ class TaskErrors:
         if key not in self._known:
             host = hosts[task.node]
             answer = self._ask(host, kind, task.id, port)
-            for mask in self._masks if kind == "output" else ():
-                answer = mask(answer)
+            if answer and kind == "output":
+                for mask in self._masks or [self._without_configured_secrets]:
+                    answer = mask(answer)
             self._known[key] = _detail(answer, kind, host)
         return self._known[key]
+
+    def _without_configured_secrets(self, output: str) -> str:
+        profiles = {profile for cluster in self._ctx.fleet.clusters.values() for profile in cluster.secrets}
+        hidden: dict[str, str] = {}
+        for profile in sorted(profiles):
+            try:
+                value = self._ctx.credentials.secret(profile)
+            except SettingsError:
+                return f"output not shown: it may contain the secret {profile}, which is not set here"
+            hidden |= {line.strip(): profile for line in value.splitlines()}
+        return Source("", {}, hidden=hidden).masked(output)
 
     def _ask(self, host: str, kind: str, task: str, port: str) -> str:
         """Return the output of the script; empty if the host does not answer."""

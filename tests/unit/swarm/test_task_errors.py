@@ -12,6 +12,7 @@ import pytest
 
 from metalswarm.compose.source import Source
 from metalswarm.errors import HostError, HostFault
+from metalswarm.settings.credentials import Credentials
 from metalswarm.swarm.placement import NodeCandidate, Task
 from metalswarm.swarm.task_errors import TaskErrors
 from metalswarm.wait import Run
@@ -114,3 +115,20 @@ def test_a_service_that_runs_again_and_a_silent_host_are_left_alone(ask: Callabl
     error = task("task: non-zero exit (1)", "failed")
     assert ask(error, task("", "running", number=2), programs={}) == (error.message, 0)
     assert ask(error, programs={}, is_silent=True) == (error.message, 1)
+
+
+@pytest.mark.parametrize(
+    ("config", "shown"),
+    [
+        ({"metalswarm:secret-db": f"{TOKEN}\n"}, "refused ${db}"),
+        ({}, "output not shown: it may contain the secret db, which is not set here"),
+    ],
+)
+def test_status_and_host_checks_hide_the_configured_secrets(
+    monkeypatch: pytest.MonkeyPatch, config: dict[str, str], shown: str
+) -> None:
+    monkeypatch.setattr(TaskErrors, "_ask", lambda *_: f"refused {TOKEN}")
+    fleet = SimpleNamespace(clusters={"blue": SimpleNamespace(secrets={"db"})})
+    ctx: Any = SimpleNamespace(fleet=fleet, credentials=Credentials(config, {}))
+    (explained,) = TaskErrors(ctx).explain({"web": [task("task: non-zero exit (1)", "failed")]}, NODES)["web"]
+    assert explained.message == f"task: non-zero exit (1) ({shown})"
