@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Annotated
@@ -13,6 +14,7 @@ from metalswarm.compose.deployment import shown_document
 from metalswarm.compose.normal_form import has_docker, normalise_here
 from metalswarm.compose.prepare import Prepared, prepare_stacks
 from metalswarm.errors import SettingsError
+from metalswarm.project.pulumi_cli import find_project
 from metalswarm.settings.spec import Fleet
 from metalswarm.settings.validate import validate_files
 
@@ -31,7 +33,10 @@ _NO_DOCKER = (
     "list all problems. With several stack files, also find servers that two of them use."
 )
 def validate(
-    files: Annotated[list[Path], typer.Argument(help="stack files, included files or inventory files")],
+    files: Annotated[
+        list[Path] | None,
+        typer.Argument(help="stack files, included files or inventory files; default: the project's stack files"),
+    ] = None,
     root: Annotated[
         Path | None,
         typer.Option(exists=True, file_okay=False, help="project directory; default: that of a stack file"),
@@ -42,7 +47,7 @@ def validate(
 ) -> None:
     if show and not has_docker():
         raise typer.BadParameter("needs the docker command here, version 23 or newer", param_hint="--show")
-    checked, claims = validate_files(files, root=root)
+    checked, claims = validate_files(files or _stack_files(root), root=root)
     failed = bool(claims)
     for file in checked:
         error, prepared = (file.error, {}) if file.fleet is None else _check_compose_files(file.fleet, file.root)
@@ -63,6 +68,14 @@ def validate(
         typer.echo(_NO_DOCKER)
     if failed:
         raise typer.Exit(1)
+
+
+def _stack_files(root: Path | None) -> list[Path]:
+    folder = root or find_project(Path.cwd()) or Path.cwd()
+    files = sorted(folder.glob("Pulumi.*.yaml"))
+    if not files:
+        raise typer.BadParameter(f"{folder} has no Pulumi.<stack>.yaml; name the files to check", param_hint="files")
+    return [Path(os.path.relpath(file)) for file in files]
 
 
 def _check_compose_files(fleet: Fleet, root: Path) -> tuple[SettingsError | None, Mapping[str, Prepared]]:

@@ -292,3 +292,17 @@ def test_the_stack_file_of_a_program_can_name_the_binary_of_stackengine(folder: 
     assert "clusters.blue.manager.sha256" in run(str(path))[1]
     path.write_text(example.replace("      blue:\n", "      blue:\n        managers: [n1]\n"))
     assert "inventory: is missing" in run(str(path))[1]
+
+
+def test_without_arguments_the_stack_files_of_the_project_are_checked(
+    folder: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (folder / "below").mkdir()
+    monkeypatch.chdir(folder / "below")
+    assert run()[0] == 2
+    stack(folder, "dev", "one.yaml", ["n2"])
+    assert run()[0] == 0
+    stack(folder, "prod", "two.yaml", ["db2"])
+    code, said = run()
+    assert code == 1
+    assert "db2 is also claimed by ../Pulumi.dev.yaml" in said
