@@ -71,7 +71,10 @@ class _Failure:
         if self._release.refusal:
             yield f"stack {self._release.name}: {self._release.refusal}"
         for name, state in self._release.failures.items():
-            yield f"service {name}: {state}"
+            problem = state.problem
+            if _is_rolled_back(self._entries.get(name, {})):  # the failure was noted before the rollback ended
+                problem = problem.replace("rollback started", "rollback completed")
+            yield f"service {name}: {replace(state, problem=problem)}"
 
     def cures(self) -> Iterator[str]:
         stack = self._release.name
@@ -92,7 +95,7 @@ class _Failure:
     def _fate(self, entry: Entry) -> str:
         if name_of(entry) in self._release.waiting:
             return "; it was not updated"
-        if (entry.get("UpdateStatus") or {}).get("State") == "rollback_completed":
+        if _is_rolled_back(entry):
             return "; it was rolled back"
         return ""
 
@@ -117,6 +120,10 @@ class _Failure:
             has_data = written_by(old) or bound_volumes(service_of(old).constraints)
             if has_data and not is_image(image_of(old), new):
                 yield f"{new} may have changed the data of {name}, so check that {_short(image_of(old))} can read it"
+
+
+def _is_rolled_back(entry: Entry) -> bool:
+    return (entry.get("UpdateStatus") or {}).get("State") == "rollback_completed"
 
 
 def _short(image: str) -> str:

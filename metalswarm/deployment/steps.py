@@ -53,7 +53,7 @@ class Steps:
         await_rollbacks(self.ctx, self.managers, {name for release in self.releases for name in release.waiting})
 
     def await_earlier_jobs(self) -> None:
-        """A deployment would cut off the migration that an interrupted update has left running."""
+        """Wait for a migration that an interrupted update has left running. A deployment would cut it off."""
         awaited = {name for release in self.releases for stage in release.stages for name in stage.awaited}
         for entry in self.before:
             if is_job(entry) and name_of(entry) in awaited:

@@ -63,8 +63,10 @@ def change_features(ctx: Context, access: Access, changes: Changes, warn: Callab
             with ctx.shared(FirstHost).trial(step) if plan.trial else nullcontext():
                 step.apply()
                 step.verify()
-            verb = "corrected" if step.change.old == step.change.new and not step.change.outdated else "changed"
-            ctx.run.progress(f"{access.host}: {verb} {'; '.join(plan.differences)}")
+            if step.change.old == step.change.new and not step.change.outdated:
+                ctx.run.progress(f"{access.host}: corrected {'; '.join(plan.differences)}")
+            else:
+                ctx.run.progress(f"{access.host}: changed {'; '.join(map(_as_done, plan.differences))}")
         for line in step.warnings:
             warn(f"{access.host}: {line}")
     return [(step, plan) for step, plan in planned if step.change.feature.drains]
@@ -83,6 +85,15 @@ def remove_features(ctx: Context, access: Access, changes: Changes, warn: Callab
         ctx.run.progress(f"{access.host}: not removed: {names} ({error.brief})")
         return
     change_features(ctx, access, changes, warn)
+
+
+def _as_done(difference: str) -> str:
+    """Reword `subject: seen` or `subject: seen; wanted: value` for a difference that no longer exists."""
+    subject, _, state = difference.partition(": ")
+    before, _, wanted = state.partition("; wanted: ")
+    if wanted:
+        return f"{subject}: {wanted} (before: {before})"
+    return f"{subject} (before: {before})" if before else difference
 
 
 def _plan(step: OnHost[Any, Any]) -> Plan:

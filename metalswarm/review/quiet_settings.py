@@ -9,6 +9,7 @@ from typing import Any
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.review.report import Settings
 from metalswarm.settings.codec import plain_values
+from metalswarm.settings.requirements import spell_size
 from metalswarm.settings.seeds import split_number
 from metalswarm.settings.spec import Fleet
 
@@ -28,6 +29,7 @@ _OF_A_SPARE = re.compile(r"hosts\.[^.]+\.(hold|lost|evict)$")
 """Settings whose change is described for members of clusters."""
 
 _ROTATION = re.compile(r"clusters\.[^.]+\.identity\.")
+_SIZE = re.compile(r"clusters\.[^.]+\.backup\.volumes\.reserve$")
 _AWAY = "max_unavailable"
 
 
@@ -47,6 +49,8 @@ def describe_quiet_settings(last: Fleet, now: Fleet, *, alone: bool) -> Iterator
         shown = not _SECRET.match(path) if alone else _is_quiet(path, before, after)
         if was == will or not shown:
             continue
+        if _SIZE.match(path):
+            was, will = (size and spell_size(int(size)) for size in (was, will))
         kind, _, rest = path.partition(".")
         host, _, key = rest.partition(".")
         of_host = kind in ("hosts", "unmanaged")

@@ -306,9 +306,9 @@ def await_services(
     limits = ctx.fleet.deadlines
     try:
         for what, probe, seconds in (
-            (f"the nodes for the services of {cluster} have joined", has_workers, timeout(ctx, cluster)),
+            (f"the services of {cluster} need no further node", has_workers, timeout(ctx, cluster)),
             *([(f"the jobs of {cluster} have ended", has_run_jobs, limits.job)] if jobs else []),
-            (f"{step} to {cluster} has finished", is_stable, limits.swarm + whole),
+            (f"the result of {step} to {cluster} is known", is_stable, limits.swarm + whole),
         ):
             wait_until(
                 what,

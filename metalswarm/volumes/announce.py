@@ -21,7 +21,15 @@ def consumers_of(plans: Plans) -> list[Consumer]:
 
 
 def _writers(plans: Plans) -> dict[str, Consumer]:
-    return {name: one for one in consumers_of(plans) if not one.obstacle for name in one.written if not is_pin(name)}
+    """Return a service that writes each volume. It is a job only if no other service does."""
+    jobs = {
+        name
+        for plan in plans.values()
+        for name, service in plan.get("services", {}).items()
+        if str(service.get("deploy.mode")).endswith("-job")
+    }
+    jobs_first = sorted(consumers_of(plans), key=lambda consumer: consumer.name not in jobs)
+    return {name: one for one in jobs_first if not one.obstacle for name in one.written if not is_pin(name)}
 
 
 def describe_new_volumes(

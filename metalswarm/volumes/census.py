@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import TypeVar
 
 from metalswarm.context import Context
-from metalswarm.errors import HostError
+from metalswarm.errors import SILENT, HostError
 from metalswarm.volumes.census_spec import UNREACHABLE, Census, Copy, Stock, Usage
 from metalswarm.volumes.copies import Volume, off_limits, read_stock
 
@@ -24,14 +24,20 @@ def in_parallel(call: Callable[[A], T], items: Collection[A]) -> dict[A, T]:
         return dict(zip(items, pool.map(call, items), strict=True))
 
 
-def take_census(ctx: Context, hosts: Collection[str]) -> Census:
-    """Ask hosts for their volumes. Those on hold or lost are not contacted."""
+def take_census(ctx: Context, hosts: Collection[str], *, newcomers: Collection[str] = ()) -> Census:
+    """Ask hosts for their volumes. Those on hold or lost are not contacted.
+
+    :param newcomers: hosts that have yet to join, and may still be off. Their volumes count as unknown all the same.
+    """
 
     def ask(host: str) -> Stock | str:
         try:
             return off_limits(ctx, host) or read_stock(ctx, ctx.access(host))
         except HostError as error:
-            ctx.run.progress(f"{host}: cannot list its volumes ({error.brief})")
+            if host in newcomers and error.fault in SILENT:
+                ctx.run.progress(f"{host}: has yet to join, and does not answer so far")
+            else:
+                ctx.run.progress(f"{host}: cannot list its volumes ({error.brief})")
             return UNREACHABLE
 
     answers = in_parallel(ask, sorted({*hosts}))

@@ -88,7 +88,8 @@ def review(ctx: Context, cluster: str, seen: Seen, consumers: Collection[Consume
         return Review(seen, Census(), groups, {}, {})
     hosts = list_hosts(ctx, cluster, seen)
     former = {host for one in seen.bindings.values() for host in (one.host, *one.abandoned)}
-    census = take_census(ctx, {*(host.name for host in hosts), *former})
+    newcomers = {host.name for host in hosts if not host.node} - former
+    census = take_census(ctx, {*(host.name for host in hosts), *former}, newcomers=newcomers)
     for name in {name for group in groups for name in group.volumes} - {*seen.bindings}:
         local = {one.host for one in census.copies(name, DATA) if one.filled}
         if census.is_remote(name, census.stocks) and local.isdisjoint(seen.used_on(seen.writers_of(name))):

@@ -49,6 +49,18 @@ class ClusterBackups(FeatureStatus):
         return (*self.faults, *(self._hidden_data(gap) for gap in self.gaps or () if gap.inside))
 
     def lines(self) -> Sequence[str]:
+        return [*self._failed_attempts(), *self._gap_lines()]
+
+    def _failed_attempts(self) -> Iterator[str]:
+        """Explain the failures that are no fault yet, because an earlier backup is recent enough."""
+        for name, backup in self.backups.items():
+            if backup.error and not backup.fault:
+                yield (
+                    f"warning: volume {name} in {self.cluster}: its backup is not overdue, but the last attempt failed "
+                    f"({backup.error}). To try again now, run `metalswarm volume backup {name}`"
+                )
+
+    def _gap_lines(self) -> list[str]:
         if self.gaps is None:
             return [f"{self.cluster}: no manager answers, so the mounts without a backup are unknown"]
         return [f"warning: {gap.note}" for gap in self.gaps if not gap.inside]

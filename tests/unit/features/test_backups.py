@@ -14,7 +14,7 @@ from metalswarm.errors import SettingsError
 from metalswarm.features.backups.files import render_files
 from metalswarm.features.backups.keys import Login, read_login
 from metalswarm.features.backups.plan import FEATURE
-from metalswarm.features.backups.status import compare_backups
+from metalswarm.features.backups.status import ClusterBackups, compare_backups
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.problems import Problems
 from metalswarm.status.prometheus import format_metrics
@@ -146,3 +146,10 @@ def test_a_write_to_a_mapped_file_is_copied_although_its_times_are_the_same(tmp_
             script = CHECKOUT / "metalswarm/features/backups/save.sh"
             subprocess.run(["bash", "-ec", '. "$0"; refresh . 0', script], cwd=tmp_path, check=True)
             assert (tmp_path / "staging/counter").read_bytes() == value
+
+
+def test_a_failed_attempt_has_a_reason_and_a_next_step_before_the_backup_is_overdue():
+    failed = BackupStatus(age=480, error="a container ran during the copy")
+    backups = {"shop_data": failed, "good": BackupStatus(age=60), "late": replace(failed, fault="overdue")}
+    (line,) = ClusterBackups("blue", backups).lines()
+    assert line.endswith(f"({failed.error}). To try again now, run `metalswarm volume backup shop_data`")

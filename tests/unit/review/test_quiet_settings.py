@@ -61,3 +61,10 @@ def test_a_system_that_a_newer_release_offers_is_no_edit(tmp_path: Path) -> None
     own = replace(now, systems={**now.systems, "rocky-10": replace(now.systems["rocky-10"], url="https://mirror/a")})
     preview.note_plan(FleetPlan.of(stored), FleetPlan.of(own))
     assert preview.report().lines[0].endswith("x86_64.qcow2 to https://mirror/a")
+
+
+def test_a_size_has_a_unit(tmp_path: Path) -> None:
+    wanted = document()
+    wanted["clusters"]["blue"]["backup"] = {"volumes": {"to": ["n1", "n2"]}}
+    lines = describe_quiet_settings(small_fleet(tmp_path), small_fleet(tmp_path, wanted), alone=False)
+    assert "setting clusters.blue.backup.volumes.reserve: none to 2 GiB" in lines

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
+from metalswarm.swarm import services
 from metalswarm.swarm.placement import NodeCandidate, Service, Task
 from metalswarm.swarm.service_state import Phase, ServiceState, changed_at, state_of
-from metalswarm.swarm.services import _seconds_until_rollback, _Watches, own_update_seconds
+from metalswarm.swarm.services import _seconds_until_rollback, _Watches, await_services, own_update_seconds
+from metalswarm.wait import Run
 
 NO_IMAGE = "No such image: shop:9"
 NO_PORT = "no suitable node (host-mode port already in use on 1 node)"
@@ -206,3 +208,25 @@ def test_errors_from_before_a_change_do_not_count() -> None:
     service = Service("web", "web", 1)
     assert state_of(service, {}, [*old, task("preparing", created="5")], NODES, since="4").phase is Phase.STARTS
     assert state_of(service, {}, [*old, task("preparing", created="5")], NODES, since="1").phase is Phase.FAILS
+
+
+@pytest.mark.parametrize(
+    ("joining", "last_line"),
+    [([], "the result of the deployment to blue is known"), (["n2"], "the services of blue need no further node")],
+)
+def test_the_end_of_a_wait_claims_no_success_and_no_join(
+    monkeypatch: pytest.MonkeyPatch, joining: list[str], last_line: str
+) -> None:
+    swarm: Any = Swarm("web")
+    lines: list[str] = []
+
+    def reject_after(line: str) -> None:
+        lines.append(line)
+        swarm.add("web", "rejected", NO_IMAGE)
+
+    monkeypatch.setattr(services, "_joining", lambda *_: joining)
+    monkeypatch.setattr(services, "timeout", lambda *_: 10)
+    fleet = SimpleNamespace(facts=lambda _: None, deadlines=SimpleNamespace(swarm=10))
+    ctx: Any = SimpleNamespace(run=Run(progress=reject_after), fleet=fleet)
+    assert await_services(ctx, "blue", lambda: nullcontext(swarm), ["web"])["web"].cause == NO_IMAGE
+    assert lines[-1].startswith(last_line)

@@ -120,3 +120,10 @@ def test_only_a_bound_service_is_deployed_stop_first(bound, order):
     stack = with_bindings(Deployment("shop", normal(**START_FIRST), {}), bound)
     deploy = stack.document["services"]["db"]["deploy"]
     assert (deploy["update_config"], deploy["rollback_config"]) == ({"order": order, "delay": "1s"}, {"order": order})
+
+
+def test_the_database_starts_empty_and_not_its_migration(lines):
+    stack = normal()
+    stack["services"]["migrate"] = normal(mode="replicated-job")["services"]["db"]
+    now = {"shop": plan_stack(Source("shop", {}), stack, SEED)}
+    assert lines({}, now)[-1].startswith("blue: service shop_db starts empty")
