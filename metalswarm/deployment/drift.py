@@ -11,6 +11,7 @@ from metalswarm.compose.digest import digest_with
 from metalswarm.compose.volumes import bound_volumes, with_volumes
 from metalswarm.deployment.images import has_hand_image
 from metalswarm.deployment.objects import Entry, labels_of, name_of
+from metalswarm.swarm.jobs import as_deployed
 from metalswarm.swarm.spec import NAMESPACE
 
 __all__ = [
@@ -38,7 +39,7 @@ def digest_services(services: Sequence[Mapping[str, Any]], stacks: Collection[st
 
 
 def digest_service(entry: Entry, seed: bytes) -> str:
-    settings = _settings(entry["Spec"])
+    settings = _settings(as_deployed(entry["Spec"]))
     # Releases up to 0.4 recorded a service with such an image as correct. It must not match that record.
     return digest_with(seed, [settings, "image set by hand"] if has_hand_image(entry) else settings)
 

@@ -10,6 +10,7 @@ from metalswarm.cluster.quorum import may_remove
 from metalswarm.compose.volumes import VOLUME_LABEL
 from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent, EngineUnready
 from metalswarm.errors import ClusterError
+from metalswarm.swarm.jobs import retire_before_removal, retire_before_update
 from metalswarm.swarm.plan import Role
 from metalswarm.swarm.state import Node, View, observe_view, read_node
 from metalswarm.wait import Deadline, Pending, wait_until
@@ -136,6 +137,7 @@ def remove(api: DockerApi, node: str, *, deadline: Deadline, host: str) -> None:
         found = read_node(api, node)
         if found is not None and found.voter:
             return Pending("it is still a voter")
+        retire_before_removal(api, node)
         api.node_remove(node, force=True)
         return True
 
@@ -221,7 +223,9 @@ def _write(
         if needless(found):
             return True
         try:
-            api.node_update(node, found.version, _changed(found, wanted))
+            spec = _changed(found, wanted)
+            retire_before_update(api, node, spec)
+            api.node_update(node, found.version, spec)
         except EngineRefused as error:
             if error.is_outdated:
                 return Pending("the node was changed at the same time")

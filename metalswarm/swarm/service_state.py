@@ -17,6 +17,7 @@ from metalswarm.swarm.restarts import is_periodic, without_next_runs
 
 __all__ = [
     "ATTEMPTS",
+    "FAILED_JOB_LABEL",
     "STOPPED",
     "Phase",
     "ServiceState",
@@ -30,6 +31,9 @@ __all__ = [
 
 ATTEMPTS = 3
 """Equal failures after which another attempt is useless."""
+
+FAILED_JOB_LABEL = "metalswarm.retired.failed"
+"""Label of a retired job whose last run had failed. See :mod:`metalswarm.swarm.jobs`."""
 
 STOPPED = ("paused", "rollback_started", "rollback_paused", "rollback_completed")
 """States in which an update has failed. Source: API reference, Service.UpdateStatus."""
@@ -200,6 +204,8 @@ def _job_state(entry: Mapping[str, Any], run: Sequence[Task], nodes: Sequence[No
         # Swarm creates the tasks of all nodes together. A node that went away will not complete its task.
         left = [task for task in left if task.node in fitting or task.state == "failed"]
         wanted = len(complete | set(map(place_of, left))) if run else len(fitting)
+    if not wanted and FAILED_JOB_LABEL in (entry["Spec"].get("Labels") or {}):
+        return ServiceState(Phase.FAILS, "the job has failed")
     done = len(complete)
     if done >= wanted:
         return ServiceState(Phase.RUNS, running=wanted, wanted=wanted)

@@ -22,6 +22,7 @@ from metalswarm.compose.volumes import (
 from metalswarm.docker.api import DockerApi
 from metalswarm.settings.codec import decode
 from metalswarm.settings.spec import Fleet
+from metalswarm.swarm.jobs import as_deployed
 from metalswarm.swarm.listing import read_candidates, service_of, task_of
 from metalswarm.swarm.placement import NodeCandidate, Task
 from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
@@ -181,7 +182,8 @@ def consumer_of(entry: Mapping[str, Any], *, by_hand: bool = False) -> Consumer:
     """Read a service as the API lists it."""
     spec, service = entry["Spec"], service_of(entry)
     template, mode = spec["TaskTemplate"], spec.get("Mode") or {}
-    replicas = service.replicas or (mode.get("ReplicatedJob") or {}).get("TotalCompletions", 1)
+    job = as_deployed(entry["Spec"])["Mode"].get("ReplicatedJob") or {}
+    replicas = service.replicas or job.get("TotalCompletions", 1)
     container = template.get("ContainerSpec") or {}
     labels = {**(container.get("Labels") or {}), **service.labels}
     # A service that was scaled by hand is still bound.

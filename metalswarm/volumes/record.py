@@ -11,6 +11,7 @@ from metalswarm.compose.volumes import HERE, VOLUME_LABEL, bound_volumes, with_v
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent, EngineUnready
 from metalswarm.settings.codec import encode
+from metalswarm.swarm.jobs import retire_before_update
 from metalswarm.swarm.listing import service_of
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.services import replace_tasks
@@ -83,7 +84,9 @@ class Record:
                 labels = {key: value for key, value in found.items() if not key.startswith(VOLUME_LABEL)}
                 labels |= {f"{VOLUME_LABEL}{name}": HERE for name, one in bindings.items() if one.node == node["ID"]}
                 if labels != found:
-                    api.node_update(node["ID"], int(node["Version"]["Index"]), {**node["Spec"], "Labels": labels})
+                    spec = {**node["Spec"], "Labels": labels}
+                    retire_before_update(api, node["ID"], spec)
+                    api.node_update(node["ID"], int(node["Version"]["Index"]), spec)
 
         self.ask(call)
 

@@ -64,13 +64,18 @@ def image_in(template: dict[str, Any]) -> str:
     return template["ContainerSpec"]["Image"]
 
 
+def total_of(spec: dict[str, Any]) -> int:
+    """Return how many tasks of a job must complete; 0 for other services."""
+    return spec["Mode"].get("ReplicatedJob", {}).get("TotalCompletions", 0)
+
+
 def check_change(swarm: Swarm, spec: dict[str, Any]) -> None:
     """A command runs a job or changes a stack only if its preview has said so, and only after the migration."""
     ledger, name, image = swarm.world.ledger, spec["Name"], image_in(spec["TaskTemplate"])
     command, old = ledger.command, swarm.service(name)
     if command is None:
         return
-    if "ReplicatedJob" in spec["Mode"] and not command.says(re.compile(r"\bjobs? .* runs?\b"), name):
+    if total_of(spec) and not command.says(re.compile(r"\bjobs? .* runs?\b"), name):
         ledger.report("a job runs unannounced", name)
     if old and image_in(old["Spec"]["TaskTemplate"]) == image:
         return

@@ -12,8 +12,9 @@ from dataclasses import dataclass
 from functools import cache, lru_cache
 from typing import TYPE_CHECKING, Any
 
+from metalswarm.swarm.spec import OWNER_LABEL
 from tests.simulator.hosts import DATA, Container, Directory, Host
-from tests.simulator.site import CRASHING, UNMIGRATABLE, check_change, image_in
+from tests.simulator.site import CRASHING, UNMIGRATABLE, check_change, image_in, total_of
 from tests.simulator.watchdog import retire_removed
 
 if TYPE_CHECKING:
@@ -126,7 +127,7 @@ class Swarm:
         self.services: dict[str, dict[str, Any]] = {}
         self.networks: dict[str, dict[str, Any]] = {}
         self.tasks: dict[str, Task] = {}
-        self._job_runs: set[str] = set()
+        self._completed_runs: set[str] = set()
         self.migrated: set[str] = set()
         self.leader = ""
 
@@ -255,7 +256,8 @@ class Swarm:
     def _enforce(self, node: Node) -> None:
         """Reject the tasks whose constraints an active node no longer meets."""
         for task in self.tasks.values() if node.spec["Availability"] == "active" else ():
-            if task.node == node.id and task.desired in _LIVE and task.state not in ENDED:
+            counts = task.state == "complete" or (task.desired in _LIVE and task.state not in ENDED)
+            if task.node == node.id and counts:
                 entry = self.services.get(task.service)
                 if entry and not node.meets(entry["Spec"]["TaskTemplate"]):
                     self._set(task, state="rejected", error="assigned node no longer meets constraints")
@@ -265,14 +267,18 @@ class Swarm:
         return bool(task.node) and (node is None or node.state == "down" or node.spec["Availability"] == "drain")
 
     def _orchestrate_job(self, entry: dict[str, Any]) -> None:
-        """Run one task after each update of the service, without restarts."""
+        """Run one task after each update of the service, and another if a completed one is rejected or deleted."""
         tasks = [task for task in self.tasks.values() if task.service == entry["ID"]]
         latest = [task for task in tasks if task.created > entry["JobStatus"]["LastExecution"]]
         for task in tasks:
             if task.desired in _LIVE and task.state not in ENDED and (task not in latest or self._is_evicted(task)):
                 self._set(task, desired="shutdown")
-        if not latest and entry["JobStatus"]["LastExecution"] not in self._job_runs:
-            self._job_runs.add(entry["JobStatus"]["LastExecution"])
+        run = entry["JobStatus"]["LastExecution"]
+        if any(task.state == "complete" for task in latest):
+            self._completed_runs.add(run)
+        elif total_of(entry["Spec"]) and all(task.desired == "complete" for task in latest):
+            if run in self._completed_runs and self.world.ledger.command and OWNER_LABEL in entry["Spec"]["Labels"]:
+                self.world.ledger.report("a completed job runs again", entry["Spec"]["Name"])
             self._add(entry, 1)
 
     def _fail_update(self, entry: dict[str, Any]) -> dict[str, Any]:

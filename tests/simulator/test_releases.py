@@ -153,6 +153,49 @@ def test_a_database_of_release_0_3_becomes_stop_first_without_its_migration(user
     assert user.simulation.status().good
 
 
+def add_migration(user: User, image: str) -> None:
+    services = user.simulation.stacks["shop"]["services"]
+    deploy = {"mode": "replicated-job", "restart_policy": {"condition": "none"}}
+    services["migrate"] = {"image": image, "volumes": services["db"]["volumes"], "deploy": deploy}
+
+
+@pytest.mark.parametrize(
+    "change",
+    ["volume-restore a", "label @a; up", "availability @a drain; up", "reinstall @a; up", "die @a; heal @a; up"],
+)
+def test_a_completed_job_does_not_run_again_when_its_volume_or_host_changes(start: Start, change: str) -> None:
+    user = start("small")
+    add_migration(user, "db:1")
+    user.succeeds("backups n1 n4; up; timers")
+    user.world.swarm.migrated.clear()
+    user.succeeds(change)
+    assert (user.world.swarm.migrated, states(user)) == (set(), {"shop": "applied"})
+    user.succeeds("image a; up")
+    assert user.world.swarm.migrated == {"db:1"}
+
+
+def test_a_completed_job_without_data_does_not_run_again_when_its_node_is_removed(user: User) -> None:
+    user.simulation.stacks["site"]["services"]["migrate"]["deploy"]["placement"] = {
+        "constraints": ["node.role == worker"]
+    }
+    user.succeeds("up")
+    swarm = user.world.swarm
+    *_, task = (task for task in swarm.tasks.values() if task.state == "complete")
+    swarm.migrated.clear()
+    user.succeeds(f"remove {swarm.nodes[task.node].host}; up")
+    assert not swarm.migrated
+    assert user.simulation.status().good
+
+
+def test_a_failed_job_is_still_a_fault_after_a_restore(start: Start) -> None:
+    user = start("small")
+    user.succeeds("backups n1 n4; up; timers")
+    add_migration(user, "db:unmigratable")
+    user.fails("up; volume-restore a")
+    (shop,) = user.simulation.status().stacks
+    assert [service.error for service in shop.services] == ["", "the job has failed"]
+
+
 def test_the_warning_names_an_edit_that_restarts_nothing(start: Start) -> None:
     user = start("mixed")
     assert "Set `clusters.blue.safe_updates: true` in the stack file" in user.succeeds("image b; up").output

@@ -1,0 +1,80 @@
+"""Jobs that have ended must not run again because a node changes.
+
+Swarm knows that a job is done only from its tasks. It rejects even completed tasks whose node no longer meets their
+constraints, and deletes those of a removed node. Before that, such a job is *retired*: it gets a total of zero runs.
+The next `docker stack deploy` undoes this.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from typing import Any
+
+from metalswarm.docker.api import DockerApi, EngineRefused
+from metalswarm.swarm.listing import read_candidates, read_tasks, service_of
+from metalswarm.swarm.placement import NodeCandidate, Service, fits
+from metalswarm.swarm.service_state import FAILED_JOB_LABEL, Phase, examine_service
+from metalswarm.swarm.spec import OWNER_LABEL
+
+__all__ = ["as_deployed", "retire_before_removal", "retire_before_update"]
+
+_Spec = Mapping[str, Any]
+# Label of a retired job with the total that its file asks for.
+_TOTAL_LABEL = "metalswarm.retired"
+
+
+def retire_before_update(api: DockerApi, node: str, spec: _Spec) -> None:
+    """Retire the jobs that have run on a node, and that will not fit its new spec."""
+    labels, role = spec.get("Labels") or {}, spec["Role"]
+    _retire(api, node, lambda job, candidate: not fits(job, replace(candidate, labels=labels, role=role)))
+
+
+def retire_before_removal(api: DockerApi, node: str) -> None:
+    """Retire all jobs that have run on a node."""
+    _retire(api, node, lambda job, candidate: True)
+
+
+def as_deployed(spec: _Spec) -> _Spec:
+    """Return the spec that a service had before it was retired."""
+    labels = dict(spec.get("Labels") or {})
+    if _TOTAL_LABEL not in labels:
+        return spec
+    total = int(labels.pop(_TOTAL_LABEL))
+    labels.pop(FAILED_JOB_LABEL, None)
+    return _with_total(spec, _total(spec) or total, labels)
+
+
+def _retire(api: DockerApi, node: str, is_displaced: Callable[[Service, NodeCandidate], bool]) -> None:
+    own = (entry for entry in api.services() if OWNER_LABEL in (entry["Spec"].get("Labels") or {}))
+    jobs = [entry for entry in own if _total(entry["Spec"])]
+    nodes = read_candidates(api) if jobs else ()
+    for entry in jobs:
+        if not any(candidate.id == node and is_displaced(service_of(entry), candidate) for candidate in nodes):
+            continue
+        tasks = read_tasks(api, [entry["ID"]])
+        phase = examine_service(entry, tasks, nodes).phase
+        if phase in (Phase.RUNS, Phase.FAILS) and any(task.node == node for task in tasks):
+            _set_retired(api, entry, has_failed=phase is Phase.FAILS)
+
+
+def _set_retired(api: DockerApi, entry: _Spec, *, has_failed: bool) -> None:
+    spec = as_deployed(entry["Spec"])
+    labels = {**spec["Labels"], _TOTAL_LABEL: str(_total(spec))}
+    if has_failed:
+        labels[FAILED_JOB_LABEL] = "true"
+    try:
+        api.service_update(entry["ID"], int(entry["Version"]["Index"]), _with_total(spec, 0, labels))
+    except EngineRefused as error:
+        if error.status != 404 and not error.is_outdated:  # else it was removed, deployed or retired meanwhile
+            raise
+
+
+def _total(spec: _Spec) -> int:
+    """Return how many tasks of a replicated job must complete; 0 for other services."""
+    return int((spec["Mode"].get("ReplicatedJob") or {}).get("TotalCompletions") or 0)
+
+
+def _with_total(spec: _Spec, total: int, labels: Mapping[str, str]) -> _Spec:
+    mode = {"ReplicatedJob": {**spec["Mode"]["ReplicatedJob"], "TotalCompletions": total}}
+    return {**spec, "Labels": labels, "Mode": mode}
