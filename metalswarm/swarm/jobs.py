@@ -7,17 +7,17 @@ The next `docker stack deploy` undoes this.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
 from metalswarm.docker.api import DockerApi, EngineRefused
 from metalswarm.swarm.listing import read_candidates, read_tasks, service_of
-from metalswarm.swarm.placement import NodeCandidate, Service, fits
+from metalswarm.swarm.placement import NodeCandidate, Service, Task, fits
 from metalswarm.swarm.service_state import FAILED_JOB_LABEL, Phase, examine_service
 from metalswarm.swarm.spec import OWNER_LABEL
 
-__all__ = ["as_deployed", "retire_before_removal", "retire_before_update"]
+__all__ = ["as_deployed", "can_retire", "retire_before_removal", "retire_before_update"]
 
 _Spec = Mapping[str, Any]
 # Label of a retired job with the total that its file asks for.
@@ -35,6 +35,12 @@ def retire_before_removal(api: DockerApi, node: str) -> None:
     _retire(api, node, lambda job, candidate: True)
 
 
+def can_retire(entry: _Spec, tasks: Sequence[Task], nodes: Sequence[NodeCandidate]) -> bool:
+    """Return True for a job of the configuration that has ended."""
+    is_own = OWNER_LABEL in (entry["Spec"].get("Labels") or {})
+    return is_own and examine_service(entry, tasks, nodes).phase in (Phase.RUNS, Phase.FAILS)
+
+
 def as_deployed(spec: _Spec) -> _Spec:
     """Return the spec that a service had before it was retired."""
     labels = dict(spec.get("Labels") or {})
@@ -46,16 +52,14 @@ def as_deployed(spec: _Spec) -> _Spec:
 
 
 def _retire(api: DockerApi, node: str, is_displaced: Callable[[Service, NodeCandidate], bool]) -> None:
-    own = (entry for entry in api.services() if OWNER_LABEL in (entry["Spec"].get("Labels") or {}))
-    jobs = [entry for entry in own if _total(entry["Spec"])]
+    jobs = [entry for entry in api.services() if _total(entry["Spec"])]
     nodes = read_candidates(api) if jobs else ()
     for entry in jobs:
         if not any(candidate.id == node and is_displaced(service_of(entry), candidate) for candidate in nodes):
             continue
         tasks = read_tasks(api, [entry["ID"]])
-        phase = examine_service(entry, tasks, nodes).phase
-        if phase in (Phase.RUNS, Phase.FAILS) and any(task.node == node for task in tasks):
-            _set_retired(api, entry, has_failed=phase is Phase.FAILS)
+        if can_retire(entry, tasks, nodes) and any(task.node == node for task in tasks):
+            _set_retired(api, entry, has_failed=examine_service(entry, tasks, nodes).phase is Phase.FAILS)
 
 
 def _set_retired(api: DockerApi, entry: _Spec, *, has_failed: bool) -> None:

@@ -182,7 +182,7 @@ def consumer_of(entry: Mapping[str, Any], *, by_hand: bool = False) -> Consumer:
     """Read a service as the API lists it."""
     spec, service = entry["Spec"], service_of(entry)
     template, mode = spec["TaskTemplate"], spec.get("Mode") or {}
-    job = as_deployed(entry["Spec"])["Mode"].get("ReplicatedJob") or {}
+    job = as_deployed(entry["Spec"]).get("Mode", {}).get("ReplicatedJob") or {}
     replicas = service.replicas or job.get("TotalCompletions", 1)
     container = template.get("ContainerSpec") or {}
     labels = {**(container.get("Labels") or {}), **service.labels}

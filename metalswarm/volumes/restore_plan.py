@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from metalswarm.errors import InputError, PlanRefused
+from metalswarm.swarm.jobs import can_retire
 from metalswarm.swarm.service_state import is_job
 from metalswarm.volumes.census_spec import Census, Copy, Kind, series_of
 from metalswarm.volumes.observe import Seen
@@ -176,8 +177,8 @@ def describe_effects(seen: Seen, volumes: Collection[str], excluded: Collection[
     if services := [name for name in bound if name not in jobs]:
         yield f"these services stop and start again: {', '.join(services)}"
     for job in jobs:
-        # Swarm rejects even a completed task when its node loses the volume's label, and then replaces it.
-        yield f"job {job} MAY RUN AGAIN on the restored data; to undo its work, deploy its earlier version first"
+        if not can_retire(seen.entries[job], seen.tasks_of(job), seen.nodes):
+            yield f"job {job} MAY RUN AGAIN on the restored data, because it has not ended or was deployed by hand"
     for stack, names in volumes_by_stack(seen, excluded).items():
         others = [name for name in names if name not in volumes]
         if others and others != names:

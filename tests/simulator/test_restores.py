@@ -12,6 +12,7 @@ import typer
 
 from metalswarm.actions import Action, Verb
 from metalswarm.cli import volume_backups
+from metalswarm.swarm.spec import OWNER_LABEL
 from tests.simulator.hosts import DATA
 from tests.simulator.ledger import Command
 from tests.simulator.simulation import database
@@ -73,13 +74,16 @@ def test_a_stack_on_two_hosts_is_restored_to_a_time_between_two_backups(user):
         assert rows(user, service) & (saved[service] | later[service]) == saved[service]
 
 
-def test_the_summary_warns_of_a_job_that_mounts_the_volume(user):
+def test_the_summary_warns_only_of_a_job_that_it_cannot_keep_from_running(user):
     services = user.simulation.stacks["shop"]["services"]
     services["migrate"] = {**services["db"], "deploy": {"mode": "replicated-job"}}
     user.succeeds("up; timers")
     summary = restore(user, VOLUME, time="latest")
-    assert "job shop_migrate MAY RUN AGAIN on the restored data" in summary
+    assert "MAY RUN AGAIN" not in summary
     assert "these services stop and start again: shop_db\n" in summary
+    user.succeeds("image a; up")
+    del user.world.swarm.service("shop_migrate")["Spec"]["Labels"][OWNER_LABEL]
+    assert "job shop_migrate MAY RUN AGAIN on the restored data" in restore(user, VOLUME, time="latest")
 
 
 def test_the_summary_names_the_volumes_of_the_stack_that_stay(user):
