@@ -33,6 +33,9 @@ class Manager:
             "Status": {"State": state, "Addr": "192.0.2.2"},
         }
 
+    def services(self):
+        return []
+
     def node_remove(self, node, *, force):
         self.removed.append((node, self.at(self.now)))
 

@@ -77,6 +77,7 @@ def test_a_manager_that_had_no_leader_is_asked_for_its_swarm(tmp_path):
 def test_a_change_of_a_node_waits_for_an_election_but_not_for_a_demoted_manager(seen, waits):
     refusal = EngineUnready("refused", status=503, host="n3", tried="GET /nodes/id1", seen=seen)
     api = Mock(node=Mock(side_effect=[refusal, {"ID": "id1", "Spec": {"Role": "worker"}, "Version": {"Index": 1}}]))
+    api.services.return_value = []
     with nullcontext() if waits else pytest.raises(EngineUnready):
         set_availability(api, "id1", "active", deadline=Run().deadline(60), host="n1")
     assert api.node_update.called == waits
