@@ -105,6 +105,8 @@ def state_of(
     if running == count and state != "updating":
         return ServiceState(Phase.RUNS, running=running, wanted=count)
     problem = f"{running} of {count} tasks run" + (f", missing on {names_in_short(missing)}" if missing else "")
+    if running > count and state == "updating" and not missing:
+        problem = f"{running} tasks run during the update, {count} will stay"
     if most_attempts(unable) >= ATTEMPTS or (failed and not wanted):
         return ServiceState(Phase.FAILS, problem, cause, running, count)
     waits = running < count and unplaced and not unable

@@ -45,6 +45,12 @@ CASES: dict[str, tuple[int | None, str, list[Task], str]] = {
     ),
     "a port conflict is one": (1, "", [task("pending", message=NO_PORT)], f"0 of 1 tasks run: {NO_PORT}"),
     "an update is under way": (1, "updating", [task("running")], "1 of 1 tasks run"),
+    "the new task starts first": (
+        1,
+        "updating",
+        [task("running"), task("running", created="2")],
+        "2 tasks run during the update, 1 will stay",
+    ),
     "an update has ended": (1, "completed", [task("running")], ""),
     "a migration has done its work": (1, "", [task("complete", "shutdown")], ""),
     "one on each node": (None, "", [task("running", slot=0)], "1 of 2 tasks run"),
