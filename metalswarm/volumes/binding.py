@@ -10,11 +10,12 @@ from metalswarm.compose.volumes import Consumer
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.locks import cluster_lock
+from metalswarm.swarm.listing import service_of
 from metalswarm.volumes.census import measure_copies
 from metalswarm.volumes.census_spec import DATA, Census, Copy, Kind, Marker
 from metalswarm.volumes.copies import Volume
 from metalswarm.volumes.doubts import describe_copy, is_abandoned
-from metalswarm.volumes.hosts import RunNotes, idle_services
+from metalswarm.volumes.hosts import RunNotes, idle_services, wanted_services
 from metalswarm.volumes.locate import Found, older_copies
 from metalswarm.volumes.lock import lock_for_update
 from metalswarm.volumes.move import await_running, finish_moves
@@ -47,6 +48,7 @@ def bind(record: Record, wanted: Collection[Consumer] | None = None, *, hosts: C
     before = review(ctx, record.cluster, seen, consumers)
     if not before.groups:
         return before
+    _stop_replaced(record, before)
     changed = [name for name, found in before.found.items() if _settle(record, before, found, name)]
     record.label()
     constrained = _constrain(record, before, hosts)
@@ -57,6 +59,35 @@ def bind(record: Record, wanted: Collection[Consumer] | None = None, *, hosts: C
         if (found := before.found[name]).given_up:
             await_running(record, seen.bound_to([name]) if before.census.is_running(found.host) else (), found.host)
     return review(ctx, record.cluster, record.look(), consumers)
+
+
+def _stop_replaced(record: Record, before: Review) -> None:
+    """Keep a service that is no longer in the Compose files from starting beside the present writer of its volume.
+
+    A swarm from before a rename has such a service, and the deployment that removes it may come much later.
+    """
+    for volume, found in before.found.items():
+        if not (joining := _joining_writers(before, volume)):
+            continue
+        wanted = wanted_services(record.ctx, record.cluster, record.ctx.folder)
+        for service in sorted(joining - {consumer.name for consumer in wanted}):
+            record.stop(service)
+            _warn(
+                record,
+                f"{found.host}: service {service} is scaled to 0 replicas, because it is in no Compose file "
+                f"and another service writes its volume {volume}. `pulumi up --refresh` removes it",
+            )
+
+
+def _joining_writers(before: Review, volume: str) -> set[str]:
+    """Return our services that the binding of a volume would start on a host where another one writes it."""
+    seen, host = before.seen, before.found[volume].host
+    writers = seen.writers_of(volume)
+    present = {service for service in writers if host in seen.running_on(service)}
+    if not (present and before.unsettled(volume)):
+        return set()
+    ours = {consumer.name for consumer in seen.consumers if not consumer.obstacle}
+    return {service for service in (writers & ours) - present if service_of(seen.entries[service]).replicas}
 
 
 def _settle(record: Record, before: Review, found: Found, name: str) -> bool:

@@ -94,7 +94,7 @@ def locate(known: Evidence, census: Census, limits: Limits) -> Found | Doubt | N
     if known.shared:
         claims &= {*known.running, *(known.history if known.free else ())}
     if intact and not binding.is_moving:  # a swarm from a backup does not know that move
-        claims |= census.stranded(name).keys()
+        claims |= _unmounted(known, census).keys()
     claims = (claims - dismissed - {home}) | heirs | ({home} if intact else set())
     if not (intact or heirs or is_abandoned(limits.abandon, home, [name])):
         return _lost(name, census, [home], sorted(claims))
@@ -171,13 +171,27 @@ def _choose(
         return _silent(name, census, [host]) if kept else None
     if binding and binding.host != host and host in census.silent and kept:
         return _chosen_but_silent(known, census, host, sorted(claims))
-    copy = census.usable(name, host) if binding and binding.host == host else _claimed(name, census, host)
+    copy = census.usable(name, host) if binding and binding.host == host else _claimed(known, census, host)
     return Found(host, copy, tuple(sorted({*claims, *dismissed} - {host})), lost=bool(copy and copy.kind is not DATA))
 
 
-def _claimed(name: str, census: Census, host: str) -> Copy | None:
-    own = census.usable(name, host)
-    return own if own and own.filled else census.stranded(name).get(host, own)
+def _claimed(known: Evidence, census: Census, host: str) -> Copy | None:
+    own = census.usable(known.volume, host)
+    return own if own and own.filled else _unmounted(known, census).get(host, own)
+
+
+def _unmounted(known: Evidence, census: Census) -> dict[str, Copy]:
+    """Return, by host, the copies that may be current although no container can mount them."""
+    return _survivors(known, census) | census.stranded(known.volume)
+
+
+def _survivors(known: Evidence, census: Census) -> dict[str, Copy]:
+    """Return, by host, what moves have made of the bound copy, if that was deleted and its host has new data."""
+    binding = known.binding
+    own = census.usable(known.volume, binding.host) if binding else None
+    if binding is None or own is None or own.marker:
+        return {}
+    return {copy.host: copy for copy in older_copies(census, known.volume) if copy.comes_from(binding.copy)}
 
 
 def _unclaimed(known: Evidence, census: Census, limits: Limits) -> Found | Doubt | None:
@@ -237,7 +251,7 @@ def _keep_choices(name: str, hosts: Collection[str], gone: Collection[str] = ())
 def _diverged(known: Evidence, census: Census, hosts: Collection[str]) -> Doubt:
     name = known.volume
     choices = _keep_choices(name, _eligible(known, census, hosts) or hosts, hosts)
-    copies = tuple(_claimed(name, census, host) or Copy(host, name) for host in hosts)
+    copies = tuple(_claimed(known, census, host) or Copy(host, name) for host in hosts)
     cure = "compare the copies, and decide which one is current. The others are set aside, not deleted"
     if silent := sorted({*census.silent} - {*hosts}):
         cure += f". {', '.join(silent)} could not be asked, and may have another copy"
