@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.engine.project import Project
-from tests.engine.test_released import RELEASES, copy_settings, secrets_of
+from tests.engine.test_released import RELEASES, assert_only_new_scripts, copy_settings, secrets_of
 from tests.package import build, copy_sources, install, make_environment
 
 pytestmark = pytest.mark.engine
@@ -67,7 +67,7 @@ def test_pulumi_install_makes_the_environment_of_a_clone(team: Project) -> None:
 
 
 @pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.name)
-def test_the_move_from_a_checkout_and_an_upgrade_change_nothing(
+def test_the_move_from_a_checkout_and_an_upgrade_change_only_scripts(
     team: Project, wheels: list[Path], release: Path
 ) -> None:
     team.environment |= secrets_of(release)
@@ -79,8 +79,7 @@ def test_the_move_from_a_checkout_and_an_upgrade_change_nothing(
     for version, wheel in zip(("1001.0", "1002.0"), wheels, strict=True):
         install(wheel, team.folder / ".venv")
         assert metalswarm(team, "--version") == f"metalswarm {version}\n"
-        shown = team.preview().expect()
-        assert set(shown.changes) == {"same"}, shown.output
+        assert_only_new_scripts(team.preview().expect())
 
 
 def test_errors_name_only_commands_that_a_team_has(team: Project) -> None:
