@@ -15,7 +15,7 @@ ROOT = Path(__file__).parents[2]
 
 
 def assert_histories_pass(first_seed: int, count: int) -> None:
-    command = [sys.executable, "-m", "tests.simulator", f"--histories={count}", f"--seed={first_seed}"]
+    command = [sys.executable, "-m", "tests.simulator", f"--histories={count}", f"--seed={first_seed}", "--no-shrink"]
     variables = {**os.environ, "PYTHONHASHSEED": "0"}
     done = subprocess.run(command, cwd=ROOT, env=variables, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr

@@ -14,6 +14,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
+from metalswarm import context
 from metalswarm.consul.connect import leader_api
 from metalswarm.consul.register import SERF_CHECK, SWARM_CHECK
 from metalswarm.consul.state import CatalogMember, MemberStatus
@@ -358,6 +359,20 @@ def _pause(run: Run, seconds: float, *, host: str | None = None) -> None:
         raise Cancelled("cancelled while waiting", host=host, next_step="run the same command again; it resumes")
 
 
+class _YieldingLock:
+    """A lock whose holder may sleep. A real one would block the only thread, and with it the holder."""
+
+    _is_held = False
+
+    def __enter__(self) -> None:
+        while self._is_held:
+            now.world.clock.pause(0.1)
+        self._is_held = True
+
+    def __exit__(self, *_) -> None:
+        self._is_held = False
+
+
 def _time() -> float:
     return now.world.clock.now
 
@@ -412,6 +427,7 @@ def _replacements() -> list[tuple[Any, str, Any]]:
         (import_module("metalswarm.features.backups.status"), "time", lambda: EPOCH + _time()),
         (DockerApi, "pull_image", _pull_image),
         (Run, "pause", _pause),
+        (context, "_About", lambda about=context._About: about(lock=_YieldingLock())),
         (Run, "clock", property(lambda run: _time, lambda run, value: None)),
         (TaskErrors, "_ask", lambda *given: ""),
         (Credentials, "check", lambda *given: None),
