@@ -10,9 +10,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from metalswarm.advice import unreachable_leaver
+from metalswarm.cluster.rollout_state.departures import Departures
+from metalswarm.cluster.rollout_state.slots import RolloutSlots
 from metalswarm.errors import SILENT, HostError, HostFault, MetalError
-from metalswarm.rollout.state.departures import Departures
-from metalswarm.rollout.state.slots import RolloutSlots
 from metalswarm.settings.access import Access
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.spec import Fleet

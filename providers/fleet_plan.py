@@ -112,7 +112,7 @@ class FleetPlanProvider(HostResource):
         return DiffResult(changes=not is_same_plan(old, new), replaces=[], stables=[], delete_before_replace=True)
 
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
-        from metalswarm.backup.backup import back_up_at_risk
+        from metalswarm.commands.cluster_backup.backup import back_up_at_risk
         from metalswarm.deployment.deploy import check_stacks, remove_stacks
         from metalswarm.features.service import used_features
         from metalswarm.machine.eviction import fence_evicted

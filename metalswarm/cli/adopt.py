@@ -9,11 +9,11 @@ from urllib.parse import SplitResult, urlsplit
 
 import typer
 
-from metalswarm.adopt.observe import observe_swarm
-from metalswarm.adopt.render import remarks, report_text
-from metalswarm.adopt.settings import AdoptOptions, adopted
 from metalswarm.cli.arguments import check_name
 from metalswarm.cli.interrupt import begin_run
+from metalswarm.commands.adopt.observe import observe_swarm
+from metalswarm.commands.adopt.render import remarks, report_text
+from metalswarm.commands.adopt.settings import AdoptOptions, adopted
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault, InputError, SettingsError
 from metalswarm.local_files import create_files, refuse_existing

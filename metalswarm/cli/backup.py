@@ -22,8 +22,8 @@ def backup(
 
     The data of services is not included. For that, see `metalswarm volume backup`.
     """
-    from metalswarm.backup.backup import back_up, backup_folder
     from metalswarm.cli.arguments import context_of
+    from metalswarm.commands.cluster_backup.backup import back_up, backup_folder
     from metalswarm.local_files import check_folder
     from metalswarm.project.stack import project_folder
 

@@ -15,12 +15,12 @@ from typing import Annotated
 import psutil
 import typer
 
+from metalswarm.commands.review.markdown import fenced
 from metalswarm.errors import InputError, MetalError
 from metalswarm.project.git import AS_CI, add_git_setting, git
 from metalswarm.project.official_pulumi import install_pulumi
 from metalswarm.project.process import METALSWARM, run
 from metalswarm.project.pulumi_cli import project_folder, pulumi_path
-from metalswarm.review.markdown import fenced
 
 __all__ = ["app"]
 

@@ -16,9 +16,9 @@ import typer
 from metalswarm.cli.interrupt import begin_run
 
 if TYPE_CHECKING:
-    from metalswarm.discover.match import Known
-    from metalswarm.discover.scan import Discovery, ScanOptions
-    from metalswarm.discover.write import Written
+    from metalswarm.commands.discover.match import Known
+    from metalswarm.commands.discover.scan import Discovery, ScanOptions
+    from metalswarm.commands.discover.write import Written
     from metalswarm.settings.access import Jump
     from metalswarm.settings.credentials import Credentials
     from metalswarm.settings.installation import BootSpec
@@ -90,8 +90,8 @@ def discover(
     --write, has moved without --update, conflicts with the inventory, or refuses the login. Exit code 2: a range, an
     option or the configuration is invalid.
     """
-    from metalswarm.discover.scan import ScanOptions
-    from metalswarm.discover.write import left
+    from metalswarm.commands.discover.scan import ScanOptions
+    from metalswarm.commands.discover.write import left
     from metalswarm.settings.render import one_line
 
     spec = ScanOptions(
@@ -142,9 +142,9 @@ def _discover(
     stack: str | None,
     service: BootSpec | None,
 ) -> tuple[Discovery, Written]:
-    from metalswarm.discover.entries import Scheme
-    from metalswarm.discover.scan import discover, parse_ranges
-    from metalswarm.discover.write import write_down
+    from metalswarm.commands.discover.entries import Scheme
+    from metalswarm.commands.discover.scan import discover, parse_ranges
+    from metalswarm.commands.discover.write import write_down
     from metalswarm.errors import InputError
     from metalswarm.settings.validate import known_names
     from metalswarm.ssh.pool import SshPool
@@ -168,7 +168,7 @@ def _discover(
     with SshPool(credentials) as ssh:
         found = discover(addresses, spec, known=known, credentials=credentials, run=run, ssh=lambda: ssh)
     if service:
-        from metalswarm.discover.inspect import inspect_machines
+        from metalswarm.commands.discover.inspect import inspect_machines
 
         found = inspect_machines(found, service, spec.profile, credentials, run, spec.jump)
     return found, write_down(
@@ -196,7 +196,7 @@ def own_addresses(network: str) -> tuple[str, ...]:
 
 def _check_files(write: Path | None, updated: list[Path]) -> None:
     """Check that the files are writable before the scan, which may take an hour."""
-    from metalswarm.discover.write import check_writable
+    from metalswarm.commands.discover.write import check_writable
 
     if write is not None:
         check_writable(write, "--write")
@@ -206,7 +206,7 @@ def _check_files(write: Path | None, updated: list[Path]) -> None:
 
 
 def _known(files: list[Path]) -> tuple[Known, ...]:
-    from metalswarm.discover.scan import known_hosts
+    from metalswarm.commands.discover.scan import known_hosts
 
     read = _inventory(files)
     return known_hosts(read.facts, read.files)
@@ -245,9 +245,9 @@ def _credentials(profile: str, stack: str | None, jump: Jump | None = None) -> C
 
 
 def _tell(found: Discovery, written: Written, write: Path | None) -> None:
-    from metalswarm.discover.entries import described
-    from metalswarm.discover.match import Verdict
-    from metalswarm.discover.write import is_moved
+    from metalswarm.commands.discover.entries import described
+    from metalswarm.commands.discover.match import Verdict
+    from metalswarm.commands.discover.write import is_moved
     from metalswarm.settings.render import one_line
 
     for each in found.matches:

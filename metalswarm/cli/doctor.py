@@ -12,7 +12,7 @@ from metalswarm.advice import naming_stack
 from metalswarm.cli.interrupt import begin_run
 
 if TYPE_CHECKING:
-    from metalswarm.doctor.report import Report
+    from metalswarm.commands.doctor.report import Report
 
 __all__ = ["app"]
 
@@ -53,13 +53,13 @@ def doctor(
 
 
 def _check_codes(codes: list[str]) -> None:
-    from metalswarm.doctor.findings import check_codes
+    from metalswarm.commands.doctor.findings import check_codes
 
     check_codes(codes)
 
 
 def _examine(hosts: list[str], stack: str | None) -> Report:
-    from metalswarm.doctor.examine import examine
+    from metalswarm.commands.doctor.examine import examine
     from metalswarm.project.stack import Stack, open_context, open_stack
 
     run = begin_run(tells=False)
@@ -73,7 +73,7 @@ def _print(found: Report, stack: str | None) -> None:
     from rich.table import Table
     from rich.text import Text
 
-    from metalswarm.doctor.report import CHECKS
+    from metalswarm.commands.doctor.report import CHECKS
     from metalswarm.settings.validate import natural
 
     table = Table(box=None, pad_edge=False, header_style="bold")

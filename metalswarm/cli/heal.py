@@ -13,13 +13,13 @@ from typing import Annotated
 import typer
 
 from metalswarm.cli.status import observe_stack
+from metalswarm.commands.proposals.heal import Finding, heal
+from metalswarm.commands.review.markdown import plain
+from metalswarm.commands.review.pull_request import Repository
 from metalswarm.errors import InputError
 from metalswarm.project.git import add_git_setting, commit_files, git, must_git, worktree
 from metalswarm.project.process import METALSWARM, run
 from metalswarm.project.settings_edit import StackSettings, print_difference, restore_files
-from metalswarm.proposals.heal import Finding, heal
-from metalswarm.review.markdown import plain
-from metalswarm.review.pull_request import Repository
 
 __all__ = ["app"]
 

@@ -12,17 +12,17 @@ from typing import Annotated, Any
 
 import typer
 
+from metalswarm.commands.review.approval import LABEL, Loss, Verdict, deployed_commits
+from metalswarm.commands.review.comment import StackComment
+from metalswarm.commands.review.events import Preview, read_preview, without
+from metalswarm.commands.review.markdown import render, shorten
+from metalswarm.commands.review.pull_request import Repository
+from metalswarm.commands.status.last_update import was_updated
 from metalswarm.errors import InputError, MetalError, SettingsError
 from metalswarm.project.git import git, worktree
 from metalswarm.project.process import run
 from metalswarm.project.stack import Stack, check_stack_file, project_folder, pulumi_path, selected_stack
-from metalswarm.review.approval import LABEL, Loss, Verdict, deployed_commits
-from metalswarm.review.comment import StackComment
-from metalswarm.review.events import Preview, read_preview, without
-from metalswarm.review.markdown import render, shorten
-from metalswarm.review.pull_request import Repository
 from metalswarm.settings.validate import natural
-from metalswarm.status.last_update import was_updated
 
 __all__ = ["app"]
 

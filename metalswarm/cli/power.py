@@ -53,7 +53,7 @@ def power(
     """
     from metalswarm.cli.one_bmc import bmc_of
     from metalswarm.cli.question import confirm
-    from metalswarm.power.guard import find_outages
+    from metalswarm.commands.power.guard import find_outages
 
     for option, given, needed in (("--hard", hard, Action.OFF), ("--clear", clear, Action.IDENTIFY)):
         if given and action is not needed:
@@ -91,7 +91,7 @@ def _read_state(ctx: Context, stack: str | None) -> Mapping[str, Any]:
 
 
 def _refuse_harm(ctx: Context, address: BmcAddress, action: Action, state: Mapping[str, Any], *, hard: bool) -> None:
-    from metalswarm.power.guard import find_objection
+    from metalswarm.commands.power.guard import find_objection
 
     stops, starts = action is not Action.ON, action is not Action.OFF
     if objection := find_objection(ctx, address, state, stops=stops, starts=starts):

@@ -25,11 +25,11 @@ def recover(
 ) -> None:
     """Restore a cluster that has lost its quorum, from the remaining managers and Consul servers."""
     from metalswarm.advice import naming_stack
-    from metalswarm.backup.plan import decide_recovery, edits_after
-    from metalswarm.backup.recover import observe_recovery
-    from metalswarm.backup.recover import recover as carry_out
     from metalswarm.cli.arguments import ask_unlock_key, context_of
     from metalswarm.cluster.verdict import Refuse
+    from metalswarm.commands.cluster_backup.plan import decide_recovery, edits_after
+    from metalswarm.commands.cluster_backup.recover import observe_recovery
+    from metalswarm.commands.cluster_backup.recover import recover as carry_out
     from metalswarm.errors import PlanRefused
     from metalswarm.settings.validate import named_hosts
 

@@ -32,10 +32,10 @@ def report(
 
     The command asks what `metalswarm status` asks, and changes nothing on the hosts.
     """
+    from metalswarm.commands.report.facts import page_of
+    from metalswarm.commands.report.page import render_page
+    from metalswarm.commands.status.timeline import needs_of
     from metalswarm.project.pulumi_cli import project_folder
-    from metalswarm.report.facts import page_of
-    from metalswarm.report.page import render_page
-    from metalswarm.status.timeline import needs_of
     from metalswarm.update_log import read_logs
 
     if output and not output.parent.is_dir():

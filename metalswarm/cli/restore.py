@@ -26,10 +26,10 @@ def restore(
     yes: Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")] = False,
     stack: Annotated[str | None, typer.Option(help="Stack; default: the selected one.")] = None,
 ) -> None:
-    from metalswarm.backup.backup import backup_folder
-    from metalswarm.backup.restore import Backup, newest_backups, plan_restore
-    from metalswarm.backup.restore import restore as carry_out
     from metalswarm.cli.arguments import ask_unlock_key, context_of
+    from metalswarm.commands.cluster_backup.backup import backup_folder
+    from metalswarm.commands.cluster_backup.restore import Backup, newest_backups, plan_restore
+    from metalswarm.commands.cluster_backup.restore import restore as carry_out
     from metalswarm.machine.records import HostRecords
     from metalswarm.project.stack import project_folder
 

@@ -10,10 +10,10 @@ from pydantic_core import PydanticCustomError
 
 from metalswarm.cli.interrupt import begin_run
 from metalswarm.cluster.preview import names_in_short, sentence
+from metalswarm.commands.proposals.draft import Draft
+from metalswarm.commands.proposals.servers import Kind
 from metalswarm.errors import InputError, SettingsError
 from metalswarm.project.settings_edit import StackSettings, print_difference
-from metalswarm.proposals.draft import Draft
-from metalswarm.proposals.servers import Kind
 from metalswarm.settings.fields import size_of
 from metalswarm.settings.validate import natural
 
@@ -75,9 +75,9 @@ def _difference(size: str, now: int) -> int:
 
 def _read_hardware(draft: Draft, names: list[str], stack: str | None) -> None:
     """Ask the BMCs of free servers for their health, and report those that cannot be asked."""
+    from metalswarm.commands.status.hardware import PATIENT_SECONDS, read_health
+    from metalswarm.commands.status.report import UNKNOWN, Check, unknown_health
     from metalswarm.project.stack import Stack, open_context, open_stack
-    from metalswarm.status.hardware import PATIENT_SECONDS, read_health
-    from metalswarm.status.report import UNKNOWN, Check, unknown_health
 
     hosts = {name: draft.fleet.hosts[name] for name in names if draft.fleet.hosts[name].bmc}
     if not hosts:

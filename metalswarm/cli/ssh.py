@@ -94,9 +94,9 @@ def _hosts(stack: str | None) -> tuple[Fleet, Credentials]:
 
     :raises SettingsError: the files are invalid, and there is no update or no access to the state.
     """
+    from metalswarm.commands.status.last_update import applied_fleet
     from metalswarm.project.stack import Stack, open_secrets, open_stack
     from metalswarm.settings.credentials import Credentials
-    from metalswarm.status.last_update import applied_fleet
 
     try:
         return open_stack(stack)

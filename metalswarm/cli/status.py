@@ -15,13 +15,13 @@ from rich.text import Text
 
 from metalswarm.advice import naming_stack
 from metalswarm.cli.interrupt import begin_run
+from metalswarm.commands.status.host_certificates import accepting_hosts, expiring_hosts
+from metalswarm.commands.status.report import LAYERS, NOT_ASKED, Check, FleetStatus, unknown_health
+from metalswarm.commands.status.stacks import StackStatus
 from metalswarm.docker.spec import ACCEPTS_HOSTS
 from metalswarm.errors import InputError
 from metalswarm.local_files import is_locked
 from metalswarm.settings.validate import known_names, natural
-from metalswarm.status.host_certificates import accepting_hosts, expiring_hosts
-from metalswarm.status.report import LAYERS, NOT_ASKED, Check, FleetStatus, unknown_health
-from metalswarm.status.stacks import StackStatus
 from metalswarm.volumes.status import VolumeState, VolumeStatus
 
 if TYPE_CHECKING:
@@ -63,7 +63,7 @@ def status(
             typer.echo("no update runs on this machine, or with its data directory", err=True)
     last, found = observe_stack(stack, hosts or [], patient=prometheus)
     if prometheus:
-        from metalswarm.status.prometheus import format_metrics
+        from metalswarm.commands.status.prometheus import format_metrics
 
         sys.stdout.write(format_metrics(found, last.fleet.owner.rpartition("/")[2]))
         return
@@ -84,10 +84,10 @@ def observe_stack(
     :param hosts: names; default: every host in a pool.
     :param patient: wait longer for the sensors of slow BMCs.
     """
+    from metalswarm.commands.status.hardware import PATIENT_SECONDS, QUICK_SECONDS
+    from metalswarm.commands.status.observe import observe_fleet
     from metalswarm.project.locks import is_held_by_killed_run
     from metalswarm.project.stack import Stack, open_context, open_last_update, project_folder
-    from metalswarm.status.hardware import PATIENT_SECONDS, QUICK_SECONDS
-    from metalswarm.status.observe import observe_fleet
     from metalswarm.volumes.announce import remind_of_limits
 
     run = begin_run()
@@ -121,8 +121,8 @@ def observe_stack(
 
 
 def _with_unfinished(stacks: Sequence[StackStatus], last: LastUpdate) -> Iterator[StackStatus]:
+    from metalswarm.commands.status.last_update import unfinished_stacks
     from metalswarm.compose.stacks import stack_names
-    from metalswarm.status.last_update import unfinished_stacks
 
     clusters = last.fleet.clusters.values()
     unfinished = {one.name: unfinished_stacks(last.state, one.id, stack_names(one)) for one in clusters}

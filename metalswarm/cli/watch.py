@@ -14,10 +14,10 @@ from rich.table import Table
 from rich.text import Text
 
 from metalswarm.cli.interrupt import begin_run
+from metalswarm.commands.status.timeline import HostProgress, Phase, follow_hosts, usual_seconds
 from metalswarm.local_files import is_locked, is_running
 from metalswarm.project.stack import open_stack, project_folder
 from metalswarm.settings.spec import Fleet
-from metalswarm.status.timeline import HostProgress, Phase, follow_hosts, usual_seconds
 from metalswarm.update_log import read_logs
 from metalswarm.wait import Pending, wait_until
 

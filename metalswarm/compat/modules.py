@@ -11,7 +11,7 @@ from importlib.util import find_spec
 from types import ModuleType
 from typing import Any
 
-__all__ = ["MOVED", "accept_moved_modules", "redirect_package"]
+__all__ = ["MOVED", "MOVED_PACKAGES", "accept_moved_modules", "redirect_package"]
 
 MOVED = {
     "cli.checkout": "project.checkout",
@@ -60,7 +60,7 @@ MOVED = {
     "providers.stack_state": "runtime.provider.stack_state",
     "providers.stall": "runtime.provider.stall",
     "providers.unsaved": "runtime.provider.unsaved",
-    "run_state": "rollout.state.slots",
+    "run_state": "cluster.rollout_state.slots",
     "settings.backup_roles": "features.backups.roles",
     "status.backups": "features.backups.status",
     "status.floating": "features.floating.status",
@@ -72,14 +72,30 @@ MOVED = {
     "swarm.stacks_images": "deployment.images",
     "swarm.stacks_plan": "deployment.plan",
     "swarm.stacks_values": "deployment.values",
-    "trials": "rollout.state.trials",
+    "trials": "cluster.rollout_state.trials",
 }
 """Present place of each module in `metalswarm`. After a colon: the object whose methods its functions have become."""
 
+MOVED_PACKAGES = {
+    "adopt": "commands.adopt",
+    "backup": "commands.cluster_backup",
+    "discover": "commands.discover",
+    "doctor": "commands.doctor",
+    "lists": "commands.importers",
+    "power": "commands.power",
+    "proposals": "commands.proposals",
+    "report": "commands.report",
+    "review": "commands.review",
+    "rollout.state": "cluster.rollout_state",
+    "status": "commands.status",
+}
+"""Present place of each package that has moved with its modules."""
+
 
 def accept_moved_modules() -> None:
-    """Make the modules in :data:`MOVED` importable by their former names."""
-    sys.meta_path.append(_Redirect("metalswarm"))
+    """Make the modules in :data:`MOVED` and :data:`MOVED_PACKAGES` importable by their former names."""
+    # First, or Python would load the files of a moved package a second time.
+    sys.meta_path.insert(0, _Redirect("metalswarm"))
 
 
 def redirect_package(package: str) -> None:
@@ -90,6 +106,20 @@ def redirect_package(package: str) -> None:
     if "." not in package:
         sys.meta_path.insert(0, _Redirect(package))
         sys.modules[package] = import_module(f"metalswarm.{package}")
+
+
+def _present_name(name: str) -> str | None:
+    """Return where a module of `metalswarm` has moved to, or None if it has not moved."""
+    if name in MOVED:
+        return MOVED[name]
+    for former, present in MOVED_PACKAGES.items():
+        if name == former or name.startswith(f"{former}."):
+            moved = present + name.removeprefix(former)
+            return moved if find_spec(f"metalswarm.{moved}") else None
+        if name.startswith(f"{present}."):
+            # `from metalswarm.status import volumes` asks for the module under the package's present name.
+            return MOVED.get(former + name.removeprefix(present))
+    return None
 
 
 class _Redirect:
@@ -103,7 +133,7 @@ class _Redirect:
         if package != self._package or not rest:
             return None
         loader: Any = self
-        found = rest in MOVED if package == "metalswarm" else find_spec(f"metalswarm.{name}")
+        found = _present_name(rest) if package == "metalswarm" else find_spec(f"metalswarm.{name}")
         return ModuleSpec(name, loader) if found else None
 
     def create_module(self, spec: ModuleSpec) -> None:
@@ -111,7 +141,7 @@ class _Redirect:
 
     def exec_module(self, module: ModuleType) -> None:
         name = module.__name__.removeprefix("metalswarm.")
-        present, _, inside = MOVED.get(name, name).partition(":")
+        present, _, inside = (_present_name(name) or name).partition(":")
         found = import_module(f"metalswarm.{present}")
         # An import returns whatever `sys.modules` has after this call.
         sys.modules[module.__name__] = reduce(getattr, inside.split("."), found) if inside else found

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from metalswarm.advice import continue_or_read_log
+from metalswarm.cluster.rollout_state.slots import FailedHosts
 from metalswarm.consul import spec as paths
 from metalswarm.consul.api import ConsulRefused, ConsulSilent
 from metalswarm.consul.connect import dialable_servers, find_leader, member_api
@@ -14,7 +15,6 @@ from metalswarm.consul.stopped import start_stopped_on
 from metalswarm.context import Context
 from metalswarm.errors import HostError
 from metalswarm.locks import timeout
-from metalswarm.rollout.state.slots import FailedHosts
 from metalswarm.wait import LOOK_SECONDS, Pending, wait_until
 
 __all__ = ["FormedResult", "wait_formed"]

@@ -9,6 +9,7 @@ from typing import TypeVar
 from metalswarm.actions import Action, Verb
 from metalswarm.advice import continue_or_read_log
 from metalswarm.cluster.quorum import Rule, waives
+from metalswarm.cluster.rollout_state.disrupt import Disrupt, at_once
 from metalswarm.cluster.verdict import Refuse, Wait
 from metalswarm.consul import spec as paths
 from metalswarm.consul.api import ConsulApi, ConsulRefused, ConsulSilent
@@ -50,7 +51,6 @@ from metalswarm.host.failure import refuse_damaged
 from metalswarm.host.service import ensure_active
 from metalswarm.locks import cluster_lock
 from metalswarm.pki.secrets import ClusterSecrets
-from metalswarm.rollout.state.disrupt import Disrupt, at_once
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Deadline, Pending, wait_until
 

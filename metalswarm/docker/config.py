@@ -15,6 +15,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 
 from metalswarm.advice import on_host, restart_docker
+from metalswarm.cluster.rollout_state.disrupt import DRAINED_NOTE
 from metalswarm.context import Context
 from metalswarm.docker import spec as paths
 from metalswarm.docker.api import DockerApi, EngineSilent
@@ -28,7 +29,6 @@ from metalswarm.logged_http import LoggedClient
 from metalswarm.pki.authority import Authority, admits_hosts
 from metalswarm.pki.certificates import client_certificate, specimen_of_host
 from metalswarm.pki.served import first_end
-from metalswarm.rollout.state.disrupt import DRAINED_NOTE
 from metalswarm.settings.access import Access, every_address
 from metalswarm.settings.daemon import swarm_conflicts
 from metalswarm.ssh.session import Ssh

@@ -11,6 +11,7 @@ from types import TracebackType
 
 from metalswarm.actions import Action, Verb
 from metalswarm.advice import on_host, restart_docker
+from metalswarm.cluster.rollout_state.disrupt import Disrupt, Repair, Restart, at_once
 from metalswarm.context import Context
 from metalswarm.docker import spec as paths
 from metalswarm.docker.api import DockerApi, EngineSilent
@@ -48,7 +49,6 @@ from metalswarm.host.service import (
 from metalswarm.machine.observe import is_off
 from metalswarm.pki.authority import BOTH, Authority, trusted, trusted_for_users
 from metalswarm.pki.certificates import CertificateResult, ensure_host_certificate, remove_host_certificate
-from metalswarm.rollout.state.disrupt import Disrupt, Repair, Restart, at_once
 from metalswarm.settings.access import with_port
 from metalswarm.ssh.session import File, Ssh
 from metalswarm.wait import Deadline, Pending, wait_until

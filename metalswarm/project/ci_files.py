@@ -8,10 +8,10 @@ import shlex
 from importlib.resources import files
 from pathlib import Path
 
+from metalswarm.commands.review.approval import LABEL
 from metalswarm.errors import SettingsError
 from metalswarm.manual import manual
 from metalswarm.project.checkout import CHECKOUT
-from metalswarm.review.approval import LABEL
 
 __all__ = ["ci_files", "repository_steps"]
 

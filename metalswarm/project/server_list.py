@@ -9,14 +9,14 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from metalswarm.discover.write import add_entries, check_texts
+from metalswarm.commands.discover.write import add_entries, check_texts
+from metalswarm.commands.importers.arguments import read_arguments
+from metalswarm.commands.importers.columns import read_named
+from metalswarm.commands.importers.dns import resolve_names
+from metalswarm.commands.importers.entries import first_document, host_entry, profiles_of
+from metalswarm.commands.importers.read import read_list
+from metalswarm.commands.importers.servers import Server, Taken, lacking, take_servers
 from metalswarm.errors import InputError, SettingsError
-from metalswarm.lists.arguments import read_arguments
-from metalswarm.lists.columns import read_named
-from metalswarm.lists.dns import resolve_names
-from metalswarm.lists.entries import first_document, host_entry, profiles_of
-from metalswarm.lists.read import read_list
-from metalswarm.lists.servers import Server, Taken, lacking, take_servers
 from metalswarm.local_files import write_file
 from metalswarm.settings.access import BmcProtocol, with_port
 from metalswarm.settings.credentials import BmcLogin, setup_commands
@@ -123,7 +123,7 @@ def first_inventory(
 ) -> tuple[dict[str, Any], set[str], list[str], dict[str, Fitness]]:
     """Return a new inventory, the profiles whose logins the list has, its description, and each host's fitness.
 
-    :param source: a list, or hosts as :func:`metalswarm.lists.arguments.read_arguments` takes them.
+    :param source: a list, or hosts as :func:`metalswarm.commands.importers.arguments.read_arguments` takes them.
     :param user: SSH user of servers for which the list has none.
     :raises SettingsError: a value is invalid.
     """

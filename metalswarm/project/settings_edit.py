@@ -13,13 +13,14 @@ from typing import Any
 from rich.console import Console
 from rich.text import Text
 
+from metalswarm.commands.proposals.draft import Draft
+from metalswarm.commands.proposals.program import Program, program_draft
+from metalswarm.commands.proposals.servers import Server, known_servers
+from metalswarm.commands.status.last_update import fleet_of_program
 from metalswarm.errors import HostError, InputError, SettingsError
 from metalswarm.local_files import write_file
 from metalswarm.machine.records import HostRecords
 from metalswarm.project.stack import Stack
-from metalswarm.proposals.draft import Draft
-from metalswarm.proposals.program import Program, program_draft
-from metalswarm.proposals.servers import Server, known_servers
 from metalswarm.settings.edit import change_values, has_value
 from metalswarm.settings.in_code import gives_hosts
 from metalswarm.settings.load import FLEET_KEY, fleet_of, load_stack, load_stack_file
@@ -28,7 +29,6 @@ from metalswarm.settings.problems import Problems
 from metalswarm.settings.render import inline
 from metalswarm.settings.spec import Fleet
 from metalswarm.settings.yaml_files import StackLoader, read_yaml
-from metalswarm.status.last_update import fleet_of_program
 from metalswarm.volumes.known import count_data
 
 __all__ = ["StackSettings", "print_difference", "restore_files"]

@@ -11,6 +11,15 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
+from metalswarm.commands.status.last_update import (
+    DeployedService,
+    compared_fleet,
+    deployed_services,
+    fleet_of_program,
+    saved_guid,
+    saved_host_keys,
+    saved_revocations,
+)
 from metalswarm.context import Context
 from metalswarm.debug_log import hide_arguments
 from metalswarm.errors import HostError, HostFault, SettingsError
@@ -31,15 +40,6 @@ from metalswarm.settings.load import load_fleet
 from metalswarm.settings.saved_secrets import has_secrets, revealed
 from metalswarm.settings.spec import ClusterSpec, Fleet
 from metalswarm.settings.validate import known_names, natural
-from metalswarm.status.last_update import (
-    DeployedService,
-    compared_fleet,
-    deployed_services,
-    fleet_of_program,
-    saved_guid,
-    saved_host_keys,
-    saved_revocations,
-)
 from metalswarm.wait import Run
 
 __all__ = [

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Collection
 from contextlib import suppress
 
+from metalswarm.cluster.rollout_state.disrupt import DRAINED_NOTE
+from metalswarm.cluster.rollout_state.trials import Layer
 from metalswarm.consul.renew import renew_expired
 from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
 from metalswarm.features.service import enter_service
 from metalswarm.rollout.check import Unhealthy, await_container, await_restarts, await_tasks, may_collect_logs
 from metalswarm.rollout.node import RolledNode
 from metalswarm.rollout.note import DrainNote, read_drain, write_drain
-from metalswarm.rollout.state.disrupt import DRAINED_NOTE
-from metalswarm.rollout.state.trials import Layer
 from metalswarm.swarm.drain import await_whole
 from metalswarm.swarm.plan import LocalState
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from metalswarm.actions import Action, Verb
+from metalswarm.cluster.rollout_state.disrupt import DRAINED_NOTE, Restart
+from metalswarm.cluster.rollout_state.trials import Layer
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import MetalError
 from metalswarm.features.service import enter_service, leave_service
@@ -12,8 +14,6 @@ from metalswarm.rollout.check import await_container
 from metalswarm.rollout.handover import hand_over
 from metalswarm.rollout.node import RolledNode
 from metalswarm.rollout.note import DrainNote, read_drain, write_drain
-from metalswarm.rollout.state.disrupt import DRAINED_NOTE, Restart
-from metalswarm.rollout.state.trials import Layer
 from metalswarm.swarm.autolock import remember_key
 from metalswarm.swarm.drain import (
     WorkLeft,

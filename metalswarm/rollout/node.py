@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from metalswarm.advice import restart_docker
+from metalswarm.cluster.rollout_state.trials import Layer
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
 from metalswarm.errors import ClusterError
 from metalswarm.rollout.health import NodeHealth
-from metalswarm.rollout.state.trials import Layer
 from metalswarm.rollout.unchecked import end_trial, sync_marks
 from metalswarm.settings.access import Access
 from metalswarm.settings.spec import OnStuck

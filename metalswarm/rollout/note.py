@@ -6,7 +6,7 @@ import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from metalswarm.rollout.state.disrupt import DRAINED_NOTE
+from metalswarm.cluster.rollout_state.disrupt import DRAINED_NOTE
 from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.spec import HookSpec
 from metalswarm.ssh.session import Ssh

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 
 from metalswarm.cluster.hooks import fingerprint
-from metalswarm.rollout.state.trials import Edit, Layer
+from metalswarm.cluster.rollout_state.trials import Edit, Layer
 from metalswarm.settings.spec import Fleet, HookSpec, Moment
 
 __all__ = ["choose_command", "drained_hooks", "edits_of", "fingerprint"]

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from metalswarm.cluster.rollout_state.slots import Neighbours
+from metalswarm.cluster.rollout_state.trials import Layer
 from metalswarm.rollout.node import RolledNode
 from metalswarm.rollout.note import read_drain
 from metalswarm.rollout.slots import read_neighbours
-from metalswarm.rollout.state.slots import Neighbours
-from metalswarm.rollout.state.trials import Layer
 from metalswarm.wait import Pending
 
 # Time in which the operations on other managers of an update begin.

@@ -11,6 +11,8 @@ from dataclasses import replace
 from typing import Any
 
 from metalswarm.cluster.fleet_plan import is_dropped, last_resource, was_in_service
+from metalswarm.cluster.rollout_state.slots import Neighbours, RolloutSlots, slot_of
+from metalswarm.cluster.rollout_state.trials import Layer
 from metalswarm.context import Context
 from metalswarm.errors import Cancelled, MetalError
 from metalswarm.rollout import rolling
@@ -18,8 +20,6 @@ from metalswarm.rollout.comeback import await_first_tasks
 from metalswarm.rollout.node import RolledNode
 from metalswarm.rollout.plan import edits_of
 from metalswarm.rollout.slots import await_slot, read_neighbours
-from metalswarm.rollout.state.slots import Neighbours, RolloutSlots, slot_of
-from metalswarm.rollout.state.trials import Layer
 from metalswarm.rollout.unchecked import end_trial, sync_marks
 from metalswarm.settings.spec import HostSpec, Moment, Purpose
 from metalswarm.swarm.managers import ReachableManagers

@@ -8,6 +8,9 @@ from dataclasses import replace
 from functools import partial
 
 from metalswarm.actions import Action, Verb
+from metalswarm.cluster.rollout_state.disrupt import Disrupt, Repair, at_once
+from metalswarm.cluster.rollout_state.slots import slot_of
+from metalswarm.cluster.rollout_state.trials import Edit, Layer
 from metalswarm.consul.renew import renew_expired
 from metalswarm.context import Context
 from metalswarm.errors import Cancelled, MetalError
@@ -20,9 +23,6 @@ from metalswarm.rollout.node import RolledNode
 from metalswarm.rollout.plan import edits_of
 from metalswarm.rollout.quorum import Quorum
 from metalswarm.rollout.slots import await_slot
-from metalswarm.rollout.state.disrupt import Disrupt, Repair, at_once
-from metalswarm.rollout.state.slots import slot_of
-from metalswarm.rollout.state.trials import Edit, Layer
 from metalswarm.rollout.unchecked import sync_marks
 from metalswarm.settings.access import Access
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
+from metalswarm.cluster.rollout_state.slots import Neighbours, Slot, WaveStopped
+from metalswarm.cluster.rollout_state.trials import Layer
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.docker.probe import start_container
 from metalswarm.errors import HostError
 from metalswarm.rollout.note import read_drain
-from metalswarm.rollout.state.slots import Neighbours, Slot, WaveStopped
-from metalswarm.rollout.state.trials import Layer
 from metalswarm.rollout.unchecked import end_trial
 from metalswarm.swarm.plan import Role
 from metalswarm.swarm.state import Node, View

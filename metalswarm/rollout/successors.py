@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from metalswarm.cluster.quorum import Rule, waives
+from metalswarm.cluster.rollout_state.slots import FailedHosts
 from metalswarm.consul.api import ConsulApi
 from metalswarm.consul.connect import dialable_servers, member_api, reachable_hosts
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError
 from metalswarm.locks import timeout
-from metalswarm.rollout.state.slots import FailedHosts
 from metalswarm.stackengine import ring
 from metalswarm.wait import LOOK_SECONDS, Pending, wait_until
 

@@ -13,6 +13,7 @@ from metalswarm.cluster.fleet_plan import FleetPlan, dissolved, is_dropped, last
 from metalswarm.cluster.hooks import describe_end
 from metalswarm.cluster.preview import leaving, names_in_short, sentence, summarise
 from metalswarm.cluster.quorum import Member
+from metalswarm.cluster.rollout_state.slots import plan_waves, slot_of
 from metalswarm.compose.changes import StacksUpdate
 from metalswarm.features.plan import FEATURES
 from metalswarm.machine.plan import DiskLoss
@@ -25,7 +26,6 @@ from metalswarm.rollout.disks import (
     untouched_leavers,
 )
 from metalswarm.rollout.services import describe_additions, describe_losses, with_registered
-from metalswarm.rollout.state.slots import plan_waves, slot_of
 from metalswarm.rollout.unfinished import Built, describe_due, describe_redeployments, describe_repairs
 from metalswarm.settings.fencing import Fence
 from metalswarm.settings.spec import EngineRule, Fleet, HostSpec, OnLeave

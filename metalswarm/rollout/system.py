@@ -9,6 +9,7 @@ from collections.abc import Callable, Collection, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
 
+from metalswarm.cluster.rollout_state.trials import Edit, Layer
 from metalswarm.context import Context
 from metalswarm.docker.ahead import as_prepared, may_change_ahead, prepare_restart
 from metalswarm.docker.api import EngineSilent
@@ -25,7 +26,6 @@ from metalswarm.rollout.node import RolledNode
 from metalswarm.rollout.note import read_drain
 from metalswarm.rollout.plan import edits_of
 from metalswarm.rollout.rolling import roll
-from metalswarm.rollout.state.trials import Edit, Layer
 from metalswarm.settings.access import Access
 from metalswarm.settings.spec import Moment
 from metalswarm.settings.tuning import HOOK as TUNING

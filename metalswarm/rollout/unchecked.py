@@ -9,11 +9,11 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from metalswarm.cluster.rollout_state.trials import Layer, Mark
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi, EngineRefused
 from metalswarm.errors import ClusterError, HostError
 from metalswarm.locks import cluster_lock
-from metalswarm.rollout.state.trials import Layer, Mark
 from metalswarm.settings.spec import Fleet, PowerState
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.wait import Pending, wait_until

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic import Field, create_model
 
-from metalswarm.features import NAMES
+from metalswarm.settings.feature_names import NAMES
 from metalswarm.settings.inventory_model import Model
 from metalswarm.settings.spec import Fleet
 

@@ -7,13 +7,13 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass
 
+from metalswarm.cluster.rollout_state.slots import FailedHosts
 from metalswarm.consul.api import ConsulApi
 from metalswarm.consul.connect import leader_api
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError
 from metalswarm.pki.secrets import fingerprint
-from metalswarm.rollout.state.slots import FailedHosts
 from metalswarm.ssh.session import Ssh
 from metalswarm.stackengine.api import driver_for
 from metalswarm.stackengine.driver import Driver, ManagerApi, RingNode

@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from metalswarm.cluster.quorum import Rule, majority, waives
+from metalswarm.cluster.rollout_state.slots import FailedHosts
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError
 from metalswarm.locks import timeout
-from metalswarm.rollout.state.slots import FailedHosts
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.plan import Role
 from metalswarm.swarm.state import View

@@ -8,6 +8,7 @@ from contextlib import ExitStack, contextmanager
 from metalswarm.actions import Action, Verb
 from metalswarm.advice import on_host, restart_docker
 from metalswarm.cluster.quorum import Rule, waives
+from metalswarm.cluster.rollout_state.disrupt import Disrupt, at_once
 from metalswarm.cluster.verdict import Keep, Refuse, Wait
 from metalswarm.consul.register import CHECK_SECONDS, SWARM_CHECK
 from metalswarm.consul.stopped import start_stopped
@@ -17,7 +18,6 @@ from metalswarm.docker.config import ensure_swarm_port, has_tls, remove_swarm_po
 from metalswarm.docker.data import read_data_folder, refuse_lost_membership
 from metalswarm.errors import ClusterError, PlanRefused
 from metalswarm.locks import cluster_lock, timeout
-from metalswarm.rollout.state.disrupt import Disrupt, at_once
 from metalswarm.settings.access import with_port
 from metalswarm.swarm.addresses import advertise_address, observe_move
 from metalswarm.swarm.autolock import unlock

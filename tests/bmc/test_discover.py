@@ -11,9 +11,9 @@ from typer.testing import CliRunner
 
 from metalswarm.bmc.limits import SessionLimits
 from metalswarm.cli import discover, validate
-from metalswarm.doctor.examine import observe_bmc
-from metalswarm.doctor.findings import judge
-from metalswarm.doctor.report import Examination, HostState, Machine
+from metalswarm.commands.doctor.examine import observe_bmc
+from metalswarm.commands.doctor.findings import judge
+from metalswarm.commands.doctor.report import Examination, HostState, Machine
 from metalswarm.errors import SettingsError
 from metalswarm.settings.credentials import Credentials
 from metalswarm.wait import Run

@@ -15,9 +15,9 @@ from lab.faults.kinds import kind_named
 from lab.redfish.http import make_certificate
 from lab.redfish.responder import Responder as RedfishResponder
 from metalswarm.bmc.password_journal import Change, Phase, Records, spell
+from metalswarm.commands.doctor.examine import examine
+from metalswarm.commands.doctor.report import CHECKS, Examination
 from metalswarm.context import Context
-from metalswarm.doctor.examine import examine
-from metalswarm.doctor.report import CHECKS, Examination
 from metalswarm.errors import SettingsError
 from metalswarm.settings.access import Access, BmcAddress, BmcProtocol
 from metalswarm.settings.credentials import Credentials

@@ -20,10 +20,10 @@ from lab.faults.rules import Action, ActiveFaults, Rule
 from lab.redfish.http import make_certificate
 from lab.redfish.responder import Responder as RedfishResponder
 from metalswarm.cli.main import app
+from metalswarm.commands.status import hardware
 from metalswarm.errors import InputError, SettingsError
 from metalswarm.project import locks
 from metalswarm.project.stack import Stack
-from metalswarm.status import hardware
 from tests.bmc.ipmi.conftest import PASSWORD, USER
 from tests.lab.advice import advice_of, parts_of
 from tests.waiting import wait_for

@@ -12,10 +12,10 @@ from lab.bmc.responder import Responder as Ipmi
 from lab.redfish.resources import SystemSpec, documents
 from lab.redfish.responder import Responder as Redfish
 from metalswarm.bmc.pool import BmcPool
-from metalswarm.discover import identify as room
-from metalswarm.discover.identify import ids_of
-from metalswarm.discover.match import Verdict
-from metalswarm.discover.scan import Discovery, ScanOptions, discover
+from metalswarm.commands.discover import identify as room
+from metalswarm.commands.discover.identify import ids_of
+from metalswarm.commands.discover.match import Verdict
+from metalswarm.commands.discover.scan import Discovery, ScanOptions, discover
 from metalswarm.errors import Cancelled, SettingsError
 from metalswarm.settings.credentials import Credentials
 from metalswarm.wait import Run

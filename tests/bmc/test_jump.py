@@ -16,12 +16,12 @@ import yaml
 from lab.redfish.http import make_certificate
 from lab.redfish.responder import Responder
 from metalswarm.bmc.interface import Power
+from metalswarm.commands.status.ask_host import ask_host, presence_of
+from metalswarm.commands.status.next_step import Presence
 from metalswarm.context import Context, FencedHost
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.machine.fencing import connect_or_fence
 from metalswarm.machine.observe import is_off
-from metalswarm.status.ask_host import ask_host, presence_of
-from metalswarm.status.next_step import Presence
 from tests.bmc.bmc_network import BmcNetwork
 from tests.bmc.simulator import PASSWORD, USER, SimulatedBmc
 from tests.bmc.workstation import Workstation, entry_of

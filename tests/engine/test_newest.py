@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from metalswarm.review.events import read_preview
+from metalswarm.commands.review.events import read_preview
 from tests.engine.fakemetal.stack import create_stack
 from tests.engine.test_program_exit import assert_no_crash, settings
 from tests.engine.test_refused_plan import stack as stack  # the fixture

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from metalswarm.review.markdown import LIMIT
+from metalswarm.commands.review.markdown import LIMIT
 from tests.engine.ci import Checkout
 from tests.unit.review.github import Github, serve
 

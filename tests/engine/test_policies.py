@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 import yaml
 
-from metalswarm.review.events import read_preview
+from metalswarm.commands.review.events import read_preview
 from tests.engine.fakemetal.stack import create_stack
 from tests.engine.project import CHECKOUT, Project
 from tests.unit.small_fleet import document

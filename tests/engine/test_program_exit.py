@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from metalswarm.review.events import read_preview
+from metalswarm.commands.review.events import read_preview
 from tests.engine.fakemetal.stack import create_stack
 from tests.engine.project import Project
 from tests.unit.small_fleet import document, write_inventory

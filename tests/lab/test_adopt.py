@@ -17,7 +17,7 @@ from tests.lab.stack import busybox_image
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
-COVERS = ("metalswarm/adopt", "metalswarm/cli/adopt.py")
+COVERS = ("metalswarm/commands/adopt", "metalswarm/cli/adopt.py")
 
 SEED = base64.b64encode(bytes(range(32))).decode()
 UNIT = "docker.service"

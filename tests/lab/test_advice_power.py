@@ -17,7 +17,7 @@ from tests.lab.stack import LabStack
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
-COVERS = ("metalswarm/status", "metalswarm/cli/status.py", "providers/power.py", "providers/docker_stacks.py")
+COVERS = ("metalswarm/commands/status", "metalswarm/cli/status.py", "providers/power.py", "providers/docker_stacks.py")
 
 MANAGERS, WORKER = ("n1", "n2", "n3"), "n4"
 HOSTS = (*MANAGERS, WORKER)

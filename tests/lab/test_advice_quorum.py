@@ -14,7 +14,7 @@ from tests.lab.labs import small_lab
 from tests.lab.stack import LabStack
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("metalswarm/backup", "metalswarm/cli/recover.py")
+COVERS = ("metalswarm/commands/cluster_backup", "metalswarm/cli/recover.py")
 
 HOSTS = ["n1", "n2", "n3", "n4", "n5"]
 

@@ -4,13 +4,13 @@ import base64
 
 import pytest
 
-from metalswarm.backup.backup import BackupKind, read_label
+from metalswarm.commands.cluster_backup.backup import BackupKind, read_label
 from tests.lab import snapshot
 from tests.lab.advice import STATUS, Person
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.root, pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("metalswarm/swarm/autolock.py", "metalswarm/backup")
+COVERS = ("metalswarm/swarm/autolock.py", "metalswarm/commands/cluster_backup")
 
 stack = snapshot.stack
 MANAGERS = ("n1", "n2", "n3")

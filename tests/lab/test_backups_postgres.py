@@ -22,7 +22,7 @@ from tests.lab.postgres import BIN, SERVICE, postgres_root, query
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("metalswarm/features/backups", "metalswarm/volumes", "metalswarm/proposals")
+COVERS = ("metalswarm/features/backups", "metalswarm/volumes", "metalswarm/commands/proposals")
 
 LOCKED = "flock /run/metalswarm-backup.lock"
 NUMBERS = itertools.count(1)

@@ -11,7 +11,7 @@ from tests.lab.stack import IMAGE, busybox_image
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.root, pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("metalswarm/doctor/overlay.py", "metalswarm/docker/packet_filter.py", "metalswarm/host/failure.py")
+COVERS = ("metalswarm/commands/doctor/overlay.py", "metalswarm/docker/packet_filter.py", "metalswarm/host/failure.py")
 
 stack = snapshot.stack
 DOCTOR = "metalswarm doctor n4"

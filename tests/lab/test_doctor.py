@@ -12,9 +12,9 @@ import yaml
 
 from lab.api import Lab
 from lab.bmc.client import PowerAct
+from metalswarm.commands.doctor import examine as examine_module
+from metalswarm.commands.doctor.report import Examination
 from metalswarm.context import Context
-from metalswarm.doctor import examine as examine_module
-from metalswarm.doctor.report import Examination
 from metalswarm.host.facts import measure_skew
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.load import load_fleet
@@ -24,7 +24,7 @@ from tests.lab.labs import small_lab, ssh
 from tests.waiting import wait_for
 
 pytestmark = pytest.mark.lab
-COVERS = ("metalswarm/doctor", "metalswarm/cli/doctor.py")
+COVERS = ("metalswarm/commands/doctor", "metalswarm/cli/doctor.py")
 
 OTHER_KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIBYWDaj73lhUnC/S10CIBX0xbcPUJ04nxiSPfw2JH+xg"
 

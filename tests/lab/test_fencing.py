@@ -23,7 +23,7 @@ COVERS = (
     "metalswarm/features/watchdog",
     "metalswarm/machine/eviction.py",
     "metalswarm/volumes/takeover.py",
-    "metalswarm/proposals",
+    "metalswarm/commands/proposals",
 )
 
 PORT = 8090

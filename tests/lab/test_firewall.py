@@ -20,7 +20,12 @@ from tests.lab.two_pools import IDLE, set_services, two_pools
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("metalswarm/features/firewall", "metalswarm/host/firewall.py", "metalswarm/doctor", "providers/members.py")
+COVERS = (
+    "metalswarm/features/firewall",
+    "metalswarm/host/firewall.py",
+    "metalswarm/commands/doctor",
+    "providers/members.py",
+)
 
 PUBLIC, RESTRICTED, EXPORTER = 8088, 15432, 9100
 ADMIN = {22, 2376, 2475, 8501, PUBLIC, RESTRICTED}

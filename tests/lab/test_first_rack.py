@@ -17,7 +17,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.engine]
 COVERS = (
     "docs/bare-metal",
     "lab/machine",
-    "metalswarm/discover",
+    "metalswarm/commands/discover",
     "metalswarm/netboot",
     "metalswarm/settings",
 )

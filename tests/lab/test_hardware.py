@@ -12,7 +12,14 @@ from tests.lab.labs import small_lab
 from tests.lab.stack import LabStack
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
-COVERS = ("metalswarm/doctor", "metalswarm/bmc/ipmi", "metalswarm/bmc/redfish", "lab/faults", "lab/bmc", "lab/redfish")
+COVERS = (
+    "metalswarm/commands/doctor",
+    "metalswarm/bmc/ipmi",
+    "metalswarm/bmc/redfish",
+    "lab/faults",
+    "lab/bmc",
+    "lab/redfish",
+)
 
 FAULTS = {
     "power-supply-failed": "repair or replace the failing hardware of n3: PSU 2",

@@ -18,7 +18,7 @@ from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
 COVERS = (
-    "metalswarm/proposals",
+    "metalswarm/commands/proposals",
     "metalswarm/cli/heal.py",
     "metalswarm/cli/scale.py",
     "metalswarm/project/settings_edit.py",

@@ -16,7 +16,7 @@ from tests.lab.labs import small_lab
 from tests.lab.stack import LabStack
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("metalswarm/adopt", "metalswarm/cli/adopt.py")
+COVERS = ("metalswarm/commands/adopt", "metalswarm/cli/adopt.py")
 
 UNITS = ("docker.service", "consul.service", "stackengine.service")
 

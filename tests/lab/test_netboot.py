@@ -26,7 +26,7 @@ from tests.lab.stack import LabStack
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
 COVERS = (
     "lab/machine",
-    "metalswarm/discover",
+    "metalswarm/commands/discover",
     "metalswarm/machine",
     "metalswarm/netboot",
     "metalswarm/settings",

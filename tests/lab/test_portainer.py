@@ -25,7 +25,7 @@ COVERS = (
     "metalswarm/portainer",
     "metalswarm/compose/portainer.py",
     "metalswarm/compose/portainer.yml",
-    "metalswarm/status/portainer.py",
+    "metalswarm/commands/status/portainer.py",
     "providers/portainer_environment.py",
     "lab/portainer",
 )

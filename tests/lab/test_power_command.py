@@ -11,7 +11,7 @@ from tests.lab.stack import LabStack
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
-COVERS = ("metalswarm/power", "metalswarm/cli/power.py")
+COVERS = ("metalswarm/commands/power", "metalswarm/cli/power.py")
 
 
 def test_only_a_host_that_the_quorums_do_not_need_is_switched(pulumi_bin: Path) -> None:

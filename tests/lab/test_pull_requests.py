@@ -18,7 +18,7 @@ from typing import Any
 import pytest
 import yaml
 
-from metalswarm.review.approval import LABEL
+from metalswarm.commands.review.approval import LABEL
 from tests.lab.gitea import Gitea, gitea
 from tests.lab.labs import host_identity
 from tests.lab.stack import MANAGER_KEY, SEED, LabStack
@@ -26,7 +26,12 @@ from tests.package import build, copy_sources, make_environment
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("metalswarm/cli/ci.py", "metalswarm/project/workflows", "metalswarm/review", "metalswarm/cli/plan.py")
+COVERS = (
+    "metalswarm/cli/ci.py",
+    "metalswarm/project/workflows",
+    "metalswarm/commands/review",
+    "metalswarm/cli/plan.py",
+)
 
 REPOSITORY = "acme/metal"
 CHECK = "Preview / preview (pull_request)"

@@ -9,10 +9,16 @@ from pathlib import Path
 import pytest
 
 from lab.api import Lab
-from metalswarm.backup.backup import back_up, read_label, unseal
-from metalswarm.backup.plan import Recovery, decide_recovery
-from metalswarm.backup.recover import node_spec, observe_recovery, recover, restore_consul, restore_swarm
 from metalswarm.cluster.verdict import Refuse
+from metalswarm.commands.cluster_backup.backup import back_up, read_label, unseal
+from metalswarm.commands.cluster_backup.plan import Recovery, decide_recovery
+from metalswarm.commands.cluster_backup.recover import (
+    node_spec,
+    observe_recovery,
+    recover,
+    restore_consul,
+    restore_swarm,
+)
 from metalswarm.consul.connect import leader_api
 from metalswarm.consul.join import ensure_member
 from metalswarm.context import Context
@@ -26,7 +32,12 @@ from tests.lab.fleets import SEED, Members, reinstall_all, within
 from tests.lab.labs import small_lab
 
 pytestmark = [pytest.mark.root, pytest.mark.lab]
-COVERS = ("metalswarm/backup", "metalswarm/cli/backup.py", "metalswarm/cli/recover.py", "metalswarm/cli/restore.py")
+COVERS = (
+    "metalswarm/commands/cluster_backup",
+    "metalswarm/cli/backup.py",
+    "metalswarm/cli/recover.py",
+    "metalswarm/cli/restore.py",
+)
 
 HOSTS = ["n1", "n2", "n3"]
 CLUSTER = "blue"

@@ -15,7 +15,7 @@ from tests.lab.stack import IMAGE, LabStack, busybox_image
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.root, pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("metalswarm/backup", "metalswarm/cli/backup.py", "metalswarm/cli/restore.py")
+COVERS = ("metalswarm/commands/cluster_backup", "metalswarm/cli/backup.py", "metalswarm/cli/restore.py")
 
 MANAGERS, WORKERS = ["n1", "n2", "n3"], ["n4", "n5"]
 BOOT_ID = "cat /proc/sys/kernel/random/boot_id"

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from metalswarm.backup.backup import unseal
+from metalswarm.commands.cluster_backup.backup import unseal
 from metalswarm.consul.spec import CONFIG, KEYRING
 from metalswarm.errors import MetalError
 from metalswarm.settings.seeds import rotation_number

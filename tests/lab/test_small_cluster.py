@@ -13,7 +13,13 @@ from tests.lab.stack import LabStack, busybox_image, marker, warnings
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
-COVERS = ("metalswarm/status", "metalswarm/cli/status.py", "metalswarm/cluster", "components", "providers/leaving.py")
+COVERS = (
+    "metalswarm/commands/status",
+    "metalswarm/cli/status.py",
+    "metalswarm/cluster",
+    "components",
+    "providers/leaving.py",
+)
 
 
 @pytest.fixture(scope="module")

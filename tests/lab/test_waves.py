@@ -11,6 +11,8 @@ import pytest
 
 from lab.api import Lab
 from metalswarm.actions import Action, Verb
+from metalswarm.cluster.rollout_state.disrupt import DRAINED_NOTE
+from metalswarm.cluster.rollout_state.slots import WaveStopped, slot_of
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent
 from metalswarm.docker.config import observe_engine
@@ -20,8 +22,6 @@ from metalswarm.features.contract import FeatureChange
 from metalswarm.features.reboot.plan import FEATURE
 from metalswarm.host.reboot import read_boot_id
 from metalswarm.rollout.rolling import Layer, rolling
-from metalswarm.rollout.state.disrupt import DRAINED_NOTE
-from metalswarm.rollout.state.slots import WaveStopped, slot_of
 from metalswarm.rollout.system import change_system
 from metalswarm.swarm.join import ensure_node
 from metalswarm.swarm.state import observe_view
@@ -32,7 +32,7 @@ from tests.lab.stack import busybox_image
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.full]
-COVERS = ("metalswarm/rollout", "metalswarm/rollout/state/slots.py")
+COVERS = ("metalswarm/rollout", "metalswarm/cluster/rollout_state/slots.py")
 
 MANAGERS, WORKERS = ["n1", "n2", "n3"], ["n4", "n5"]
 HOSTS = [*MANAGERS, *WORKERS]

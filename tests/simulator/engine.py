@@ -14,6 +14,7 @@ from pulumi.output import Unknown
 
 from metalswarm import locks
 from metalswarm.actions import Action
+from metalswarm.commands.review.report import Report
 from metalswarm.components.inputs import StackSecrets, cluster_inputs, fleet_plan_inputs, host_inputs, stacks_inputs
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.docker.spec import EngineSpec
@@ -22,7 +23,6 @@ from metalswarm.host.spec import ReadySpec
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.providers.applied_settings import AppliedSettingsProvider
 from metalswarm.providers.docker_stacks import DockerStacksProvider
-from metalswarm.review.report import Report
 from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.provider.session import Session
 from metalswarm.runtime.provider.stack_state import read_built

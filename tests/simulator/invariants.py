@@ -8,7 +8,7 @@ import re
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
-from metalswarm.status.report import FleetStatus
+from metalswarm.commands.status.report import FleetStatus
 from metalswarm.volumes.backup_paths import REPOSITORY
 from metalswarm.volumes.listing import Listing
 from tests.simulator.engine import Outcome

@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from metalswarm.actions import Action, Verb
+from metalswarm.cluster.rollout_state.disrupt import DRAINED_NOTE
 from metalswarm.compose.volumes import VOLUME_LABEL
-from metalswarm.rollout.state.disrupt import DRAINED_NOTE
 from tests.simulator.hosts import DATA, Container, Directory, Host
 from tests.simulator.swarm import Node, replicas_of
 

@@ -18,16 +18,16 @@ from typing import Any
 import typer
 
 from metalswarm.cli import status, volume
+from metalswarm.commands.proposals.draft import Draft
+from metalswarm.commands.proposals.heal import heal
+from metalswarm.commands.status.report import FleetStatus
 from metalswarm.errors import MetalError
-from metalswarm.proposals.draft import Draft
-from metalswarm.proposals.heal import heal
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings import load
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.parse import read_intent
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import Fleet
-from metalswarm.status.report import FleetStatus
 from metalswarm.volumes.listing import Listing
 from tests.simulator import wiring
 from tests.simulator.clock import Killed

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from metalswarm.actions import Verb
 
 if TYPE_CHECKING:
-    from metalswarm.status.report import FleetStatus
+    from metalswarm.commands.status.report import FleetStatus
     from tests.simulator.simulation import Simulation
     from tests.simulator.swarm import Swarm
     from tests.simulator.world import World

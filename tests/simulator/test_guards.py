@@ -7,9 +7,9 @@ from contextlib import ExitStack
 
 import pytest
 
+from metalswarm.cluster.rollout_state.disrupt import Restart
 from metalswarm.docker import engine
 from metalswarm.errors import HostError, HostFault, PlanRefused
-from metalswarm.rollout.state.disrupt import Restart
 from tests.simulator import docker
 from tests.simulator.engine import Outcome
 from tests.simulator.hosts import DATA, Container, Host

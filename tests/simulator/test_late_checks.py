@@ -4,9 +4,9 @@ import math
 
 import pytest
 
+from metalswarm.commands.status import observe
 from metalswarm.consul.api import ConsulSilent
 from metalswarm.consul.register import CHECK_SECONDS, SERF_CHECK, SWARM_CHECK
-from metalswarm.status import observe
 from tests.simulator import test_guards
 from tests.simulator.connections import Consul
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from metalswarm.status import report
+from metalswarm.commands.status import report
 from metalswarm.volumes.backup_paths import REPOSITORY
 from tests.simulator.histories import play
 from tests.simulator.steps import Operator, started

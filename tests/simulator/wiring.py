@@ -15,6 +15,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from metalswarm import context
+from metalswarm.cluster.rollout_state.disrupt import DRAINED_NOTE, Restart
 from metalswarm.consul.connect import leader_api
 from metalswarm.consul.register import SERF_CHECK, SWARM_CHECK
 from metalswarm.consul.state import CatalogMember, MemberStatus
@@ -27,7 +28,6 @@ from metalswarm.host.marker import Marker, MarkerState, read_marker, write_marke
 from metalswarm.host.spec import ReadyResult, ReadyStatus
 from metalswarm.machine.fencing import reach_leaver
 from metalswarm.pki.authority import Authority
-from metalswarm.rollout.state.disrupt import DRAINED_NOTE, Restart
 from metalswarm.settings.credentials import Credentials
 from metalswarm.swarm.task_errors import TaskErrors
 from metalswarm.volumes.transfer import Transfer

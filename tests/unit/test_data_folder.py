@@ -11,7 +11,7 @@ from typing import Any
 import pulumi
 import pytest
 
-from metalswarm.backup.backup import backup_folder
+from metalswarm.commands.cluster_backup.backup import backup_folder
 from metalswarm.errors import SettingsError
 from metalswarm.local_files import check_data
 from metalswarm.machine.records import Entry, HostRecords

@@ -11,8 +11,10 @@ from typing import Any
 
 import pytest
 
-from metalswarm.backup import recover as consul_servers
-from metalswarm.backup import recover as restore
+from metalswarm.cluster.rollout_state.disrupt import at_once
+from metalswarm.commands.cluster_backup import recover as consul_servers
+from metalswarm.commands.cluster_backup import recover as restore
+from metalswarm.commands.doctor import examine as doctor
 from metalswarm.consul import install
 from metalswarm.consul import join as member
 from metalswarm.consul import rotate as certificate
@@ -20,10 +22,8 @@ from metalswarm.consul.plan import CaPhase, CaStep
 from metalswarm.consul.rotate import Reached
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.context import Context
-from metalswarm.doctor import examine as doctor
 from metalswarm.errors import HostError, HostFault
 from metalswarm.locks import timeout
-from metalswarm.rollout.state.disrupt import at_once
 from metalswarm.settings.access import BmcAddress, BmcProtocol
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.spec import Artifact, Deadlines, SwarmSpec

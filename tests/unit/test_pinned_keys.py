@@ -8,6 +8,8 @@ from typing import Any
 
 import pytest
 
+from metalswarm.commands.status import ask_host
+from metalswarm.commands.status.hardware import BmcVisit
 from metalswarm.consul.connect import member_api
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.context import Context
@@ -16,8 +18,6 @@ from metalswarm.machine.records import HostKeys
 from metalswarm.settings.access import Access
 from metalswarm.settings.credentials import Credentials
 from metalswarm.ssh.pool import SshPool
-from metalswarm.status import ask_host
-from metalswarm.status.hardware import BmcVisit
 from metalswarm.wait import Run
 from tests.unit.small_fleet import small_fleet
 

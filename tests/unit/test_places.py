@@ -7,8 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from metalswarm.cluster.rollout_state.slots import Group, RolloutSlots, Slot, WaveStopped
 from metalswarm.errors import Cancelled, ClusterError
-from metalswarm.rollout.state.slots import Group, RolloutSlots, Slot, WaveStopped
 from metalswarm.wait import Pending, Run, wait_until
 
 WEB = Group("pool web", 2)

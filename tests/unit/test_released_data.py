@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from metalswarm.backup.backup import check_snapshot, unseal
+from metalswarm.commands.cluster_backup.backup import check_snapshot, unseal
 from metalswarm.machine.records import HostRecords
 from metalswarm.settings.data_folder import DataFolder
 from metalswarm.update_log import read_logs

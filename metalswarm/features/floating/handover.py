@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from metalswarm.advice import on_host
+from metalswarm.cluster.rollout_state.disrupt import DRAINED_NOTE
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault
 from metalswarm.features.floating.answers import Candidate, Connections
@@ -12,7 +13,6 @@ from metalswarm.features.floating.plan import advise_on_rival
 from metalswarm.features.floating.spec import NAME
 from metalswarm.host.service import ensure_active
 from metalswarm.locks import cluster_lock
-from metalswarm.rollout.state.disrupt import DRAINED_NOTE
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Pending, wait_until
 

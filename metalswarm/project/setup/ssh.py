@@ -11,9 +11,9 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TypeVar
 
+from metalswarm.commands.importers.arguments import read_arguments
+from metalswarm.commands.importers.servers import take_servers
 from metalswarm.errors import SILENT, HostError, HostFault, InputError
-from metalswarm.lists.arguments import read_arguments
-from metalswarm.lists.servers import take_servers
 from metalswarm.settings.access import Access
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.fields import is_name

@@ -9,12 +9,12 @@ from collections.abc import Callable, Iterable, Mapping
 
 import typer
 
+from metalswarm.commands.status.last_update import was_updated
 from metalswarm.errors import InputError, SettingsError
 from metalswarm.project.pulumi_cli import store_secret
 from metalswarm.project.setup.ssh import Key
 from metalswarm.project.stack import Stack
 from metalswarm.settings.credentials import SEED_BYTES, Credentials, correction
-from metalswarm.status.last_update import was_updated
 
 __all__ = ["ensure_secrets"]
 

@@ -9,7 +9,7 @@ from importlib import import_module
 from metalswarm.settings.features import feature_modules
 
 MODULES = (
-    "metalswarm.backup.backup",
+    "metalswarm.commands.cluster_backup.backup",
     "metalswarm.compose.names",
     "metalswarm.consul.formed",
     "metalswarm.consul.join",

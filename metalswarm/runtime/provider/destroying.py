@@ -24,7 +24,7 @@ def name_services(owner: str) -> None:
 
 
 def _prepare(owner: str) -> None:
-    from metalswarm.backup.backup import back_up_destroyed
+    from metalswarm.commands.cluster_backup.backup import back_up_destroyed
     from metalswarm.swarm.contents import observe_contents
 
     ctx = process.ctx(owner)

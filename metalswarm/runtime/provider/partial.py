@@ -10,9 +10,9 @@ from typing import Any
 from metalswarm.cluster.diff import plain
 from metalswarm.cluster.fleet_plan import FleetPlan
 from metalswarm.cluster.partial import Part, refuse_partial_destroy, refuse_partial_update
+from metalswarm.cluster.rollout_state.trials import Layer
 from metalswarm.compat.plan import read_plan
 from metalswarm.errors import PlanRefused, SettingsError
-from metalswarm.rollout.state.trials import Layer
 from metalswarm.runtime.command import cli_process
 from metalswarm.runtime.command.saved_state import read_revealed_state, read_state
 from metalswarm.runtime.command.selection import Selection

@@ -9,10 +9,10 @@ from pathlib import Path
 
 from metalswarm.actions import Line
 from metalswarm.cluster.fleet_plan import FleetPlan
+from metalswarm.commands.review.quiet_settings import describe_quiet_settings
+from metalswarm.commands.review.report import Report, changed_settings
 from metalswarm.compose.changes import Plans, StacksUpdate
 from metalswarm.deployment.record import Record
-from metalswarm.review.quiet_settings import describe_quiet_settings
-from metalswarm.review.report import Report, changed_settings
 from metalswarm.rollout.change import Change, Installed, Operation
 from metalswarm.rollout.disks import erased_hosts, reinstalled_hosts
 from metalswarm.rollout.services import describe_clusters

@@ -16,9 +16,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from metalswarm.actions import Action
+from metalswarm.cluster.rollout_state.slots import RolloutSlots
 from metalswarm.machine.plan import DeleteReason
 from metalswarm.machine.spec import generation_of
-from metalswarm.rollout.state.slots import RolloutSlots
 from metalswarm.runtime.command import cli_process
 from metalswarm.runtime.provider.presence import Presence
 from metalswarm.runtime.provider.preview import Preview
@@ -287,21 +287,21 @@ class ProviderProcess:
                 feature.before_erase(ctx, access)
 
     def _saved_host_key(self, owner: str, host: str) -> str | None:
+        from metalswarm.commands.status.last_update import saved_host_keys
         from metalswarm.runtime.command.saved_state import read_state
-        from metalswarm.status.last_update import saved_host_keys
 
         return saved_host_keys(read_state(owner)).get(host)
 
     def _known_guid(self, owner: str, host: str) -> str:
+        from metalswarm.commands.status.last_update import saved_guid
         from metalswarm.runtime.command.saved_state import read_state
-        from metalswarm.status.last_update import saved_guid
 
         return self._guids[host] if host in self._guids else saved_guid(read_state(owner), host)
 
     def _revoked_keys(self, owner: str) -> Mapping[str, str]:
+        from metalswarm.commands.status.last_update import saved_revocations
         from metalswarm.errors import PlanRefused, SettingsError
         from metalswarm.runtime.command.saved_state import read_state
-        from metalswarm.status.last_update import saved_revocations
 
         if plan := self.preview.planned():
             return plan.revoked_keys

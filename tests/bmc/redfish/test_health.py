@@ -8,8 +8,8 @@ import pytest
 
 from lab.redfish.resources import SystemSpec, documents
 from metalswarm.bmc.interface import Event, Health, Part
-from metalswarm.doctor.examine import _observe_hardware
-from metalswarm.doctor.hardware import hardware_check
+from metalswarm.commands.doctor.examine import _observe_hardware
+from metalswarm.commands.doctor.hardware import hardware_check
 from metalswarm.wait import Run
 
 SYSTEM, MANAGER, CHASSIS = "/redfish/v1/Systems/1", "/redfish/v1/Managers/bmc", "/redfish/v1/Chassis/1"

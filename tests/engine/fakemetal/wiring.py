@@ -29,8 +29,8 @@ import metalswarm.swarm.leave
 import metalswarm.swarm.maintain
 import metalswarm.volumes.guard
 import metalswarm.volumes.update
+from metalswarm.cluster.rollout_state.disrupt import at_once
 from metalswarm.context import Context
-from metalswarm.rollout.state.disrupt import at_once
 from tests.engine.fakemetal import chassis, cluster
 
 Context.bmcs = property(lambda self: chassis.Bmcs())

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from metalswarm.adopt.observe import (
+from metalswarm.commands.adopt.observe import (
     ClusterState,
     ConsulState,
     ContainerManagerState,
@@ -16,8 +16,8 @@ from metalswarm.adopt.observe import (
     NodeState,
     SwarmState,
 )
-from metalswarm.adopt.render import remarks, report_text
-from metalswarm.adopt.settings import AdoptOptions, adopted
+from metalswarm.commands.adopt.render import remarks, report_text
+from metalswarm.commands.adopt.settings import AdoptOptions, adopted
 from metalswarm.errors import PlanRefused
 from metalswarm.host.marker import Marker, MarkerState
 from metalswarm.settings.load import load_stack_file

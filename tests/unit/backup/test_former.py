@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from metalswarm.backup.backup import BackupKind, Label, seal, unseal
-from metalswarm.backup.former import FormerVoter, decide_former, voter_addresses
-from metalswarm.backup.restore import newest_backups
+from metalswarm.commands.cluster_backup.backup import BackupKind, Label, seal, unseal
+from metalswarm.commands.cluster_backup.former import FormerVoter, decide_former, voter_addresses
+from metalswarm.commands.cluster_backup.restore import newest_backups
 from metalswarm.errors import PlanRefused
 
 RELEASE = Path(__file__).parents[2] / "released" / "0.3"

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from metalswarm.backup.plan import Recovery, RecoveryState, Voter, decide_recovery, edits_after
 from metalswarm.cluster.verdict import Refuse
+from metalswarm.commands.cluster_backup.plan import Recovery, RecoveryState, Voter, decide_recovery, edits_after
 
 ALIVE = Voter("n1", manager=True, server=True, answers=True, power="on", raft=100, consul=True)
 DEAD = replace(ALIVE, answers=False, power="off", raft=None, consul=False)

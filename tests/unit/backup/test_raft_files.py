@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from metalswarm.backup.backup import put_raft, raft_age
+from metalswarm.commands.cluster_backup.backup import put_raft, raft_age
 from metalswarm.docker import data
 from metalswarm.docker import spec as paths
 from metalswarm.docker.config import in_swarm

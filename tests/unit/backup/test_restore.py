@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from metalswarm.backup import recover
-from metalswarm.backup.plan import Voter
+from metalswarm.commands.cluster_backup import recover
+from metalswarm.commands.cluster_backup.plan import Voter
 from metalswarm.context import Context
 from metalswarm.errors import PlanRefused
 from metalswarm.settings.credentials import Credentials

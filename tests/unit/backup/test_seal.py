@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from metalswarm.backup.backup import BackupKind, Label, read_label, seal, unseal
+from metalswarm.commands.cluster_backup.backup import BackupKind, Label, read_label, seal, unseal
 from metalswarm.errors import MetalError
 
 SEED = bytes(range(32))

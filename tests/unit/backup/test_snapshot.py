@@ -11,8 +11,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from metalswarm.backup import backup as snapshot
-from metalswarm.backup.backup import check_snapshot
+from metalswarm.commands.cluster_backup import backup as snapshot
+from metalswarm.commands.cluster_backup.backup import check_snapshot
 from metalswarm.consul.api import ConsulSilent
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError

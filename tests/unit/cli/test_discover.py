@@ -9,9 +9,9 @@ import pytest
 from typer.testing import CliRunner
 
 from metalswarm.cli import discover
-from metalswarm.discover import scan as room
-from metalswarm.discover.match import Found
-from metalswarm.discover.write import check_writable
+from metalswarm.commands.discover import scan as room
+from metalswarm.commands.discover.match import Found
+from metalswarm.commands.discover.write import check_writable
 from metalswarm.errors import InputError
 from tests.unit.discover.test_write import discovery
 

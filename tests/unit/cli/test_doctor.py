@@ -11,8 +11,8 @@ from typer.testing import CliRunner
 
 from metalswarm import context as context_module
 from metalswarm.cli import doctor
-from metalswarm.doctor import examine as room
-from metalswarm.doctor.report import CHECKS, Check, Examination, Finding, Report
+from metalswarm.commands.doctor import examine as room
+from metalswarm.commands.doctor.report import CHECKS, Check, Examination, Finding, Report
 from metalswarm.errors import SettingsError
 from metalswarm.project import stack
 from metalswarm.settings.spec import Deadlines, DockerSpec, Fleet, Limits, ReadyFloors
@@ -103,7 +103,8 @@ def test_the_list_of_commands_has_both_and_loads_neither_room() -> None:
         "import sys; from typer.testing import CliRunner; from metalswarm.cli.main import app; "
         "done = CliRunner().invoke(app, ['--help']); "
         "assert 'doctor' in done.output and 'discover' in done.output, done.output; "
-        "loaded = {'metalswarm.doctor', 'metalswarm.discover'} & set(sys.modules); assert not loaded, loaded"
+        "loaded = {'metalswarm.commands.doctor', 'metalswarm.commands.discover'} & set(sys.modules); "
+        "assert not loaded, loaded"
     )
     subprocess.run([sys.executable, "-c", code], check=True)
 

@@ -15,7 +15,7 @@ from typer.testing import CliRunner
 
 from metalswarm.cli.init import app
 from metalswarm.cli.validate import app as validate
-from metalswarm.discover.write import write_down
+from metalswarm.commands.discover.write import write_down
 from metalswarm.errors import SettingsError
 from metalswarm.project.ci_files import ci_files
 from metalswarm.project.new_project import complete_project

@@ -108,7 +108,7 @@ def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
         raise LabError(ACTS)
 
     monkeypatch.setattr(Context, "open", stop)
-    monkeypatch.setattr("metalswarm.discover.scan.discover", stop)
+    monkeypatch.setattr("metalswarm.commands.discover.scan.discover", stop)
     monkeypatch.setattr("metalswarm.cli.context._accepts", lambda *_: True)
     monkeypatch.setattr("metalswarm.cli.context._endpoint", lambda *_: ("tcp://10.0.0.1:2475", True))
     for name in ("up", "down", "status", "host"):

@@ -10,10 +10,10 @@ from typer.testing import CliRunner
 
 from metalswarm.cli import plan
 from metalswarm.cli.main import app
+from metalswarm.commands.review.events import Preview
+from metalswarm.commands.review.report import Report
 from metalswarm.project.git import AS_CI, must_git
 from metalswarm.project.stack import Stack
-from metalswarm.review.events import Preview
-from metalswarm.review.report import Report
 from tests.unit.review.github import TOKEN, Github, serve
 
 

@@ -8,15 +8,15 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
-import metalswarm.backup.backup
-import metalswarm.backup.recover
-import metalswarm.backup.restore
+import metalswarm.commands.cluster_backup.backup
+import metalswarm.commands.cluster_backup.recover
+import metalswarm.commands.cluster_backup.restore
 import metalswarm.project.stack
-from metalswarm.backup.backup import BackupKind, BackupResult, Label, seal
-from metalswarm.backup.plan import Recovery, RecoveryState, Voter
-from metalswarm.backup.recover import RecoveryResult
-from metalswarm.backup.restore import Restore
 from metalswarm.cli.main import app
+from metalswarm.commands.cluster_backup.backup import BackupKind, BackupResult, Label, seal
+from metalswarm.commands.cluster_backup.plan import Recovery, RecoveryState, Voter
+from metalswarm.commands.cluster_backup.recover import RecoveryResult
+from metalswarm.commands.cluster_backup.restore import Restore
 from metalswarm.errors import MetalError, PlanRefused
 from metalswarm.settings.credentials import Credentials
 from tests.unit.small_fleet import OWNER, small_fleet
@@ -44,8 +44,8 @@ def done(monkeypatch: pytest.MonkeyPatch) -> list[Recovery]:
         return RecoveryResult(cluster, "swarm1", ("n1",), ("n1",))
 
     sight = RecoveryState((ALIVE, DEAD, Voter("n3", manager=True, server=True, answers=False)), (), False, "blue")
-    monkeypatch.setattr(metalswarm.backup.recover, "observe_recovery", lambda ctx, cluster: sight)
-    monkeypatch.setattr(metalswarm.backup.recover, "recover", carry_out)
+    monkeypatch.setattr(metalswarm.commands.cluster_backup.recover, "observe_recovery", lambda ctx, cluster: sight)
+    monkeypatch.setattr(metalswarm.commands.cluster_backup.recover, "recover", carry_out)
     return plans
 
 
@@ -93,7 +93,7 @@ def test_backup_writes_where_the_settings_say_or_where_it_is_told(
         folders.append(folder)
         return BackupResult(cluster, (folder / "a.backup",))
 
-    monkeypatch.setattr(metalswarm.backup.backup, "back_up", back_up)
+    monkeypatch.setattr(metalswarm.commands.cluster_backup.backup, "back_up", back_up)
     code, said, _ = run("backup", "blue")
     assert (code, said.strip()) == (0, str(tmp_path / ".metalswarm/backups/shop.prod/a.backup"))
     run("backup", "blue", "--to", "elsewhere")
@@ -102,12 +102,16 @@ def test_backup_writes_where_the_settings_say_or_where_it_is_told(
 
 def test_restore_shows_what_the_file_is_and_asks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     put: list[str] = []
-    monkeypatch.setattr(metalswarm.backup.restore, "plan_restore", lambda ctx, cluster, backups: Restore(backups))
     monkeypatch.setattr(
-        metalswarm.backup.recover, "restore_consul", lambda ctx, cluster, sealed: put.append("consul") or "n1"
+        metalswarm.commands.cluster_backup.restore, "plan_restore", lambda ctx, cluster, backups: Restore(backups)
     )
     monkeypatch.setattr(
-        metalswarm.backup.recover,
+        metalswarm.commands.cluster_backup.recover,
+        "restore_consul",
+        lambda ctx, cluster, sealed: put.append("consul") or "n1",
+    )
+    monkeypatch.setattr(
+        metalswarm.commands.cluster_backup.recover,
         "restore_swarm",
         lambda ctx, cluster, host, sealed, ask_key: put.append(host) or "swarm1",
     )
@@ -131,8 +135,8 @@ def test_restore_refuses_before_it_asks(tmp_path: Path, monkeypatch: pytest.Monk
     def refuse(ctx, cluster, host):
         raise PlanRefused("the swarm has a leader")
 
-    monkeypatch.setattr(metalswarm.backup.restore, "_refuse_unprepared", lambda *_: None)
-    monkeypatch.setattr(metalswarm.backup.recover, "refuse_living_swarm", refuse)
+    monkeypatch.setattr(metalswarm.commands.cluster_backup.restore, "_refuse_unprepared", lambda *_: None)
+    monkeypatch.setattr(metalswarm.commands.cluster_backup.recover, "refuse_living_swarm", refuse)
     label = Label(OWNER, cluster, BackupKind.SWARM, "n2", "2026-01-02T03:04:05.000000Z")
     (tmp_path / "swarm.backup").write_bytes(seal(SEED, label, b"content"))
     code, said, error = run("restore", "blue", "swarm.backup", answer="y\n")

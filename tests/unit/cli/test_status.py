@@ -12,15 +12,15 @@ from typer.testing import CliRunner
 
 from metalswarm import context as context_module
 from metalswarm.cli import status
+from metalswarm.commands.status import observe
+from metalswarm.commands.status.last_update import DeployedService
+from metalswarm.commands.status.report import LAYERS, Check, FleetStatus, HostStatus
+from metalswarm.commands.status.stacks import Problem, ServiceStatus, StackStatus
 from metalswarm.errors import InputError
 from metalswarm.project import stack
 from metalswarm.settings.data_folder import DataFolder
 from metalswarm.settings.limits import Limits
 from metalswarm.settings.validate import natural
-from metalswarm.status import observe
-from metalswarm.status.last_update import DeployedService
-from metalswarm.status.report import LAYERS, Check, FleetStatus, HostStatus
-from metalswarm.status.stacks import Problem, ServiceStatus, StackStatus
 from metalswarm.swarm.advice import SwarmServices, advise
 from tests.unit.docs.markdown import CHECKOUT, Document
 

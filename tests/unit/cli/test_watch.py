@@ -5,7 +5,7 @@ from __future__ import annotations
 from rich.console import Console
 
 from metalswarm.cli.watch import _news, _shown, _table
-from metalswarm.status.timeline import HostProgress, Phase
+from metalswarm.commands.status.timeline import HostProgress, Phase
 from tests.unit.small_fleet import small_fleet
 
 

@@ -3,10 +3,11 @@
 import subprocess
 import sys
 from importlib import import_module
+from pkgutil import iter_modules
 
 import pytest
 
-from metalswarm.compat.modules import MOVED
+from metalswarm.compat.modules import MOVED, MOVED_PACKAGES
 from metalswarm.runtime.provider.process import process
 
 
@@ -38,3 +39,19 @@ def test_the_paths_of_release_0_1_lead_to_moved_modules() -> None:
 def test_an_unknown_module_stays_unknown() -> None:
     with pytest.raises(ModuleNotFoundError):
         import_module("metalswarm.providers.nothing")
+
+
+@pytest.mark.parametrize("former", MOVED_PACKAGES)
+def test_the_modules_of_a_moved_package_are_loaded_once(former):
+    package = import_module(f"metalswarm.{MOVED_PACKAGES[former]}")
+    assert import_module(f"metalswarm.{former}") is package
+    for module in iter_modules(package.__path__):
+        assert import_module(f"metalswarm.{former}.{module.name}").__name__ == f"{package.__name__}.{module.name}"
+    with pytest.raises(ModuleNotFoundError):
+        import_module(f"metalswarm.{former}.nothing")
+
+
+def test_a_module_that_left_a_moved_package_is_still_imported_from_it():
+    program = "from metalswarm.status import volumes; print(volumes.__name__)"
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=False)
+    assert done.stdout.split() == ["metalswarm.volumes.status"], done.stderr

@@ -19,11 +19,11 @@ from pulumi.runtime.proto import source_pb2
 from pulumi.runtime.settings import SETTINGS
 
 import metalswarm
+from metalswarm.commands.status.last_update import fleet_of_program
 from metalswarm.components import collection
 from metalswarm.settings.codec import unpack
 from metalswarm.settings.in_code import COMPONENT_TYPE
 from metalswarm.settings.spec import Fleet
-from metalswarm.status.last_update import fleet_of_program
 from tests.unit.components.registration import Registered, _Monitor, event_loop, register
 from tests.unit.small_fleet import document, small_fleet
 

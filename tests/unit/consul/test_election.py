@@ -10,10 +10,10 @@ from typing import Any
 import httpx
 import pytest
 
+from metalswarm.cluster.rollout_state.slots import RolloutSlots
 from metalswarm.consul import connect
 from metalswarm.consul.api import ConsulApi, ConsulSilent
 from metalswarm.consul.spec import MemberSpec
-from metalswarm.rollout.state.slots import RolloutSlots
 from metalswarm.wait import Deadline
 from tests.unit.consul.test_answers import quick_run
 from tests.unit.small_fleet import document, small_fleet

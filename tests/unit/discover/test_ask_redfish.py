@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from metalswarm.discover.identify import machine_of
+from metalswarm.commands.discover.identify import machine_of
 
 RECORDED = Path(__file__).resolve().parents[2] / "recorded" / "redfish"
 UUID = "4c4c4544-0042-4b10-8056-b7c04f4a3132"

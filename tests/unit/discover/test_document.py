@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 import yaml
 
-from metalswarm.discover.write import add_entries, move_bmc, new_document
+from metalswarm.commands.discover.write import add_entries, move_bmc, new_document
 from metalswarm.errors import SettingsError
 
 LINES = ["# seen", "new1: {address: 10.0.0.9, bmc: 10.9.0.9}"]

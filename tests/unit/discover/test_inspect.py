@@ -1,7 +1,7 @@
 """Report of a server that was started once from the network."""
 
-from metalswarm.discover.inspect import hardware_of
-from metalswarm.discover.match import Machine
+from metalswarm.commands.discover.inspect import hardware_of
+from metalswarm.commands.discover.match import Machine
 
 TEXT = """serial=S1
 mac=eno1 AA:BB:CC:00:00:01

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from metalswarm.discover.match import Found, Known, Machine, Match, Verdict
-from metalswarm.discover.write import Written, left
+from metalswarm.commands.discover.match import Found, Known, Machine, Match, Verdict
+from metalswarm.commands.discover.write import Written, left
 from tests.unit.discover.test_write import discovery
 
 FILE = Path("rack1.yaml")

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 import yaml
 
-from metalswarm.discover.entries import bmc_map, entry_lines
-from metalswarm.discover.match import Found, Machine, RedfishRoot
+from metalswarm.commands.discover.entries import bmc_map, entry_lines
+from metalswarm.commands.discover.match import Found, Machine, RedfishRoot
 from metalswarm.settings.inventory_model import BmcModel
 from metalswarm.settings.render import one_line, quoted
 

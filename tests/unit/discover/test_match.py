@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from metalswarm.bmc.ipmi.commands import likely_uuid, readings
-from metalswarm.discover.match import Found, Known, Machine, Verdict, match
+from metalswarm.commands.discover.match import Found, Known, Machine, Verdict, match
 
 UUID = "4c4c4544-0042-4b10-8056-b7c04f4a3132"
 AS_READ, AS_SMBIOS, AS_IPMI = (

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from metalswarm.discover.scan import MOST, parse_ranges
+from metalswarm.commands.discover.scan import MOST, parse_ranges
 from metalswarm.errors import SettingsError
 
 

@@ -14,8 +14,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from metalswarm.discover.match import RedfishRoot
-from metalswarm.discover.scan import parse_root, service_roots
+from metalswarm.commands.discover.match import RedfishRoot
+from metalswarm.commands.discover.scan import parse_root, service_roots
 from metalswarm.errors import Cancelled
 from metalswarm.wait import Run
 from tests.bmc.rack import RedfishService

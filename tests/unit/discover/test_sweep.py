@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from metalswarm.discover.scan import parse_ranges, sweep
+from metalswarm.commands.discover.scan import parse_ranges, sweep
 from metalswarm.errors import Cancelled
 from metalswarm.wait import Run
 from tests.bmc.rack import PingRack

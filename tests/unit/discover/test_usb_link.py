@@ -1,4 +1,4 @@
-from metalswarm.discover.identify import machine_of
+from metalswarm.commands.discover.identify import machine_of
 
 
 def test_the_usb_link_to_the_bmc_is_no_card_of_the_server():

@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 
 from metalswarm.cli.discover import own_addresses
-from metalswarm.discover.entries import HOLD, Scheme, name_of, placeholder
-from metalswarm.discover.match import Found, Known, Machine, RedfishRoot, match
-from metalswarm.discover.scan import Discovery, known_hosts
-from metalswarm.discover.write import left, write_down
+from metalswarm.commands.discover.entries import HOLD, Scheme, name_of, placeholder
+from metalswarm.commands.discover.match import Found, Known, Machine, RedfishRoot, match
+from metalswarm.commands.discover.scan import Discovery, known_hosts
+from metalswarm.commands.discover.write import left, write_down
 from metalswarm.errors import SettingsError
 from metalswarm.settings.inventory import read_inventory
 from metalswarm.settings.problems import Problems

@@ -10,11 +10,11 @@ import yaml
 from typer.testing import CliRunner
 
 from metalswarm.cli.init import app as init
+from metalswarm.commands.status.report import LAYERS
 from metalswarm.consul import spec as paths
 from metalswarm.docker.spec import TLS_PORT
 from metalswarm.settings.load import load_fleet
 from metalswarm.settings.spec import SwarmSpec
-from metalswarm.status.report import LAYERS
 from tests.unit.docs.edits import apply
 from tests.unit.docs.markdown import CHECKOUT, Document, documents
 

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from metalswarm.doctor import findings as codes
-from metalswarm.doctor.findings import CODES, check_codes
+from metalswarm.commands.doctor import findings as codes
+from metalswarm.commands.doctor.findings import CODES, check_codes
 from metalswarm.errors import SettingsError
 
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from metalswarm.doctor.exposure import judge_exposure
-from metalswarm.doctor.findings import CODES, judge
-from metalswarm.doctor.report import HostState, Machine, SshStatus
+from metalswarm.commands.doctor.exposure import judge_exposure
+from metalswarm.commands.doctor.findings import CODES, judge
+from metalswarm.commands.doctor.report import HostState, Machine, SshStatus
 from metalswarm.host.firewall import Filter
 
 

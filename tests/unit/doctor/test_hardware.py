@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from metalswarm.bmc.interface import Health, Versions
-from metalswarm.doctor.findings import CODES, judge
-from metalswarm.doctor.hardware import version_findings
-from metalswarm.doctor.report import BmcStatus, Check, HardwareStatus, HostState, Machine, Trouble
+from metalswarm.commands.doctor.findings import CODES, judge
+from metalswarm.commands.doctor.hardware import version_findings
+from metalswarm.commands.doctor.report import BmcStatus, Check, HardwareStatus, HostState, Machine, Trouble
 
 N1 = Machine("n1", "10.77.1.11", "10.9.1.11")
 

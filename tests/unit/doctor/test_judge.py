@@ -11,8 +11,8 @@ from metalswarm.advice import not_root
 from metalswarm.bmc.errors import failure
 from metalswarm.bmc.interface import BmcIdentity, BootDevice, BootTarget, Power
 from metalswarm.bmc.ipmi.channel import AuthCapabilities
-from metalswarm.doctor.findings import judge
-from metalswarm.doctor.report import (
+from metalswarm.commands.doctor.findings import judge
+from metalswarm.commands.doctor.report import (
     CHECKS,
     BmcStatus,
     Examination,

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from metalswarm.doctor.findings import CODES, judge
-from metalswarm.doctor.report import HostState, Machine, SshStatus, Trouble
+from metalswarm.commands.doctor.findings import CODES, judge
+from metalswarm.commands.doctor.report import HostState, Machine, SshStatus, Trouble
 
 CURE = Trouble("what is wrong", "what to do")
 

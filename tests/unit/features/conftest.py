@@ -7,6 +7,7 @@ from dataclasses import replace
 import pytest
 
 from metalswarm.cluster.diff import BEGUN
+from metalswarm.commands.status.features import with_features
 from metalswarm.components.inputs import hook_inputs, host_inputs
 from metalswarm.docker.spec import EngineSpec
 from metalswarm.features.host import change_features, remove_features
@@ -14,7 +15,6 @@ from metalswarm.host.spec import ReadySpec, ReadyStatus
 from metalswarm.rollout.system import change_system
 from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.server.unfinished import Unfinished
-from metalswarm.status.features import with_features
 from tests.lab.scenario import patched
 from tests.unit.features.machine import Machine
 from tests.unit.previewing import PROVIDERS

@@ -17,6 +17,7 @@ from types import SimpleNamespace
 import asyncssh
 
 from metalswarm.actions import Action, Verb
+from metalswarm.cluster.rollout_state.slots import Neighbours
 from metalswarm.context import Context
 from metalswarm.docker.spec import EngineStatus
 from metalswarm.errors import HostError, HostFault
@@ -25,7 +26,6 @@ from metalswarm.features.floating.files import HOME, UNITS
 from metalswarm.features.network.plan import FILE
 from metalswarm.host.script import HostScript
 from metalswarm.host.spec import ReadyResult, ReadyStatus
-from metalswarm.rollout.state.slots import Neighbours
 from metalswarm.settings.ssh_login import SshLogin
 from metalswarm.ssh.session import Completed
 

@@ -8,6 +8,8 @@ from dataclasses import replace
 
 import pytest
 
+from metalswarm.commands.status.prometheus import format_metrics
+from metalswarm.commands.status.report import FleetStatus
 from metalswarm.compose.checks import check_stacks
 from metalswarm.compose.source import Source
 from metalswarm.errors import SettingsError
@@ -17,8 +19,6 @@ from metalswarm.features.backups.plan import FEATURE
 from metalswarm.features.backups.status import ClusterBackups, compare_backups
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.problems import Problems
-from metalswarm.status.prometheus import format_metrics
-from metalswarm.status.report import FleetStatus
 from metalswarm.volumes.snapshots import Catalog, Snapshot
 from metalswarm.volumes.status import BackupStatus, VolumeState, VolumeStatus
 from tests.unit.docs.markdown import CHECKOUT

@@ -9,6 +9,8 @@ from unittest.mock import Mock
 
 import pytest
 
+from metalswarm.cluster.rollout_state.disrupt import at_once
+from metalswarm.cluster.rollout_state.trials import Layer
 from metalswarm.docker import spec as paths
 from metalswarm.docker.ahead import may_change_ahead
 from metalswarm.docker.api import EngineSilent
@@ -17,8 +19,6 @@ from metalswarm.docker.spec import EngineSpec
 from metalswarm.errors import HostError, HostFault
 from metalswarm.rollout.drain import undrain
 from metalswarm.rollout.note import DrainNote, read_drain, write_drain
-from metalswarm.rollout.state.disrupt import at_once
-from metalswarm.rollout.state.trials import Layer
 from metalswarm.runtime.provider import partial
 from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.server.unfinished import Unfinished

@@ -8,7 +8,7 @@ import asyncssh
 import pytest
 
 from metalswarm.cluster.fleet_plan import FleetPlan
-from metalswarm.doctor.keys import check_keys
+from metalswarm.commands.doctor.keys import check_keys
 from metalswarm.errors import MetalError, SettingsError
 from metalswarm.features.ssh_keys.plan import bare_key
 from metalswarm.features.ssh_keys.revoked import describe_skipped, with_revocations
@@ -99,7 +99,7 @@ def test_a_key_with_two_names_is_refused(stack):
 
 @pytest.mark.parametrize(("options", "cure"), [("", "list them under"), ('from="10.0.0.9" ', "delete its line from")])
 def test_doctor_does_not_advise_to_list_a_key_that_has_options(stack, machine, monkeypatch, options, cure):
-    monkeypatch.setattr("metalswarm.doctor.keys.profile_keys", lambda *_: [LOGIN.split()[1]])
+    monkeypatch.setattr("metalswarm.commands.doctor.keys.profile_keys", lambda *_: [LOGIN.split()[1]])
     machine.write(KEYS, f"{LOGIN}\n{options}{PEOPLE['bobby']} laptop\n")
     advice = check_keys(process.ctx(OWNER), machine)["other-keys"].next_step
     assert cure in advice

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from bench.ansible.install import ensure_ansible
-from metalswarm.lists.read import read_list
-from metalswarm.lists.rows import flatten
+from metalswarm.commands.importers.read import read_list
+from metalswarm.commands.importers.rows import flatten
 
 pytestmark = pytest.mark.full
 

@@ -4,9 +4,9 @@ import json
 
 import pytest
 
+from metalswarm.commands.importers.read import read_list
+from metalswarm.commands.importers.servers import take_servers
 from metalswarm.errors import SettingsError
-from metalswarm.lists.read import read_list
-from metalswarm.lists.servers import take_servers
 
 TABLE = """\
 Hostname,IP Address,iDRAC IP,MAC Address,Serial Number,Rack

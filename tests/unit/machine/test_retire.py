@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from metalswarm.backup import recover
 from metalswarm.bmc.interface import BootDevice, BootTarget, Power
+from metalswarm.commands.cluster_backup import recover
 from metalswarm.errors import BmcError, HostError, HostFault, SettingsError
 from metalswarm.host.spec import ReadySpec
 from metalswarm.machine.boot import disarm_boot, keep_boot

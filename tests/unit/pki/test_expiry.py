@@ -11,18 +11,18 @@ import pytest
 
 from metalswarm.cli.context import _endpoint
 from metalswarm.cli.status import _print
+from metalswarm.commands.doctor.findings import judge
+from metalswarm.commands.doctor.report import HostState, Machine, SshStatus
+from metalswarm.commands.status.ask_host import Answer, HostAnswers
+from metalswarm.commands.status.observe import _ClusterAnswers, _observe_host
+from metalswarm.commands.status.prometheus import format_metrics
+from metalswarm.commands.status.report import FleetStatus
 from metalswarm.docker import config
 from metalswarm.docker.spec import EngineStatus
-from metalswarm.doctor.findings import judge
-from metalswarm.doctor.report import HostState, Machine, SshStatus
 from metalswarm.errors import ClusterError, MetalError
 from metalswarm.pki.certificates import end_of_certificate
 from metalswarm.pki.expiry import expiries_of
 from metalswarm.settings.spec import EngineRule
-from metalswarm.status.ask_host import Answer, HostAnswers
-from metalswarm.status.observe import _ClusterAnswers, _observe_host
-from metalswarm.status.prometheus import format_metrics
-from metalswarm.status.report import FleetStatus
 from tests.unit.pki.aged import BLUE, certificate, serving
 from tests.unit.small_fleet import small_fleet
 

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from metalswarm.backup.recover import revived_secrets
+from metalswarm.commands.cluster_backup.recover import revived_secrets
 from metalswarm.consul.plan import candidates, lowered, raised
 from metalswarm.docker.access import api_access
 from metalswarm.errors import SettingsError

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from metalswarm.power.plan import Group, System, describe_outages, owner_objection, quorum_objection
+from metalswarm.commands.power.plan import Group, System, describe_outages, owner_objection, quorum_objection
 from metalswarm.swarm.placement import NodeCandidate, Service, Task
 
 RUNS, HUNG, NO_JUMP = System(), System(unread="silent", silent=True), System(unread="its jump host is down")

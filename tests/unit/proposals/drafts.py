@@ -8,8 +8,8 @@ from typing import Any
 
 import yaml
 
-from metalswarm.proposals.draft import Draft
-from metalswarm.proposals.servers import Server
+from metalswarm.commands.proposals.draft import Draft
+from metalswarm.commands.proposals.servers import Server
 from metalswarm.settings.load import load_fleet
 from metalswarm.settings.parse import read_intent, with_includes
 from metalswarm.settings.problems import Problems

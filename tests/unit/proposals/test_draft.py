@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from metalswarm.commands.proposals.servers import Kind, known_servers
 from metalswarm.errors import InputError
 from metalswarm.machine.records import Entry
-from metalswarm.proposals.servers import Kind, known_servers
 from tests.unit.proposals.drafts import draft_of, settings
 
 GIB = 2**30

@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 
 from metalswarm.cluster.fleet_plan import FleetPlan, judge_clusters
+from metalswarm.commands.proposals.draft import Draft
+from metalswarm.commands.proposals.heal import heal
+from metalswarm.commands.status.report import Check, FleetStatus, power_check, swarm_check
+from metalswarm.commands.status.stacks import ServiceStatus, StackStatus
 from metalswarm.errors import BmcError, BmcFault, InputError, PlanRefused
-from metalswarm.proposals.draft import Draft
-from metalswarm.proposals.heal import heal
-from metalswarm.status.report import Check, FleetStatus, power_check, swarm_check
-from metalswarm.status.stacks import ServiceStatus, StackStatus
 from metalswarm.swarm.shortage import Shortage
 from metalswarm.volumes.status import VolumeStatus
 from tests.unit.proposals.drafts import after, draft_of, settings

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from metalswarm.proposals.heal import heal
-from metalswarm.proposals.program import Program, program_draft
+from metalswarm.commands.proposals.heal import heal
+from metalswarm.commands.proposals.program import Program, program_draft
 from tests.unit.proposals.drafts import draft_of
 from tests.unit.proposals.test_heal import status
 

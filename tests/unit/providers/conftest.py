@@ -12,9 +12,9 @@ from unittest.mock import MagicMock, create_autospec
 
 import pytest
 
+from metalswarm.cluster.rollout_state.disrupt import at_once
 from metalswarm.features.host import change_features, remove_features
 from metalswarm.machine.lifecycle import find_end
-from metalswarm.rollout.state.disrupt import at_once
 from metalswarm.rollout.system import change_system
 from metalswarm.runtime.command import cli_process
 from metalswarm.runtime.provider.process import process

@@ -17,14 +17,16 @@ def living(monkeypatch, fleet, act) -> None:
 
 
 def test_a_destroy_writes_one_backup_and_says_that_volumes_stay(act, told) -> None:
-    act("metalswarm.backup.backup.back_up_destroyed", ["blue: backup"])
+    act("metalswarm.commands.cluster_backup.backup.back_up_destroyed", ["blue: backup"])
     destroying.name_services(OWNER)
     destroying.name_services(OWNER)
     assert told.warnings == ["blue: backup", "blue: deletes 1 service (db); the hosts keep 1 volume (rows)"]
 
 
 def test_a_failed_backup_stops_every_deletion(act) -> None:
-    backup = act("metalswarm.backup.backup.back_up_destroyed", ClusterError("the Consul snapshot is damaged"))
+    backup = act(
+        "metalswarm.commands.cluster_backup.backup.back_up_destroyed", ClusterError("the Consul snapshot is damaged")
+    )
     for _ in range(2):
         with pytest.raises(ClusterError, match="damaged"):
             destroying.name_services(OWNER)

@@ -236,7 +236,9 @@ def test_a_service_that_no_preview_has_named_saves_its_cluster(fleet, begin, mon
     monkeypatch.setattr(
         "metalswarm.swarm.contents.observe_contents", lambda ctx: dict.fromkeys(ctx.fleet.clusters, living)
     )
-    monkeypatch.setattr("metalswarm.backup.backup.back_up_at_risk", lambda *given, **named: backups.append(1) or ())
+    monkeypatch.setattr(
+        "metalswarm.commands.cluster_backup.backup.back_up_at_risk", lambda *given, **named: backups.append(1) or ()
+    )
 
     def delete(*allowed):
         news = checked(before, wanted(begin(without_blue(*allowed))))
@@ -336,7 +338,7 @@ def test_a_cluster_whose_services_are_unknown_is_not_deleted(
 ) -> None:
     before = checked({}, wanted(fleet))
     act("metalswarm.swarm.contents.observe_contents", {})
-    act("metalswarm.backup.backup.back_up_at_risk", ())
+    act("metalswarm.commands.cluster_backup.backup.back_up_at_risk", ())
     act("metalswarm.runtime.provider.stack_state._members", members and {(kind, "blue") for kind in members})
     node = UnsavedChange("n1/g1/node", "x:SwarmNodeProvider", killed, False, {"cluster": "blue"})
     monkeypatch.setattr(Unsaved, "earlier", lambda *_: {node.id: node} if killed else {})

@@ -10,11 +10,11 @@ from typing import Any
 
 import yaml
 
-from metalswarm.report.facts import Page, page_of
+from metalswarm.commands.report.facts import Page, page_of
+from metalswarm.commands.status.report import Check, FleetStatus, HostStatus
+from metalswarm.commands.status.stacks import ServiceStatus, StackStatus
 from metalswarm.settings.load import load_fleet
 from metalswarm.settings.spec import Fleet, PowerState
-from metalswarm.status.report import Check, FleetStatus, HostStatus
-from metalswarm.status.stacks import ServiceStatus, StackStatus
 from metalswarm.update_log import Operation
 
 __all__ = ["NOW", "fleet_of_size", "page_of_size", "status_of", "update_of"]

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import Browser, Page, sync_playwright
 
-from metalswarm.report.facts import page_of
-from metalswarm.report.page import render_page
+from metalswarm.commands.report.facts import page_of
+from metalswarm.commands.report.page import render_page
 from tests.unit.report.fleets import NOW, fleet_of_size, page_of_size, status_of
 
 CHROMIUM = shutil.which("chromium")

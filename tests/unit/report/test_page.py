@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from metalswarm.report.facts import Health, page_of
-from metalswarm.report.page import render_page
-from metalswarm.status.report import Check
+from metalswarm.commands.report.facts import Health, page_of
+from metalswarm.commands.report.page import render_page
+from metalswarm.commands.status.report import Check
 from metalswarm.volumes.status import BackupStatus, VolumeStatus
 from tests.unit.report.fleets import NOW, fleet_of_size, page_of_size, status_of, update_of
 
@@ -97,7 +97,7 @@ def brightness(colour: str) -> float:
 @pytest.mark.parametrize("ground", ["paper", "card"])
 @pytest.mark.parametrize("text", ["ink", "dim", "bad"])
 def test_each_text_can_be_read_on_its_ground(scheme: int, ground: str, text: str) -> None:
-    css = files("metalswarm.report").joinpath("page.css").read_text()
+    css = files("metalswarm.commands.report").joinpath("page.css").read_text()
     colours = dict(re.findall(r"--(\w+): (#\w{6});", css.split(":root {")[scheme + 1]))
     light, dark = sorted((brightness(colours[ground]), brightness(colours[text])), reverse=True)
     assert (light + 0.05) / (dark + 0.05) >= 4.5

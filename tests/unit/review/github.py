@@ -12,7 +12,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
-from metalswarm.review.approval import LABEL
+from metalswarm.commands.review.approval import LABEL
 
 __all__ = ["TOKEN", "Comment", "Github", "serve"]
 

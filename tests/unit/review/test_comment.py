@@ -10,10 +10,10 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 from markdown_it import MarkdownIt
 
-from metalswarm.review.approval import Loss, Verdict
-from metalswarm.review.events import OtherChange, Preview, read_preview, without
-from metalswarm.review.markdown import LIMIT, render, shorten
-from metalswarm.review.report import Report
+from metalswarm.commands.review.approval import Loss, Verdict
+from metalswarm.commands.review.events import OtherChange, Preview, read_preview, without
+from metalswarm.commands.review.markdown import LIMIT, render, shorten
+from metalswarm.commands.review.report import Report
 
 NOTHING = Verdict(Loss("prod", ""))
 

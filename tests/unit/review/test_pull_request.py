@@ -6,10 +6,10 @@ from collections.abc import Iterator
 
 import pytest
 
+from metalswarm.commands.review.approval import LABEL, Loss, Verdict
+from metalswarm.commands.review.comment import StackComment
+from metalswarm.commands.review.pull_request import Repository
 from metalswarm.errors import InputError, MetalError
-from metalswarm.review.approval import LABEL, Loss, Verdict
-from metalswarm.review.comment import StackComment
-from metalswarm.review.pull_request import Repository
 from tests.unit.review.github import TOKEN, Github, serve
 
 

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from metalswarm.cluster.fleet_plan import FleetPlan
-from metalswarm.review.quiet_settings import describe_quiet_settings
+from metalswarm.commands.review.quiet_settings import describe_quiet_settings
 from metalswarm.runtime.provider.preview import Preview
 from metalswarm.settings.boot import resolve_systems
 from metalswarm.settings.codec import pack, unpack

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 import yaml
 
-from metalswarm.review.report import Report, changed_settings
+from metalswarm.commands.review.report import Report, changed_settings
 from metalswarm.settings.codec import plain_values
 from tests.lab.scenario import patched
 from tests.unit.small_fleet import document, small_fleet

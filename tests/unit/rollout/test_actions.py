@@ -10,9 +10,9 @@ import pytest
 
 from metalswarm.actions import Action, Verb
 from metalswarm.cluster.fleet_plan import FleetPlan
+from metalswarm.commands.review.report import Report
 from metalswarm.compose.changes import StacksUpdate
 from metalswarm.providers.docker_stacks import DockerStacksProvider
-from metalswarm.review.report import Report
 from metalswarm.rollout.unfinished import Built, Resource
 from metalswarm.runtime.provider import stack_state
 from metalswarm.runtime.provider.preview import Preview

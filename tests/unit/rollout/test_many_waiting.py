@@ -5,8 +5,8 @@ from __future__ import annotations
 from contextlib import ExitStack
 from unittest.mock import patch
 
-from metalswarm.rollout.state.slots import Group, RolloutSlots, Slot
-from metalswarm.rollout.state.trials import Edit, Layer
+from metalswarm.cluster.rollout_state.slots import Group, RolloutSlots, Slot
+from metalswarm.cluster.rollout_state.trials import Edit, Layer
 
 
 def test_a_round_of_polls_grows_with_the_number_of_hosts() -> None:

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
+from metalswarm.cluster.rollout_state.slots import Neighbours, WaveStopped, slot_of
 from metalswarm.context import Context
 from metalswarm.rollout.reinstall import await_host
 from metalswarm.rollout.slots import await_slot, away_hosts
-from metalswarm.rollout.state.slots import Neighbours, WaveStopped, slot_of
 from metalswarm.settings.credentials import Credentials
 from metalswarm.swarm.plan import Role
 from metalswarm.swarm.state import Node, View

@@ -8,13 +8,13 @@ from unittest.mock import MagicMock
 
 import pytest
 
+from metalswarm.cluster.rollout_state.disrupt import Repair
+from metalswarm.cluster.rollout_state.slots import Neighbours, WaveStopped, slot_of
+from metalswarm.cluster.rollout_state.trials import Layer
 from metalswarm.context import Context
 from metalswarm.rollout import comeback, quorum, rolling
 from metalswarm.rollout.health import NodeHealth
 from metalswarm.rollout.node import RolledNode
-from metalswarm.rollout.state.disrupt import Repair
-from metalswarm.rollout.state.slots import Neighbours, WaveStopped, slot_of
-from metalswarm.rollout.state.trials import Layer
 from metalswarm.settings.credentials import Credentials
 from metalswarm.wait import Pending, Run
 from tests.lab.scenario import patched

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from metalswarm.rollout.state.slots import Group, RolloutSlots, Slot, WaveStopped, plan_waves
-from metalswarm.rollout.state.trials import Edit, Layer
+from metalswarm.cluster.rollout_state.slots import Group, RolloutSlots, Slot, WaveStopped, plan_waves
+from metalswarm.cluster.rollout_state.trials import Edit, Layer
 from metalswarm.wait import Pending
 
 EDITS = (Edit(Layer.ENGINE),)

@@ -5,12 +5,12 @@ from unittest.mock import MagicMock
 
 import pytest
 
+from metalswarm.cluster.rollout_state.trials import Layer
 from metalswarm.context import Context
 from metalswarm.docker.api import EngineSilent
 from metalswarm.errors import ClusterError
 from metalswarm.rollout import health, node, rolling
 from metalswarm.rollout.quorum import Quorum
-from metalswarm.rollout.state.trials import Layer
 from metalswarm.settings.credentials import Credentials
 from metalswarm.wait import Pending, Run
 from tests.unit.rollout.test_summary import three_managers

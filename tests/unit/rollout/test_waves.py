@@ -7,8 +7,7 @@ from collections.abc import Iterable
 from hypothesis import given
 from hypothesis import strategies as st
 
-from metalswarm.cluster.verdict import Wait
-from metalswarm.rollout.state.slots import (
+from metalswarm.cluster.rollout_state.slots import (
     Go,
     Group,
     Neighbours,
@@ -19,6 +18,7 @@ from metalswarm.rollout.state.slots import (
     plan_waves,
     slot_of,
 )
+from metalswarm.cluster.verdict import Wait
 from metalswarm.wait import Pending
 from tests.unit.small_fleet import document, small_fleet
 

@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
+from metalswarm.commands.doctor.examine import observe_host
 from metalswarm.consul.connect import leader_api
 from metalswarm.consul.spec import HTTPS_PORT, MemberSpec
 from metalswarm.context import Context
 from metalswarm.docker.config import check_tls
 from metalswarm.docker.spec import TLS_PORT
-from metalswarm.doctor.examine import observe_host
 from metalswarm.errors import HostError, HostFault
 from metalswarm.pki.authority import Authority
 from metalswarm.settings.credentials import Credentials

@@ -7,16 +7,16 @@ from pathlib import Path
 
 import pytest
 
+from metalswarm.commands.doctor.examine import observe_host
+from metalswarm.commands.status.next_step import choose_next_step
+from metalswarm.commands.status.observe import observe_fleet
 from metalswarm.context import Context
-from metalswarm.doctor.examine import observe_host
 from metalswarm.errors import HostError
 from metalswarm.features.firewall import silence
 from metalswarm.host.ready import make_ready, observe_ready
 from metalswarm.host.spec import ReadySpec
 from metalswarm.machine.eviction import answers_ssh
 from metalswarm.ssh.pool import SshPool
-from metalswarm.status.next_step import choose_next_step
-from metalswarm.status.observe import observe_fleet
 from metalswarm.wait import Run
 from tests.unit.small_fleet import OWNER, document, small_fleet
 from tests.unit.ssh.loopback_sshd import SSHD, Sshd, need_sshd

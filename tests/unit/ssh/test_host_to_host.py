@@ -9,8 +9,8 @@ from dataclasses import replace
 
 import pytest
 
+from metalswarm.commands.doctor.examine import observe_host
 from metalswarm.docker.image_copy import copy_images
-from metalswarm.doctor.examine import observe_host
 from metalswarm.errors import HostError
 from metalswarm.ssh.key_file import NoKeyFile, find_key_file
 from metalswarm.ssh.temporary_key import TemporaryKey

@@ -7,11 +7,11 @@ from dataclasses import replace
 import pytest
 
 from metalswarm.cli.status import _print
+from metalswarm.commands.status.ask_host import Answer, HostAnswers
+from metalswarm.commands.status.observe import _ClusterAnswers, _observe_host
+from metalswarm.commands.status.report import Check, FleetStatus
 from metalswarm.docker.spec import EngineStatus
 from metalswarm.settings.spec import EngineRule
-from metalswarm.status.ask_host import Answer, HostAnswers
-from metalswarm.status.observe import _ClusterAnswers, _observe_host
-from metalswarm.status.report import Check, FleetStatus
 from tests.unit.small_fleet import small_fleet
 
 EDIT = "set `docker.refuse_host_certificates: true` in the stack file"

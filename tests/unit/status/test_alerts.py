@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 import yaml
 
+from metalswarm.commands.status.prometheus import format_metrics
+from metalswarm.commands.status.report import FleetStatus
+from metalswarm.commands.status.stacks import Problem, ServiceStatus, StackStatus
 from metalswarm.features.backups.status import ClusterBackups, compare_backups
-from metalswarm.status.prometheus import format_metrics
-from metalswarm.status.report import FleetStatus
-from metalswarm.status.stacks import Problem, ServiceStatus, StackStatus
 from metalswarm.volumes.snapshots import Catalog, Snapshot
 from metalswarm.volumes.status import VolumeStatus
 from tests.unit.docs.markdown import CHECKOUT

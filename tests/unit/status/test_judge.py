@@ -4,13 +4,21 @@ from dataclasses import replace
 
 import pytest
 
+from metalswarm.commands.status.report import (
+    NOT_ASKED,
+    Check,
+    consul_check,
+    engine_check,
+    power_check,
+    ready_check,
+    swarm_check,
+)
 from metalswarm.consul.state import CatalogMember
 from metalswarm.docker.spec import EngineStatus
 from metalswarm.errors import BmcError, BmcFault, SettingsError
 from metalswarm.host.service import UnitState, parse_show
 from metalswarm.host.spec import ReadyResult, ReadyStatus
 from metalswarm.settings.spec import EngineRule, PowerState
-from metalswarm.status.report import NOT_ASKED, Check, consul_check, engine_check, power_check, ready_check, swarm_check
 from metalswarm.swarm.plan import Role
 from metalswarm.swarm.state import Node
 from tests.unit.small_fleet import small_fleet

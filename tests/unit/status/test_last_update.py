@@ -10,15 +10,15 @@ from typing import Any
 
 import pytest
 
-from metalswarm.settings.codec import pack, plain_values
-from metalswarm.settings.spec import Fleet
-from metalswarm.status.last_update import (
+from metalswarm.commands.status.last_update import (
     DeployedService,
     applied_fleet,
     compared_fleet,
     deployed_services,
     saved_host_keys,
 )
+from metalswarm.settings.codec import pack, plain_values
+from metalswarm.settings.spec import Fleet
 from tests.unit.docs.markdown import CHECKOUT
 from tests.unit.small_fleet import document, small_fleet
 

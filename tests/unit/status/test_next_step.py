@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from metalswarm.advice import naming_stack
-from metalswarm.status.next_step import UP, Presence, lost_majority
-from metalswarm.status.report import NOT_ASKED, Check, FleetStatus, HostStatus
-from metalswarm.status.stacks import Problem, ServiceStatus, StackStatus
+from metalswarm.commands.status.next_step import UP, Presence, lost_majority
+from metalswarm.commands.status.report import NOT_ASKED, Check, FleetStatus, HostStatus
+from metalswarm.commands.status.stacks import Problem, ServiceStatus, StackStatus
 
 GOOD = Check("ready", True)
 SILENT = Check("unreachable", False, "no route to host", "check the network")

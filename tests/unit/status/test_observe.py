@@ -10,6 +10,11 @@ from typing import Any
 
 import pytest
 
+from metalswarm.commands.status import ask_host, observe, parallel
+from metalswarm.commands.status.ask_host import Answer, HostAnswers, show_installation, try_ask
+from metalswarm.commands.status.hardware import BmcVisit
+from metalswarm.commands.status.observe import _ClusterAnswers, _lost_voters, _observe_host, _strangers
+from metalswarm.commands.status.report import LAYERS, Check, FleetStatus
 from metalswarm.consul.state import CatalogMember
 from metalswarm.docker.spec import EngineStatus
 from metalswarm.errors import BmcError, BmcFault, Cancelled, ClusterError, HostError, HostFault, SettingsError
@@ -18,11 +23,6 @@ from metalswarm.host.spec import ReadyStatus
 from metalswarm.settings.access import Access
 from metalswarm.settings.spec import Fleet
 from metalswarm.stackengine.driver import RingNode
-from metalswarm.status import ask_host, observe, parallel
-from metalswarm.status.ask_host import Answer, HostAnswers, show_installation, try_ask
-from metalswarm.status.hardware import BmcVisit
-from metalswarm.status.observe import _ClusterAnswers, _lost_voters, _observe_host, _strangers
-from metalswarm.status.report import LAYERS, Check, FleetStatus
 from metalswarm.swarm.plan import Role
 from metalswarm.swarm.spec import HOST_LABEL, NAMESPACE
 from metalswarm.swarm.state import Node, SwarmState, View

@@ -7,9 +7,9 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from unittest.mock import Mock
 
-from metalswarm.status.prometheus import format_metrics
-from metalswarm.status.report import NOT_ASKED, Check, FleetStatus, HostStatus
-from metalswarm.status.stacks import ServiceStatus, StackStatus
+from metalswarm.commands.status.prometheus import format_metrics
+from metalswarm.commands.status.report import NOT_ASKED, Check, FleetStatus, HostStatus
+from metalswarm.commands.status.stacks import ServiceStatus, StackStatus
 from metalswarm.volumes.status import BackupStatus, VolumeStatus
 from tests.unit.docs.markdown import CHECKOUT
 

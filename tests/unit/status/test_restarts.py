@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from metalswarm.status.stacks import ServiceStatus, SwarmServices, compare_stacks
+from metalswarm.commands.status.stacks import ServiceStatus, SwarmServices, compare_stacks
 from metalswarm.swarm.listing import sortable
 from metalswarm.swarm.placement import Task
 from metalswarm.swarm.service_state import Phase, examine_service

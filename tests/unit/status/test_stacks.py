@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
+from metalswarm.commands.status.last_update import DeployedService
+from metalswarm.commands.status.stacks import StackStatus, SwarmServices, compare_stacks
 from metalswarm.deployment.drift import digest_services
 from metalswarm.settings.spec import HostSpec
-from metalswarm.status.last_update import DeployedService
-from metalswarm.status.stacks import StackStatus, SwarmServices, compare_stacks
 from metalswarm.swarm.advice import settings_of
 from metalswarm.swarm.listing import task_of
 from metalswarm.swarm.placement import NodeCandidate

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from metalswarm.status.last_update import unfinished_stacks
-from metalswarm.status.report import FleetStatus
-from metalswarm.status.stacks import ServiceStatus, StackStatus
+from metalswarm.commands.status.last_update import unfinished_stacks
+from metalswarm.commands.status.report import FleetStatus
+from metalswarm.commands.status.stacks import ServiceStatus, StackStatus
 
 DONE = {"cluster": "blue", "stacks": {"shop": "1", "wiki": "1"}, "deployed": {}}
 

@@ -2,8 +2,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from metalswarm.status.report import NOT_ASKED, Check, FleetStatus, HostStatus
-from metalswarm.status.stacks import Problem
+from metalswarm.commands.status.report import NOT_ASKED, Check, FleetStatus, HostStatus
+from metalswarm.commands.status.stacks import Problem
 
 GOOD, NONE = Check("ready", True), Check("-")
 HOST = HostStatus("n1", "10.0.0.1", "swarm", "blue", Check("on", True), GOOD, GOOD, GOOD, GOOD, NONE)

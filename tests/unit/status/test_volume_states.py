@@ -7,9 +7,9 @@ from dataclasses import replace
 import pytest
 
 from metalswarm.cli.status import _print
+from metalswarm.commands.status.report import FleetStatus
 from metalswarm.compose.volumes import Consumer, with_volumes
 from metalswarm.settings.limits import Limits
-from metalswarm.status.report import FleetStatus
 from metalswarm.volumes.doubts import Doubt
 from metalswarm.volumes.locate import Evidence, locate
 from metalswarm.volumes.observe import Seen

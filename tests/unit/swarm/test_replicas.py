@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from metalswarm.rollout.state.slots import Group, RolloutSlots, Slot
+from metalswarm.cluster.rollout_state.slots import Group, RolloutSlots, Slot
 from metalswarm.swarm.drain import WorkLeft, drain_replaced
 from metalswarm.wait import Run
 

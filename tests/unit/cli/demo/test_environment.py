@@ -57,7 +57,7 @@ def test_the_page_at_the_end_is_the_one_of_the_settings(demo: Demo, tmp_path: Pa
 @pytest.fixture
 def written(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Demo:
     """A demo after a run, with all that the product writes of its stack, where the product writes it."""
-    from metalswarm.backup.backup import backup_folder
+    from metalswarm.commands.cluster_backup.backup import backup_folder
     from metalswarm.machine.records import Entry
     from metalswarm.runtime.provider import stall
     from metalswarm.runtime.provider.process import process

@@ -1,0 +1,475 @@
+"""Rollout slots: which hosts may be out of service at once, and which have failed in this run."""
+
+from __future__ import annotations
+
+import threading
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from typing import NamedTuple
+
+from metalswarm.cluster.rollout_state.trials import Edit, Layer, Trials
+from metalswarm.cluster.verdict import Wait
+from metalswarm.errors import ClusterError
+from metalswarm.settings.spec import Fleet
+from metalswarm.wait import Pending
+
+__all__ = [
+    "FailedHosts",
+    "Go",
+    "Group",
+    "Neighbours",
+    "RolloutSlots",
+    "Slot",
+    "Stop",
+    "WaveStopped",
+    "decide_slot",
+    "plan_waves",
+    "slot_of",
+]
+
+
+class Group(NamedTuple):
+    """Hosts of which only a limited number may be out of service at once.
+
+    :ivar name: for messages, for example "pool web".
+    """
+
+    name: str
+    limit: int
+
+
+@dataclass(frozen=True)
+class Slot:
+    """One host's position in the rollout.
+
+    :ivar rank: position in the order; voters come before the other hosts of their pool.
+    :ivar pool: the host's pool. Every unavailable host of a pool counts against its limit.
+    :ivar voters: managers and Consul servers of the cluster; None for a host that is neither.
+    :ivar edits: what the host gets with this slot.
+    :ivar dependents: hosts that may need this one before they can pass their check, so it does not wait for them.
+    """
+
+    host: str
+    rank: int
+    pool: Group
+    voters: Group | None = None
+    edits: tuple[Edit, ...] = ()
+    dependents: frozenset[str] = frozenset()
+
+    @cached_property
+    def groups(self) -> tuple[Group, ...]:
+        return (self.pool,) if self.voters is None else (self.voters, self.pool)
+
+
+@dataclass(frozen=True)
+class Neighbours:
+    """Other hosts, as the swarm sees them before a host is changed.
+
+    :ivar away: unavailable hosts of the pool.
+    :ivar substitutes: by service of the host, other hosts that run the service or soon will. Empty for a service that
+        runs nowhere else.
+    :ivar leads: the host is the leader of the swarm.
+    """
+
+    away: frozenset[str] = frozenset()
+    substitutes: Mapping[str, frozenset[str]] = field(default_factory=dict)
+    leads: bool = False
+
+
+@dataclass(frozen=True)
+class Go:
+    """Permission to take the host out of service now."""
+
+
+@dataclass(frozen=True)
+class Stop:
+    """A stopped rollout: an earlier host is not healthy.
+
+    :ivar host: the unhealthy host.
+    :ivar why: its error.
+    """
+
+    host: str
+    why: str
+
+
+def slot_of(fleet: Fleet, host: str) -> Slot | None:
+    """Return a host's slot; None for a host in no pool."""
+    spec = fleet.hosts.get(host)
+    if spec is None:
+        return None
+    is_voter = spec.is_manager or spec.is_consul_server
+    order = sorted(fleet.hosts.values(), key=lambda one: not (one.is_manager or one.is_consul_server))
+    return Slot(
+        host,
+        next(at for at, one in enumerate(order) if one.name == host),
+        Group(f"pool {spec.pool}", spec.max_unavailable),
+        Group(f"managers and Consul servers of {spec.cluster}", 1) if is_voter else None,
+    )
+
+
+def plan_waves(slots: Iterable[Slot], *, first: Collection[str] = ()) -> tuple[tuple[str, ...], ...]:
+    """Sort slots into waves. The first host is alone, and each other one comes as early as its groups allow.
+
+    :param first: hosts that an earlier run left out of service; they come before all others.
+    """
+    waves: list[list[Slot]] = []
+    for slot in sorted(slots, key=lambda slot: (slot.host not in first, slot.rank)):
+        wave = next((wave for wave in waves[1:] if _has_room(wave, slot)), None)
+        if wave is None:
+            waves.append(wave := [])
+        wave.append(slot)
+    return tuple(tuple(slot.host for slot in wave) for wave in waves)
+
+
+def decide_slot(
+    slot: Slot,
+    *,
+    held: Mapping[str, Slot],
+    waiting: Mapping[str, Slot],
+    neighbours: Neighbours,
+    stopped: Mapping[str, str],
+    failed: Mapping[str, str],
+    is_held_up: Callable[[Slot], bool] = lambda _: False,
+) -> Go | Wait | Stop:
+    """Decide if a host may be taken out of service now.
+
+    :param held: hosts that are being changed.
+    :param waiting: hosts that wait for a slot; may include this host.
+    :param stopped: errors of hosts whose change failed, by host.
+    :param failed: errors of any other kind, by host. They count only if the host is unavailable.
+    :param is_held_up: True for a waiting host that cannot go first. Every host polls, so few of them are asked.
+    """
+    others = {name: one for name, one in held.items() if name != slot.host}
+    missing = sorted(neighbours.away - {slot.host})
+    for group in slot.groups:
+        for name, why in stopped.items():
+            if name != slot.host and name in held and group in held[name].groups:
+                return Stop(name, why)
+    for name in missing:
+        if name in failed:
+            return Stop(name, failed[name])
+    for group in slot.groups:
+        busy = {name for name, one in others.items() if group in one.groups}
+        # To change a host that is unavailable already makes no further host unavailable.
+        if group == slot.pool and slot.host not in neighbours.away:
+            busy |= set(missing)
+        if len(busy) >= group.limit:
+            return Wait(f"{_describe(busy, others)}; {group.name}: at most {group.limit} at once")
+    for service, hosts in neighbours.substitutes.items():
+        if hosts and hosts <= others.keys():
+            if failures := sorted(hosts & stopped.keys()):
+                return Stop(failures[0], stopped[failures[0]])
+            return Wait(f"{_describe(hosts, others)}; no other host runs {service}")
+    for name, one in waiting.items():
+        if one.rank < slot.rank and set(one.groups) & set(slot.groups) and _could_go(one, held) and not is_held_up(one):
+            return Wait(f"{name} is changed first")
+    return Go()
+
+
+def _has_room(wave: Collection[Slot], slot: Slot) -> bool:
+    return all(sum(group in one.groups for one in wave) < group.limit for group in slot.groups)
+
+
+def _could_go(slot: Slot, held: Mapping[str, Slot]) -> bool:
+    others = [one for name, one in held.items() if name != slot.host]
+    return slot.host in held or _has_room(others, slot)
+
+
+def _describe(busy: Collection[str], held: Collection[str]) -> str:
+    changing = sorted(name for name in busy if name in held)
+    gone = sorted(name for name in busy if name not in held)
+    states = ((changing, "being changed"), (gone, "unavailable"))
+    return " and ".join(
+        f"{', '.join(names)} {'are' if len(names) > 1 else 'is'} {state}" for names, state in states if names
+    )
+
+
+class WaveStopped(ClusterError):
+    """A host was not changed, because an earlier host of the rollout is not healthy."""
+
+
+_NO_NEIGHBOURS = Neighbours()
+# Added to the rank of the swarm's leader. More than any stack has hosts.
+_LAST = 1_000_000
+
+
+@dataclass
+class _Held:
+    slot: Slot
+    acts: int = 1
+
+
+@dataclass
+class RolloutSlots:
+    """Rollout slots of one run.
+
+    All resources of a stack run as threads of one process, so no other process holds slots. A host has one slot,
+    however many operations disrupt it. The slot is released after the last of them.
+
+    :ivar global_services: IDs of the global services that a reinstalled or new host has to run.
+    :ivar reinstalling: hosts that keep their slot over all operations of a reinstall.
+    """
+
+    trials: Trials = field(default_factory=Trials)
+    global_services: dict[str, tuple[str, ...]] = field(default_factory=dict)
+    reinstalling: set[str] = field(default_factory=set)
+    _lock: threading.RLock = field(default_factory=threading.RLock)
+    _held: dict[str, _Held] = field(default_factory=dict)
+    _waiting: dict[str, Slot] = field(default_factory=dict)
+    # Hosts that wait until unavailable ones return. Those may be waiting too, and must not wait for them.
+    _blocked: set[str] = field(default_factory=set)
+    _stopped: dict[str, str] = field(default_factory=dict)
+    _failed: dict[str, str] = field(default_factory=dict)
+    _cures: dict[str, str] = field(default_factory=dict)
+    _busy: Counter[str] = field(default_factory=Counter)
+    _guards: dict[str, threading.RLock] = field(default_factory=dict)
+    # By cluster, the hosts that stay in service until its release has ended.
+    _releases: dict[str, frozenset[str]] = field(default_factory=dict)
+    # Hosts that are being drained without a slot.
+    _draining: set[str] = field(default_factory=set)
+
+    @contextmanager
+    def waiting(self, slot: Slot) -> Iterator[None]:
+        """Register a host as waiting for a slot. Hosts with a higher rank then let it go first."""
+        with self._lock:
+            mine = self._waiting.setdefault(slot.host, slot) is slot
+        try:
+            yield
+        finally:
+            with self._lock:
+                if mine:
+                    self._waiting.pop(slot.host, None)
+                    self._blocked.discard(slot.host)
+
+    def take(self, slot: Slot, neighbours: Neighbours = _NO_NEIGHBOURS, *, really: bool = True) -> bool | Pending:
+        """Take the host's slot if the limits allow it. If the host has the slot already, count one more operation.
+
+        :param really: False only checks and takes nothing.
+        :raises WaveStopped: an earlier host is not healthy.
+        """
+        with self._lock:
+            found = self._held.get(slot.host)
+            if found is not None:
+                found.acts += 1 if really else 0
+                return True
+            if release := self._release_on(slot.host):
+                return release
+            if neighbours.leads:
+                # A new leader is elected in about 10 s. If the leader restarts last, this happens once.
+                slot = replace(slot, rank=slot.rank + _LAST)
+                self._waiting[slot.host] = slot
+            verdict = self._trial(slot) or decide_slot(
+                slot,
+                held={name: one.slot for name, one in self._held.items()},
+                waiting=self._waiting,
+                is_held_up=lambda one: one.host in self._blocked or bool(self._release_on(one.host) or self.ahead(one)),
+                neighbours=neighbours,
+                stopped=self._stopped,
+                failed=self._failed,
+            )
+            if isinstance(verdict, Wait):
+                if neighbours.away:
+                    self._blocked.add(slot.host)
+                return Pending(verdict.reason)
+            if isinstance(verdict, Stop):
+                raise WaveStopped(
+                    f"not started: the rollout of {slot.pool.name} stopped at {verdict.host}",
+                    host=slot.host,
+                    seen=verdict.why,
+                    next_step=self.cure(verdict.host),
+                )
+            if really:
+                for edit in slot.edits:
+                    self.trials.begin(slot.host, edit)
+                self._held[slot.host] = _Held(slot)
+            return True
+
+    def changing(self, hosts: Collection[str]) -> list[str]:
+        """Return those of the hosts that an operation has taken out of service, and is working on."""
+        with self._lock:
+            away = (self._held.keys() - self._stopped.keys()) | self._draining
+            return sorted(host for host in away if host in hosts and self.is_under_way(host))
+
+    def begin_release(self, cluster: str, members: Collection[str], serving: Collection[str]) -> bool:
+        """Keep the serving hosts in service until :meth:`end_release`. Return False if a member is being changed."""
+        with self._lock:
+            if cluster not in self._releases and self.changing(members):
+                return False
+            self._releases[cluster] = frozenset(serving)
+            return True
+
+    def give_way(self, cluster: str, members: Collection[str]) -> bool:
+        """End the turn of a release, and return True, if a member waits for its slot or is being changed."""
+        with self._lock:
+            if self._waiting.keys().isdisjoint(members) and not self.changing(members):
+                return False
+            self.end_release(cluster)
+            return True
+
+    def end_release(self, cluster: str) -> None:
+        with self._lock:
+            self._releases.pop(cluster, None)
+
+    def begin_drain(self, host: str) -> bool | Pending:
+        """Keep releases away from a host without a slot, until :meth:`end_drain`."""
+        with self._lock:
+            if release := self._release_on(host):
+                return release
+            self._draining.add(host)
+            return True
+
+    def end_drain(self, host: str) -> None:
+        with self._lock:
+            self._draining.discard(host)
+
+    def _release_on(self, host: str) -> Pending | None:
+        is_needed = any(host in serving for serving in self._releases.values())
+        return Pending("Docker stacks are being deployed") if is_needed else None
+
+    def ahead(self, slot: Slot) -> dict[str, Layer]:
+        """Return the hosts of any pool that must pass their health check before this one, with the changed layer."""
+        with self._lock:
+            changing = self._held.keys() - self._stopped.keys()
+            return {
+                name: edit.layer
+                for edit in slot.edits
+                for name in self.trials.ahead(slot.host, edit, changing=changing)
+                if name not in slot.dependents - self.failures()
+            }
+
+    def _trial(self, slot: Slot) -> Wait | Stop | None:
+        ahead, errors = self.ahead(slot), self._failed | self._stopped
+        if failed := sorted(ahead.keys() & errors.keys()):
+            return Stop(failed[0], errors[failed[0]])
+        return Wait(f"{', '.join(ahead)} must pass the health check first") if ahead else None
+
+    def holds(self, host: str) -> bool:
+        """Return True if the host has a slot. A failed host keeps its slot until the run ends."""
+        with self._lock:
+            return host in self._held
+
+    def is_anybody_held(self, *, but: str) -> bool:
+        """Return True if another host is being changed."""
+        with self._lock:
+            return any(name != but and name not in self._stopped for name in self._held)
+
+    def acts(self, host: str) -> int:
+        """Return the number of operations that disrupt the host now."""
+        with self._lock:
+            return self._held[host].acts if host in self._held else 0
+
+    def has_stopped(self, host: str) -> bool:
+        with self._lock:
+            return host in self._stopped
+
+    def done(self, host: str) -> None:
+        """End one operation. The last one releases the slot, unless an operation failed."""
+        with self._lock:
+            found = self._held.get(host)
+            if found is None:
+                return
+            found.acts -= 1
+            if found.acts <= 0 and host not in self._stopped:
+                del self._held[host]
+
+    def stop(self, host: str, why: str, cure: str = "") -> None:
+        """Record a failed change. No other host of the same groups is changed in this run, and none gets this edit.
+
+        :param cure: next step of the error.
+        """
+        with self._lock:
+            if host in self._held:
+                self._stopped.setdefault(host, why)
+                self._cures.setdefault(host, cure)
+
+    def fail(self, host: str, why: str, cure: str = "") -> None:
+        """Record another failure on the host. Other hosts then stop waiting for it in this run.
+
+        :param cure: next step of the error.
+        """
+        with self._lock:
+            self._failed.setdefault(host, why)
+            self._cures.setdefault(host, cure)
+
+    def cure(self, host: str) -> str:
+        """Return the next step of the host's first error, for the errors of hosts that wait for it."""
+        with self._lock:
+            return self._cures.get(host) or f"correct the error of {host}"
+
+    @contextmanager
+    def under_way(self, host: str) -> Iterator[None]:
+        """Mark the host as busy during an operation.
+
+        Other hosts that find it unavailable then keep waiting for the result.
+        """
+        with self._lock:
+            self._busy[host] += 1
+        try:
+            yield
+        finally:
+            with self._lock:
+                self._busy[host] -= 1
+
+    def is_under_way(self, host: str) -> bool:
+        with self._lock:
+            return self._busy[host] > 0
+
+    def may_ask(self, host: str) -> bool:
+        """Return True if an operation on the host has neither taken a slot nor asked for one yet."""
+        with self._lock:
+            return self._busy[host] > 0 and host not in self._held and host not in self._waiting
+
+    def failures(self) -> frozenset[str]:
+        """Return the hosts on which anything failed in this run."""
+        with self._lock:
+            return frozenset({*self._failed, *self._stopped})
+
+    def has_failed(self, host: str) -> bool:
+        """Tell whether an operation on the host failed and none is under way."""
+        return host in self.failures() and not self.is_under_way(host)
+
+    def guard(self, host: str) -> threading.RLock:
+        """Return the lock that keeps two operations from draining and reactivating one host at the same time."""
+        with self._lock:
+            return self._guards.setdefault(host, threading.RLock())
+
+
+# A failed host may have another operation that begins a moment later.
+_FAILED_SECONDS = 20.0
+
+
+class FailedHosts:
+    """Failed hosts of one layer of a cluster, for the wait until the layer is formed. Not thread-safe.
+
+    :param layer: subject of the error, for example "the swarm of blue".
+    :param clock: clock of the run.
+    """
+
+    def __init__(self, layer: str, slots: RolloutSlots, clock: Callable[[], float]) -> None:
+        self._layer = layer
+        self._slots = slots
+        self._clock = clock
+        self._since: dict[str, float] = {}
+
+    def among(self, missing: Iterable[str], *, spare: int = 0) -> list[str]:
+        """Return the hosts that failed and had no operation for 20 s. Call it in every probe.
+
+        :param spare: number of missing hosts that the layer can do without.
+        :raises ClusterError: more hosts than that have failed.
+        """
+        now, failed = self._clock(), []
+        for host in sorted(missing):
+            if not self._slots.has_failed(host):
+                self._since.pop(host, None)
+            elif now - self._since.setdefault(host, now) > _FAILED_SECONDS:
+                failed.append(host)
+        if len(failed) > max(0, spare):
+            raise ClusterError(
+                f"{self._layer} cannot form: {', '.join(failed)} failed in this run",
+                next_step=self._slots.cure(failed[0]),
+            )
+        return failed

@@ -1,0 +1,393 @@
+"""Identification of found machines by a login to their BMCs: over IPMI, else Redfish; MACs always over Redfish."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field, replace
+from itertools import islice
+from pathlib import Path
+from typing import Any
+from uuid import UUID
+
+from metalswarm.bmc.errors import failure
+from metalswarm.bmc.inspect import LoggedIn, inspect_bmc
+from metalswarm.bmc.ipmi.channel import GET_MAC, decode_mac
+from metalswarm.bmc.ipmi.commands import GET_SYSTEM_GUID, likely_uuid, readings, spell_guid
+from metalswarm.bmc.ipmi.fru import read_fru
+from metalswarm.bmc.jump import SshSource, route_to
+from metalswarm.bmc.limits import RateLimit, SessionLimits
+from metalswarm.bmc.quirks import treatment_of
+from metalswarm.bmc.redfish.connection import ROOT, RedfishConnection
+from metalswarm.bmc.redfish.http import Http, Trust
+from metalswarm.bmc.redfish.systems import device_of, link_to, member_paths, systems_of
+from metalswarm.bmc.rmcp.udp import Unreachable, resolve
+from metalswarm.commands.discover.match import Found, Machine
+from metalswarm.errors import BmcError, BmcFault, Cancelled, SettingsError
+from metalswarm.settings.access import BmcAddress, BmcProtocol, Jump
+from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.identifiers import own_serial, own_uuid, same_serial, same_uuid
+from metalswarm.settings.spec import Limits
+from metalswarm.wait import Run
+
+__all__ = ["Systems", "ask_ipmi", "ask_redfish", "ids_of", "log_in", "machine_of"]
+
+
+# Some BMCs need a second or more for each resource, and have a dozen resources for network cards.
+_SECONDS = 120.0
+_SESSION_SECONDS = 3600.0
+_INTERVAL = 0.05
+_MOST_CARDS = 32
+_MOST_SYSTEMS = 64
+_MAC = re.compile(r"([0-9a-f]{2}:){5}[0-9a-f]{2}")
+
+
+@dataclass(frozen=True)
+class Systems:
+    """Systems of one BMC.
+
+    :ivar machines: readable systems by Id, or by path if several have the same Id.
+    :ivar unshown: causes for the others, by Id or path.
+    """
+
+    machines: Mapping[str, Machine] = field(default_factory=dict)
+    unshown: Mapping[str, str] = field(default_factory=dict)
+
+    @property
+    def several(self) -> bool:
+        return len(self.machines) + len(self.unshown) > 1
+
+
+def ask_redfish(
+    address: BmcAddress,
+    trust: Trust,
+    *,
+    credentials: Credentials,
+    budget: SessionLimits,
+    run: Run,
+    timeout: float,
+    ssh: SshSource | None = None,
+) -> Systems:
+    """Log in over Redfish and read every system of the BMC. Missing values stay empty.
+
+    :param trust: rule for the BMC's certificate; the password is sent only if it is trusted.
+    :param timeout: seconds to wait for an answer.
+    :raises BmcError: CERTIFICATE: nothing was sent. Others: the login failed, or no system could be read.
+    :raises SettingsError: the credential profile is missing.
+    :raises Cancelled: the run was cancelled.
+    """
+    try:
+        endpoint = resolve(address.address, address.port, route_to(address, ssh))
+    except Unreachable as error:
+        raise failure(address, BmcFault.UNREACHABLE, "its name cannot be resolved", seen=str(error)) from None
+    login = credentials.bmc(address.credentials)
+    with budget.hold(endpoint, address, run.deadline(_SESSION_SECONDS)):
+        deadline = run.deadline(_SECONDS)
+        http = Http(endpoint, address.address, address.host, trust, deadline)
+        connection = RedfishConnection(address, login, http, deadline, timeout=timeout, pace=RateLimit(_INTERVAL))
+        try:
+            root = connection.get(ROOT, public=True).json()
+            connection.sessions = link_to(root, "Links", "Sessions") or connection.sessions
+            return _ask_each(
+                connection, root, ids_of(islice(member_paths(connection, systems_of(root)), _MOST_SYSTEMS))
+            )
+        finally:
+            connection.close()
+
+
+def _ask_each(connection: RedfishConnection, root: Mapping[str, Any], paths: Mapping[str, str]) -> Systems:
+    machines: dict[str, Machine] = {}
+    refused: dict[str, BmcError] = {}
+    for name, path in paths.items():
+        try:
+            machines[name] = _ask(connection, root, path)
+        except BmcError as error:
+            if error.fault is BmcFault.AUTH:
+                raise
+            refused[name] = error
+    if refused and not machines:
+        raise next(iter(refused.values()))
+    host = f"BMC {connection.address.host}: "
+    return Systems(machines, {name: error.brief.removeprefix(host) for name, error in refused.items()})
+
+
+def ids_of(paths: Iterable[str]) -> dict[str, str]:
+    """Map the Id of each system, the last part of its path, to the path. Ambiguous Ids are replaced by the path."""
+    known = {path.rstrip("/"): path for path in paths}
+    ids = {short: short.rpartition("/")[2] for short in known}
+    often = Counter(each.lower() for each in ids.values())
+    return {ids[short] if often[ids[short].lower()] == 1 else short: path for short, path in known.items()}
+
+
+def _ask(connection: RedfishConnection, root: Mapping[str, Any], path: str) -> Machine:
+    system = connection.get(path).json()
+    manager: dict[str, Any] = {}
+    cards: list[Mapping[str, Any]] = []
+    own: list[Mapping[str, Any]] = []
+    try:
+        cards += _cards(connection, system)
+        if manager_path := link_to(system, "Links", "ManagedBy"):
+            manager = connection.get(manager_path).json()
+            own += _cards(connection, manager)
+    except BmcError as error:
+        # The machine is identified already, so missing MACs are no error. A refused login is.
+        if error.fault is BmcFault.AUTH:
+            raise
+    return machine_of(root, system, manager, cards, own)
+
+
+def _cards(connection: RedfishConnection, resource: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
+    collection = link_to(resource, "EthernetInterfaces")
+    if not collection:
+        return
+    for path in islice(member_paths(connection, collection), _MOST_CARDS):
+        yield connection.get(path).json()
+
+
+def machine_of(
+    root: Mapping[str, Any],
+    system: Mapping[str, Any],
+    manager: Mapping[str, Any],
+    cards: Sequence[Mapping[str, Any]],
+    own: Sequence[Mapping[str, Any]],
+) -> Machine:
+    """Build a machine from Redfish resources (DSP0268: ServiceRoot, ComputerSystem, Manager, EthernetInterface).
+
+    :param cards: network cards of the host.
+    :param own: network cards of the BMC.
+    """
+    treatment = treatment_of(device_of(root, system))
+    serials = [own_serial(_text(system.get(name))) for name in (treatment.serial, "SerialNumber")]
+    uuid = _uuid(own_uuid(_text(system.get("UUID"))))
+    return Machine(
+        maker=_text(system.get("Manufacturer")) or _text(root.get("Vendor")),
+        product=_text(system.get("Model")),
+        firmware=_text(manager.get("FirmwareVersion")),
+        serial=serials[0],
+        serials=tuple(dict.fromkeys(serial for serial in serials if serial)),
+        guid=uuid.hex if uuid else "",
+        uuid=str(uuid) if uuid else "",
+        uuids=(str(uuid), str(UUID(bytes=uuid.bytes_le))) if uuid else (),
+        mac=next(iter(_macs(own)), ""),
+        # A card with this link is the USB link to the BMC, whose MAC many servers share.
+        macs=_macs([card for card in cards if not link_to(card, "Links", "HostInterface")]),
+        power=_text(system.get("PowerState")).lower(),
+    )
+
+
+def _text(value: object) -> str:
+    return value.strip() if isinstance(value, str) and value.isprintable() and len(value) < 200 else ""
+
+
+def _uuid(text: str) -> UUID | None:
+    try:
+        return UUID(text)
+    except ValueError:
+        return None
+
+
+def _macs(cards: Sequence[Mapping[str, Any]]) -> tuple[str, ...]:
+    """List the network cards' MACs in order. Prefers the permanent address."""
+    found = [_text(card.get("PermanentMACAddress")) or _text(card.get("MACAddress")) for card in cards]
+    spelled = [mac.lower().replace("-", ":") for mac in found]
+    return tuple(dict.fromkeys(mac for mac in spelled if _MAC.fullmatch(mac) and mac != "00:00:00:00:00:00"))
+
+
+# FRU data are read 16 bytes at a time.
+_IPMI_SECONDS = 60.0
+_SESSION_SECONDS = 3600.0
+
+
+def ask_ipmi(
+    address: BmcAddress,
+    *,
+    credentials: Credentials,
+    budget: SessionLimits,
+    run: Run,
+    timeout: float,
+    ssh: SshSource | None = None,
+) -> Machine:
+    """Log in over IPMI and read the machine's identity. Missing values stay empty.
+
+    :param timeout: seconds to wait for a login or an answer.
+    :raises BmcError: the login failed; a refused one is not repeated.
+    :raises SettingsError: the credential profile is missing.
+    :raises Cancelled: the run was cancelled.
+    """
+    with (
+        inspect_bmc(
+            address, credentials=credentials, budget=budget, lock_deadline=run.deadline(_SESSION_SECONDS), ssh=ssh
+        ) as held,
+        held.login(run.deadline(_IPMI_SECONDS), timeout=timeout) as opened,
+    ):
+        return _read_ipmi(opened)
+
+
+def _read_ipmi(opened: LoggedIn) -> Machine:
+    """Read as much as possible. If the BMC stops answering, keep the values read so far."""
+    connection = opened.connection
+    seen: dict[str, object] = {}
+    try:
+        identity = opened.bmc.identity()
+        seen |= {"maker": identity.manufacturer, "product": identity.product, "firmware": identity.firmware}
+        seen["power"] = str(opened.bmc.power())
+        reply = connection.request(GET_SYSTEM_GUID, "Get System GUID")
+        guid = reply.data[:16] if reply.code == 0 and spell_guid(reply.data[:16]) else connection.guid
+        seen |= {"guid": spell_guid(guid), "uuid": likely_uuid(guid), "uuids": readings(guid)}
+        reply = connection.request(GET_MAC, "Get LAN Configuration Parameters")
+        seen["mac"] = decode_mac(reply.data) if reply.code == 0 else ""
+        fru = read_fru(connection)
+        seen |= {"serial": fru.serial, "serials": fru.serials}
+        seen |= {key: value for key, value in (("maker", fru.maker), ("product", fru.product)) if value}
+    except BmcError:
+        if not seen:
+            raise
+    return Machine(**seen)  # type: ignore[arg-type]
+
+
+_THREADS = 64
+_MOST_CHARACTERS = 300
+
+
+def log_in(
+    found: Sequence[Found],
+    profile: str,
+    *,
+    pins: Mapping[str, str],
+    ca: Path | None,
+    trust_shown: bool,
+    credentials: Credentials,
+    run: Run,
+    timeout: float,
+    jump: Jump | None = None,
+    ssh: SshSource | None = None,
+) -> list[Found]:
+    """Log in to all found BMCs and add their machines. A Redfish-only BMC gives one result for each system.
+
+    The password is sent only if the certificate is pinned, signed by a trusted authority, or accepted by `trust_shown`.
+    After a refused login no other protocol is tried.
+
+    :param pins: fingerprints from inventories, by address.
+    :param ca: PEM file of the authority; None for the system's authorities.
+    :param trust_shown: accept any certificate that is not pinned.
+    :param timeout: seconds to wait for a login or an answer.
+    :raises SettingsError: the credential profile is missing.
+    :raises Cancelled: the run was cancelled.
+    """
+    limits = Limits()
+    budget = SessionLimits(sessions=limits.bmc_sessions, per_subnet=limits.bmc_per_subnet)
+    caller = _Caller(profile, pins, ca, trust_shown, credentials, budget, run, timeout, jump, ssh)
+    with ThreadPoolExecutor(max_workers=_THREADS, thread_name_prefix="discover") as threads:
+        return [each for several in threads.map(caller.ask, found) for each in several]
+
+
+@dataclass(frozen=True)
+class _Caller:
+    profile: str
+    pins: Mapping[str, str]
+    ca: Path | None
+    trust_shown: bool
+    credentials: Credentials
+    budget: SessionLimits
+    run: Run
+    timeout: float
+    jump: Jump | None
+    ssh: SshSource | None
+
+    def ask(self, found: Found) -> list[Found]:
+        """Identify one BMC. Its errors do not affect the others."""
+        try:
+            return self._ask(found)
+        except (Cancelled, SettingsError):
+            raise
+        except Exception as error:
+            return [replace(found, trouble=_invalid_answer(error))]
+
+    def _ask(self, found: Found) -> list[Found]:
+        if not found.ipmi:
+            return self._systems(found)
+        address = BmcAddress(found.address, found.address, found.port, BmcProtocol.IPMI, self.profile, jump=self.jump)
+        try:
+            machine = ask_ipmi(
+                address,
+                credentials=self.credentials,
+                budget=self.budget,
+                run=self.run,
+                timeout=self.timeout,
+                ssh=self.ssh,
+            )
+        except BmcError as error:
+            return [replace(found, trouble=_cause(found, error))]
+        seen = replace(found, machine=machine)
+        return [self._with_macs(seen, machine) if found.redfish else seen]
+
+    def _systems(self, found: Found) -> list[Found]:
+        try:
+            systems = self._over_redfish(found)
+        except BmcError as error:
+            return [replace(found, trouble=_cause(found, error))]
+        if not systems.machines:
+            return [replace(found, trouble="has no system")]
+        found = replace(
+            found,
+            vouched=not self._trust(found).fingerprint,
+            unshown="; ".join(f"{name}: {why}" for name, why in systems.unshown.items()),
+        )
+        if not systems.several:
+            return [replace(found, machine=machine, sole=name) for name, machine in systems.machines.items()]
+        return [replace(found, machine=machine, system=name) for name, machine in systems.machines.items()]
+
+    def _with_macs(self, found: Found, machine: Machine) -> Found:
+        try:
+            systems = self._over_redfish(found)
+        except BmcError as error:
+            return replace(found, unread=_cause(found, error))
+        except (Cancelled, SettingsError):
+            raise
+        except Exception as error:  # the values read over IPMI remain valid
+            return replace(found, unread=_invalid_answer(error))
+        if not systems.machines:
+            return replace(found, unread="has no system")
+        fitting = [each for each in systems.machines.values() if not systems.several or _same(each, machine)]
+        if len(fitting) != 1:
+            number = len(systems.machines) + len(systems.unshown)
+            return replace(found, unread=f"the machine does not match exactly one of the BMC's {number} systems")
+        return replace(found, machine=replace(machine, macs=fitting[0].macs))
+
+    def _over_redfish(self, found: Found) -> Systems:
+        address = BmcAddress(
+            found.address, found.address, found.redfish_port, BmcProtocol.REDFISH, self.profile, jump=self.jump
+        )
+        return ask_redfish(
+            address,
+            self._trust(found),
+            credentials=self.credentials,
+            budget=self.budget,
+            run=self.run,
+            timeout=self.timeout,
+            ssh=self.ssh,
+        )
+
+    def _trust(self, found: Found) -> Trust:
+        shown = found.redfish.fingerprint if found.redfish and self.trust_shown else ""
+        return Trust(self.pins.get(found.address) or shown, self.ca)
+
+
+def _same(one: Machine, other: Machine) -> bool:
+    by_uuid = any(same_uuid(uuid, one.uuid) for uuid in other.uuids)
+    return by_uuid or any(same_serial(mine, theirs) for mine in one.serials for theirs in other.serials)
+
+
+def _invalid_answer(error: Exception) -> str:
+    return f"invalid answers: {type(error).__name__}: {error}"[:_MOST_CHARACTERS]
+
+
+def _cause(found: Found, error: BmcError) -> str:
+    words = error.what.removeprefix(f"BMC {found.address}: ")
+    if error.fault is not BmcFault.CERTIFICATE:
+        return words
+    # Without this the error would read as if the BMC had refused the login.
+    trust = "Use --ca FILE, --trust-shown, or a fingerprint in --inventory"
+    return f"{words} ({error.seen}); no password was sent. {trust}"

@@ -1,0 +1,128 @@
+"""Hardware of servers that run nothing yet: each is started once from the network, reports, and is off again."""
+
+from __future__ import annotations
+
+import re
+import secrets
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+
+from metalswarm.bmc.interface import BootTarget, Power
+from metalswarm.commands.discover.match import Found, Machine, Match, Verdict
+from metalswarm.commands.discover.scan import Discovery
+from metalswarm.context import Context
+from metalswarm.errors import BmcError, Cancelled, HostError, HostFault
+from metalswarm.machine.install import leave_secret
+from metalswarm.machine.reports import await_report
+from metalswarm.netboot.boot_host import Report, arm_task, ensure_service, forget_task, remove_service
+from metalswarm.netboot.server.answers import parse_machine
+from metalswarm.netboot.task import Event, InstallTask
+from metalswarm.settings.access import BmcAddress, BmcProtocol, Jump
+from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.installation import BootSpec
+from metalswarm.settings.requirements import spell_size
+from metalswarm.settings.spec import Deadlines, DockerSpec, Fleet, Limits, ReadyFloors
+from metalswarm.wait import Run
+
+__all__ = ["hardware_of", "inspect_machines"]
+
+_OWNER = "metalswarm/discover"
+_THREADS = 20
+
+
+def inspect_machines(
+    found: Discovery, boot: BootSpec, profile: str, credentials: Credentials, run: Run, jump: Jump | None = None
+) -> Discovery:
+    """Read the hardware of new servers that are off, and whose BMC does not know their MACs.
+
+    Running servers are left alone. A server that does not report keeps what is known, with the reason.
+
+    :param boot: the boot service, which runs on this workstation until the end of the process.
+    :param profile: credential profile of the BMCs.
+    :raises HostError: the boot service cannot run here.
+    """
+    places = {match.found.place for match in found.matches if _is_unknown(match)}
+    if not places:
+        return found
+    fleet = Fleet(_OWNER, {}, {}, Limits(), Deadlines(), ReadyFloors(), DockerSpec(), None, boot=(boot,))
+    with Context.open(fleet, credentials, run) as ctx, ThreadPoolExecutor(_THREADS) as threads:
+        ensure_service(ctx, boot, [])
+        inspect = partial(_inspect, ctx, boot, profile, jump)
+        seen = threads.map(
+            lambda each: inspect(each.found) if each.found.place in places else each.found, found.matches
+        )
+        matches = tuple(replace(each, found=new) for each, new in zip(found.matches, seen, strict=True))
+        remove_service(ctx, boot)
+    return replace(found, matches=matches)
+
+
+def _is_unknown(match: Match) -> bool:
+    machine = match.found.machine
+    off = machine is not None and machine.power == Power.OFF
+    return match.verdict is Verdict.NEW and match.found.ipmi and off and machine is not None and not machine.macs
+
+
+def _inspect(ctx: Context, boot: BootSpec, profile: str, jump: Jump | None, found: Found) -> Found:
+    assert found.machine is not None
+    name = found.address
+    address = BmcAddress(found.address, found.address, found.port, BmcProtocol.IPMI, profile, jump=jump)
+    try:
+        text = _boot_once(ctx, boot, address, name)
+    except Cancelled:
+        raise
+    except (BmcError, HostError) as error:
+        return replace(found, unread=f"{error.what}{f' ({error.seen})' if error.seen else ''}")
+    finally:
+        forget_task(ctx, boot, name)
+    return replace(found, machine=hardware_of(found.machine, text), unread="")
+
+
+def _switch_off(ctx: Context, address: BmcAddress) -> None:
+    """Switch a server off that did not report, because it was off before. Also after Ctrl-C."""
+    with suppress(BmcError), ctx.bmcs.open(address, deadline=Run().deadline(ctx.fleet.deadlines.bmc)) as bmc:
+        bmc.set_boot_device(BootTarget.DEFAULT, once=False, efi=None)
+        bmc.power_off(soft=0)
+
+
+def _boot_once(ctx: Context, boot: BootSpec, address: BmcAddress, name: str) -> str:
+    """Start the server from the network and return its report."""
+    with ctx.bmcs.open(address, deadline=ctx.run.deadline(ctx.fleet.deadlines.power)) as bmc:
+        if bmc.power() is not Power.OFF:
+            raise HostError("somebody has switched it on meanwhile, so it is left alone", fault=HostFault.NOT_READY)
+        secret = leave_secret(bmc)
+        if not secret:
+            raise HostError("its BMC has no mailbox, so the server cannot be recognised", fault=HostFault.NOT_READY)
+        arm_task(ctx, boot, InstallTask(f"{name}-{secrets.token_hex(4)}", name, secret=secret), "")
+
+    def hardware(reports: tuple[Report, ...]) -> str | None:
+        return next((each.text for each in reports if each.event == Event.INSPECTED), None)
+
+    try:
+        with ctx.bmcs.open(address, deadline=ctx.run.deadline(ctx.fleet.deadlines.power)) as bmc:
+            bmc.set_boot_device(BootTarget.PXE, once=True, efi=None)
+            bmc.power_on()
+        return await_report(ctx, boot, name, "the server reports its hardware", hardware, bmc=address)
+    except BaseException:
+        _switch_off(ctx, address)
+        raise
+
+
+def hardware_of(machine: Machine, text: str) -> Machine:
+    """Add a server's report to what its BMC has told.
+
+    :param text: lines of :data:`metalswarm.host.hardware.SCRIPT`, then `cpus`, `memory_kib` and `bmc`.
+    """
+    seen = parse_machine(text)
+    more = dict(re.findall(r"^(cpus|memory_kib|bmc)=(.*)$", text, re.MULTILINE))
+    disks = [
+        f"{count} x {kind}" + (f" (id {' or '.join(ids)})" if ids else "")
+        for kind, count in Counter(map(str, seen.disks)).items()
+        for ids in [[disk.id for disk in seen.disks if str(disk) == kind and disk.id]]
+    ]
+    memory = spell_size(round(int(more["memory_kib"]) * 1024, -8))
+    bmc = f"BMC address {more['bmc']}" if more.get("bmc") else ""
+    parts = (f"{more['cpus']} processors", f"{memory} of memory", *disks, bmc)
+    return replace(machine, macs=seen.macs, hardware=", ".join(part for part in parts if part))

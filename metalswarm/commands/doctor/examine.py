@@ -1,0 +1,390 @@
+"""Examination of all hosts in parallel, each with its own deadline, within the limits for BMC sessions."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from functools import partial
+from typing import TypeVar
+
+from metalswarm.advice import not_root
+from metalswarm.bmc.errors import failure
+from metalswarm.bmc.inspect import SUITE_0, SUITES, BmcInspection, LoggedIn, inspect_bmc
+from metalswarm.bmc.interface import Bmc, HasMailbox, Health, Power, worst
+from metalswarm.bmc.limits import SessionLimits
+from metalswarm.bmc.pool import BmcPool
+from metalswarm.bmc.rmcp.udp import Unreachable
+from metalswarm.commands.doctor.certificates import observe_expiries
+from metalswarm.commands.doctor.exposure import find_exposed
+from metalswarm.commands.doctor.findings import judge
+from metalswarm.commands.doctor.hardware import version_findings
+from metalswarm.commands.doctor.keys import check_keys
+from metalswarm.commands.doctor.overlay import check_overlay
+from metalswarm.commands.doctor.report import (
+    BmcStatus,
+    Finding,
+    HardwareStatus,
+    HostState,
+    Login,
+    Machine,
+    Report,
+    SshStatus,
+    Trouble,
+)
+from metalswarm.commands.doctor.vrrp import check_vrrp
+from metalswarm.consul.spec import HTTPS_PORT
+from metalswarm.context import Context
+from metalswarm.docker.packet_filter import find_lost_rules, find_no_forwarding
+from metalswarm.docker.spec import TLS_PORT
+from metalswarm.errors import BmcError, BmcFault, Cancelled, HostError, MetalError, SettingsError
+from metalswarm.host import plan
+from metalswarm.host.address import find_wrong_address
+from metalswarm.host.facts import measure_skew, observe_facts
+from metalswarm.host.firewall import check_ports
+from metalswarm.host.package_managers import packages_of
+from metalswarm.host.packages import lock_holder
+from metalswarm.host.spec import ReadySpec
+from metalswarm.settings.access import BmcAddress, BmcProtocol
+from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.spec import EngineRule, HostFacts, HostSpec
+from metalswarm.settings.validate import named_hosts
+from metalswarm.ssh.forwarding import ForwardingForbidden
+from metalswarm.ssh.key_file import NoKeyFile, find_key_file
+from metalswarm.ssh.session import Ssh
+from metalswarm.stackengine.spec import WEB_PORT
+from metalswarm.wait import LOOK_SECONDS, Deadline, Run
+
+__all__ = ["examine", "named", "observe_bmc", "observe_host"]
+
+
+T = TypeVar("T")
+
+# BMCs that do not answer may delay others in their subnet. This limits the wait for a session.
+_SESSION_SECONDS = 3600.0
+_SILENT_SECONDS = 5.0
+# Maximum number of consecutive timeouts in one examination.
+_WAITS = 4
+# Some BMCs lock an account after two wrong passwords, so stop at these faults.
+_LOCKING = (BmcFault.AUTH, BmcFault.PRIVILEGE)
+_EVENTS = 5
+
+
+def observe_bmc(
+    address: BmcAddress,
+    *,
+    credentials: Credentials,
+    budget: SessionLimits,
+    pool: BmcPool,
+    run: Run,
+    timeout: float,
+    mailbox: bool = False,
+) -> BmcStatus:
+    """Examine a BMC. Problems are returned, not raised. Changes nothing.
+
+    Uses the protocol and the credential profile that an update would use.
+
+    :param budget: session limits shared by all examinations.
+    :param pool: connections that an update would use.
+    :param timeout: seconds for a login or an answer. A BMC that has not answered at all gets less, so that it does not
+        delay others. The examination of the BMC, and then that of the hardware, each take at most four times as long.
+    :param mailbox: write the boot initiator mailbox, with the content that it has.
+    :raises Cancelled: the run was cancelled.
+    """
+    try:
+        with pool.used(address, deadline=run.deadline(timeout * _WAITS)) as used:
+            auto, stands_in = address.protocol is BmcProtocol.AUTO, pool.stands_in(address)
+            ssh = pool.ssh if used.jump else None
+            with inspect_bmc(
+                used, credentials=credentials, budget=budget, lock_deadline=run.deadline(_SESSION_SECONDS), ssh=ssh
+            ) as held:
+                if used.protocol is not BmcProtocol.IPMI:
+                    seen = _by_protocol(used, pool, run.deadline(timeout * _WAITS))
+                    seen = replace(seen, mailbox=False if mailbox and seen.opened else None)
+                else:
+                    seen = _inspect(held, run.deadline(timeout * _WAITS), timeout, mailbox=mailbox)
+                    seen = replace(seen, stands_in=stands_in)
+                # After a refused login, another one could lock the account.
+                refused = any(login.trouble and login.trouble.fault in _LOCKING for login in seen.logins)
+                if seen.power and not refused:
+                    seen = replace(seen, hardware=_observe_hardware(used, pool, run.deadline(timeout * _WAITS)))
+                return replace(seen, auto=auto)
+    except Cancelled:
+        raise
+    except MetalError as error:  # a problem of one host must not stop the others
+        return BmcStatus(str(address.protocol), trouble=Trouble.of(error))
+
+
+def _observe_hardware(address: BmcAddress, pool: BmcPool, deadline: Deadline) -> HardwareStatus:
+    """Read versions and health. After a failed request, return the results so far."""
+    seen = HardwareStatus()
+    try:
+        with pool.open(address, deadline=deadline) as bmc:
+            seen = replace(seen, versions=bmc.versions())
+            seen = replace(seen, health=bmc.health())
+            try:
+                # The system's health may not cover its parts: OpenBMC always reports OK.
+                for part in bmc.failing_parts():
+                    seen = replace(seen, health=worst((seen.health, part.health)), parts=(*seen.parts, part))
+            except BmcError as error:
+                if error.fault is not BmcFault.COMMAND:
+                    raise
+                seen = replace(seen, trouble=Trouble.of(error))
+            if seen.health in (None, Health.OK):
+                return seen
+            return replace(seen, events=bmc.events(_EVENTS))
+    except BmcError as error:
+        return replace(seen, trouble=seen.trouble or Trouble.of(error))
+
+
+def _inspect(held: BmcInspection, deadline: Deadline, timeout: float, *, mailbox: bool) -> BmcStatus:
+    try:
+        with held.probe_before_login(deadline) as probe:
+            seen = BmcStatus(pong=probe.ping(), capabilities=probe.capabilities())
+            if seen.pong is not None or seen.capabilities is not None:
+                seen = replace(seen, offered=probe.cipher_suites(), accepts_cipher_0=probe.opens(SUITE_0))
+    except Unreachable as error:
+        closed = failure(held.address, BmcFault.UNREACHABLE, "does not answer", seen=str(error))
+        return BmcStatus(trouble=Trouble.of(closed))
+    talks = seen.pong is not None or seen.capabilities is not None
+    limit = timeout if talks else min(timeout, _SILENT_SECONDS)
+    first = Login(None)
+    try:
+        with held.login(deadline, timeout=limit) as opened:
+            first = _login(opened)
+            seen = _ask(replace(seen, logins=(first,)), opened.bmc)
+            if mailbox and seen.power:
+                seen = replace(seen, mailbox=_try(partial(_keeps_mailbox, opened.bmc))[0] or False)
+    except (BmcError, SettingsError) as error:
+        return replace(seen, logins=(Login(SUITES[0].number, trouble=Trouble.of(error)),))
+    return replace(seen, logins=(first, *_other_suites(held, deadline, timeout, first)))
+
+
+def _keeps_mailbox(bmc: Bmc) -> bool:
+    """Write the mailbox with its own content, so that a pending installation goes on."""
+    if not isinstance(bmc, HasMailbox):
+        return False
+    content = bmc.mailbox()
+    return content is not None and bmc.set_mailbox(content)
+
+
+def _ask(seen: BmcStatus, bmc: Bmc) -> BmcStatus:
+    identity, identity_trouble = _try(bmc.identity)
+    power, power_trouble = _try(bmc.power)
+    # If the BMC has stopped answering, do not wait again.
+    boot, boot_trouble = _try(bmc.boot_device) if power else (None, None)
+    return replace(
+        seen,
+        identity=identity,
+        identity_trouble=identity_trouble,
+        power=power,
+        power_trouble=power_trouble,
+        boot=boot,
+        boot_trouble=boot_trouble,
+    )
+
+
+def _other_suites(held: BmcInspection, deadline: Deadline, timeout: float, first: Login) -> tuple[Login, ...]:
+    """Try a login with each other cipher suite."""
+    logins = []
+    for suite in SUITES:
+        if suite.number == first.suite:
+            continue
+        # A suite that got no answer before needs no longer wait than the first time.
+        limit = min(timeout, first.unanswered.get(suite.number, timeout))
+        try:
+            with held.login(deadline, suites=(suite,), timeout=limit) as opened:
+                logins.append(_login(opened))
+        except BmcError as error:
+            logins.append(Login(suite.number, trouble=Trouble.of(error)))
+            if error.fault in _LOCKING:
+                break
+    return tuple(logins)
+
+
+def _login(opened: LoggedIn) -> Login:
+    return Login(opened.suite, opened.seconds, opened.privilege.name.lower(), unanswered=opened.unanswered)
+
+
+def _by_protocol(address: BmcAddress, pool: BmcPool, deadline: Deadline) -> BmcStatus:
+    protocol = str(address.protocol)
+    run = deadline.run
+    began = run.clock()
+    try:
+        with pool.open(address, deadline=deadline) as bmc:
+            return _ask(BmcStatus(protocol, logins=(Login(None, run.clock() - began),)), bmc)
+    except (BmcError, SettingsError) as error:
+        return BmcStatus(protocol, logins=(Login(None, trouble=Trouble.of(error)),))
+
+
+def _try(ask: Callable[[], T]) -> tuple[T | None, Trouble | None]:
+    try:
+        return ask(), None
+    except BmcError as error:
+        return None, Trouble.of(error)
+
+
+def observe_host(ctx: Context, facts: HostFacts, *, timeout: float = LOOK_SECONDS) -> SshStatus:
+    """Examine a host. Problems are returned, not raised.
+
+    :param timeout: seconds until a host counts as unreachable.
+    :raises Cancelled: the run was cancelled.
+    """
+    run = ctx.run
+    began = run.clock()
+    try:
+        ssh = ctx.ssh.connect(ctx.access(facts.name), deadline=run.deadline(timeout), auth_grace=0)
+        seconds = run.clock() - began
+        user = ssh.run(["id", "-u"], check=False)
+        if user.stdout.strip() != "0":
+            step = not_root(facts.name, ssh.access.user, sudo=ssh.access.sudo, said=user.stderr)
+            return SshStatus(seconds, root=False, root_advice=step)
+        seen = observe_facts(ssh, ctx.fleet.docker.data_root)
+        skew = measure_skew(ssh)
+        holder = lock_holder(ssh, packages_of(ssh, seen).locks) or ""
+        wanted = ctx.fleet.hosts.get(facts.name)
+        forwarding = _forwarding(ssh, wanted)
+        key_file = None if seen.read_only else _key_file(ctx, ssh, wanted)
+        lost_rules = find_lost_rules(ssh, kept=bool(wanted and wanted.engine is EngineRule.KEEP))
+        address = find_wrong_address(ctx, ssh)
+        blocked = None if address else next(iter(check_ports(ctx, ssh)), None) or check_vrrp(ctx, ssh)
+        found = {"ip-forwarding": find_no_forwarding(ssh), "overlay": None if blocked else check_overlay(ctx, ssh)}
+        found["cluster-address"] = address
+        expiries = observe_expiries(ssh, wanted)
+        warnings = {"ports-public": find_exposed(ctx.fleet, ssh), **check_keys(ctx, ssh)}
+    except (HostError, SettingsError) as error:
+        return SshStatus(trouble=Trouble.of(error))
+    spec, mismatch = _spec(ctx, facts), None
+    low = tuple(filter(None, map(_trouble, plan.disk_shortfalls(spec, seen))))
+    try:
+        plan.check_identity(spec, seen)
+    except HostError as error:
+        mismatch = Trouble.of(error)
+    return SshStatus(
+        seconds,
+        seen.release,
+        skew=skew,
+        lock=holder,
+        read_only=seen.read_only,
+        low_disks=low,
+        mismatch=mismatch,
+        forwarding=forwarding,
+        key_file=key_file,
+        lost_rules=_trouble(lost_rules),
+        blocked=_trouble(blocked),
+        data_path={code: Trouble(each.seen, each.next_step) for code, each in found.items() if each},
+        expiries=expiries,
+        warnings={code: each for code, each in warnings.items() if each},
+    )
+
+
+def _trouble(found: plan.Shortfall | None) -> Trouble | None:
+    return Trouble(found.seen, found.next_step) if found else None
+
+
+def _forwarding(ssh: Ssh, host: HostSpec | None) -> Trouble | None:
+    """Return the refusal of sshd to forward a connection to a port that an update uses on the host."""
+    ports = [TLS_PORT] if host and host.purpose.has_docker and host.engine is EngineRule.MANAGED else []
+    ports += [HTTPS_PORT] if host and host.cluster else []
+    ports += [WEB_PORT] if host and host.is_container_manager else []
+    try:
+        for port in ports:
+            ssh.check_forwarding(port)
+    except ForwardingForbidden as error:
+        return Trouble.of(error)
+    return None
+
+
+def _key_file(ctx: Context, ssh: Ssh, host: HostSpec | None) -> Trouble | None:
+    """Return why a host of a cluster cannot authorize a temporary key of another one."""
+    if host is None or host.cluster is None:
+        return None
+    peers = (one for one in ctx.fleet.hosts.values() if one.cluster == host.cluster and one.name != host.name)
+    try:
+        find_key_file(ssh, next((one.access.address for one in peers), ""))
+    except NoKeyFile as error:
+        return Trouble(f"other hosts cannot copy its volumes and images: {error.brief}", error.next_step)
+    return None
+
+
+def _spec(ctx: Context, facts: HostFacts) -> ReadySpec:
+    """Make a spec from the inventory, for the checks of identity and disk space."""
+    wanted = ctx.fleet.hosts.get(facts.name)
+    return ReadySpec(
+        host=facts.name,
+        owner=ctx.fleet.owner,
+        os=(),
+        clock_skew=ctx.fleet.ready.clock_skew,
+        cpus=0,
+        memory=0,
+        serial=facts.serial,
+        uuid=facts.uuid,
+        macs=facts.macs,
+        expect=(wanted or ctx.fleet).ready.expect,
+        login_setting=facts.access.login_setting,
+    )
+
+
+_THREADS = 64
+
+
+def examine(ctx: Context, names: Sequence[str] = ()) -> Report:
+    """Examine the named hosts; default: every host in a pool. Skips hosts that are on hold or lost.
+
+    Changes nothing.
+
+    :raises InputError: a name is not in the inventory.
+    :raises Cancelled: the run was cancelled.
+    """
+    hosts = named(ctx, names)
+    limits = ctx.fleet.limits
+    budget = SessionLimits(sessions=limits.bmc_sessions, per_subnet=limits.bmc_per_subnet)
+    with ThreadPoolExecutor(max_workers=_THREADS, thread_name_prefix="doctor") as threads:
+        futures = {facts.name: threads.submit(_observe, ctx, facts, budget) for facts in hosts}
+    seen = {name: future.result() for name, future in futures.items()}
+    compared: dict[str, list[Finding]] = {name: [] for name in seen}
+    for name, finding in version_findings({name: state.bmc for name, state in seen.items()}):
+        compared[name].append(finding)
+    return Report({facts.name: judge(_machine(ctx, facts), seen[facts.name], compared[facts.name]) for facts in hosts})
+
+
+def named(ctx: Context, names: Sequence[str]) -> tuple[HostFacts, ...]:
+    """Return the hosts with these names, without duplicates.
+
+    :raises InputError: with all names that are not in the inventory.
+    """
+    return named_hosts(ctx.fleet, names) if names else tuple(ctx.fleet.hosts.values())
+
+
+def _machine(ctx: Context, facts: HostFacts) -> Machine:
+    untouched = f"on hold: {facts.hold}" if facts.hold else "lost: true in the inventory" if facts.lost else ""
+    return Machine(
+        host=facts.name,
+        address=facts.access.address,
+        bmc=facts.bmc.address if facts.bmc else "",
+        untouched=untouched,
+        clock_bound=ctx.fleet.ready.clock_skew,
+    )
+
+
+def _observe(ctx: Context, facts: HostFacts, budget: SessionLimits) -> HostState:
+    if facts.hold or facts.lost:
+        return HostState()
+    bmc = _observe_bmc(ctx, facts, budget)
+    if bmc is not None and bmc.power is Power.OFF:
+        return HostState(bmc, ssh_skipped="is off")
+    return HostState(bmc, observe_host(ctx, facts))
+
+
+def _observe_bmc(ctx: Context, facts: HostFacts, budget: SessionLimits) -> BmcStatus | None:
+    if facts.bmc is None:
+        return None
+    return observe_bmc(
+        facts.bmc,
+        credentials=ctx.credentials,
+        budget=budget,
+        pool=ctx.bmcs,
+        run=ctx.run,
+        timeout=ctx.fleet.deadlines.bmc,
+        mailbox=bool((wanted := ctx.fleet.hosts.get(facts.name)) and wanted.install),
+    )

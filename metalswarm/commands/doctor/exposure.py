@@ -1,0 +1,37 @@
+"""Cluster ports that listen on a public address."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from ipaddress import ip_address
+
+from metalswarm.commands.doctor.report import Trouble
+from metalswarm.host.firewall import Filter, needed_ports, observe_filter
+from metalswarm.settings.spec import Fleet
+from metalswarm.ssh.session import Ssh
+
+__all__ = ["find_exposed", "judge_exposure"]
+
+
+def find_exposed(fleet: Fleet, ssh: Ssh) -> Trouble | None:
+    host = fleet.hosts.get(ssh.access.host)
+    return judge_exposure(observe_filter(ssh), needed_ports(fleet, host)) if host and host.cluster else None
+
+
+def judge_exposure(seen: Filter, ports: Sequence[str]) -> Trouble | None:
+    """Name the ports on public addresses. The rules of another firewall are not understood, so they do not count."""
+    found = [
+        (port, address)
+        for port in ports
+        for address in seen.addresses
+        for bound in ("*", "::" if ":" in address else "0.0.0.0", address)  # noqa: S104
+        if (port, bound) in seen.sockets and ip_address(address).is_global
+    ]
+    if seen.managed or not found:
+        return None
+    exposed, addresses = (", ".join(dict.fromkeys(column)) for column in zip(*found, strict=True))
+    return Trouble(
+        f"cluster ports listen on a public address: {exposed} on {addresses}",
+        "set `firewall.admins` in the stack file to the networks of your workstations, and run `pulumi up`. If another "
+        "firewall limits these ports to the cluster's hosts, pass `--ignore ports-public`",
+    )

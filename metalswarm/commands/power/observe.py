@@ -1,0 +1,119 @@
+"""Owner of a server and quorums of its cluster, read with short timeouts because the server may be hung."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+
+from metalswarm.commands.power.plan import Group, System, describe_outages
+from metalswarm.consul.connect import find_leader, member_api, reachable_hosts
+from metalswarm.consul.spec import MemberSpec
+from metalswarm.consul.state import read_voters
+from metalswarm.context import Context
+from metalswarm.errors import SILENT, ClusterError, HostError, HostFault, SettingsError
+from metalswarm.host.marker import MARKER_PATH, MarkerState, parse_marker
+from metalswarm.settings.spec import ClusterSpec, Fleet
+from metalswarm.ssh.session import ABSENT, READ
+from metalswarm.swarm.listing import read_candidates, read_services, read_tasks
+from metalswarm.swarm.managers import ReachableManagers
+from metalswarm.wait import LOOK_SECONDS, Pending
+
+__all__ = ["observe_groups", "observe_outages", "observe_system"]
+
+_SSH_SECONDS = 8.0
+# Managers come first, so these are enough to tell a hung host from a broken network.
+_MOST_ASKED = 7
+
+
+def observe_system(ctx: Context, host: str) -> System:
+    """Read the ownership marker of a server that may be hung."""
+    pinned = False
+    try:
+        access = ctx.access(host)
+        pinned = bool(access.host_key)
+        ssh = ctx.ssh.connect(access, deadline=ctx.run.deadline(_SSH_SECONDS).look(_SSH_SECONDS), auth_grace=0)
+        done = ssh.script(READ, MARKER_PATH, timeout=_SSH_SECONDS, check=False)
+        if done.rc not in (0, ABSENT):
+            return System(unread=f"{MARKER_PATH} cannot be read ({done.stderr.strip()})")
+        marker = None if done.rc else parse_marker(done.raw, host=host)
+        return System(marker.owner if marker and marker.state is MarkerState.CLAIMED else "")
+    except HostError as error:
+        # A refused login with the pinned host key comes from our own system, for example with a failed disk.
+        doubtful = error.fault in (HostFault.HOST_KEY, HostFault.NOT_OURS, HostFault.SETUP) or (
+            error.fault is HostFault.AUTH and not pinned
+        )
+        return System(unread=error.brief, silent=error.fault in SILENT, doubtful=doubtful)
+
+
+def observe_groups(ctx: Context, fleets: Sequence[Fleet], host: str, system: System) -> Iterator[Group]:
+    """Ask each group in which the host votes for its members.
+
+    :param fleets: settings of the last update, then those of the files. A role in either of them counts.
+    """
+    clusters = [(fleet, cluster) for fleet in fleets for cluster in fleet.clusters.values()]
+    managed = next((cluster for _, cluster in clusters if host in cluster.managers), None)
+    if managed:
+        yield _with_reach(ctx, managed, host, system, _managers(ctx, managed, host, system))
+    for fleet, cluster in clusters:
+        if host in cluster.consul_servers:
+            group = _servers(ctx, cluster, MemberSpec.of(fleet, host), system)
+            yield _with_reach(ctx, cluster, host, system, group)
+            break
+
+
+def observe_outages(ctx: Context, fleets: Sequence[Fleet], host: str) -> list[str]:
+    """Describe the services that stop with the host, or why they are unknown. Empty for a host in no cluster.
+
+    :param fleets: as in :func:`observe_groups`.
+    """
+    cluster = next((one for fleet in fleets for one in fleet.clusters.values() if host in one.hosts), None)
+    if cluster is None:
+        return []
+    try:
+        access = ctx.access(host) if host in cluster.managers else None
+        # Only the managers, because each silent worker would delay an emergency.
+        managers = ReachableManagers(ctx, "", host=host, access=access, peers=cluster.managers)
+        with managers.open(None) as found:
+            if found is None:
+                return [f"its services are unknown: no manager of {cluster.name} answers ({managers.seen})"]
+            services, nodes = read_services(found[0]), read_candidates(found[0])
+            tasks = read_tasks(found[0], [one.id for one in services]) if services else ()
+    except (HostError, ClusterError, SettingsError) as error:
+        return [f"its services are unknown: {error.brief}"]
+    return list(describe_outages(host, services, tasks, nodes)) or [f"{cluster.name} has no running task on it"]
+
+
+def _managers(ctx: Context, cluster: ClusterSpec, host: str, system: System) -> Group:
+    title = f"Swarm managers of {cluster.name}"
+    access = None if system.unread else ctx.access(host)
+    managers = ReachableManagers(ctx, cluster.id, host=host, access=access, peers=cluster.managers)
+    with managers.open(None) as found:
+        if found is None:
+            return Group(title, unread=managers.seen)
+    # A host can have a second, dead node from an earlier installation, which still counts as a voter.
+    voters = {host if node.is_of(host) and node.reachable else node.id: node for node in found[1].nodes if node.voter}
+    return Group(title, frozenset(voters), frozenset(name for name, node in voters.items() if node.reachable))
+
+
+def _servers(ctx: Context, cluster: ClusterSpec, spec: MemberSpec, system: System) -> Group:
+    title = f"Consul servers of {cluster.name}"
+    seconds = LOOK_SECONDS * len(cluster.consul_servers)
+    try:
+        asked = find_leader(ctx, spec, without=spec.host if system.unread else "", deadline=ctx.run.deadline(seconds))
+        if isinstance(asked, Pending):
+            return Group(title, unread=asked.seen)
+        with member_api(ctx, spec, asked, deadline=ctx.run.deadline(LOOK_SECONDS)) as api:
+            voters = read_voters(api, ctx.run)
+    except (HostError, ClusterError) as error:
+        return Group(title, unread=error.brief)
+    return Group(title, voters.all, voters.healthy)
+
+
+def _with_reach(ctx: Context, cluster: ClusterSpec, host: str, system: System, group: Group) -> Group:
+    if group.voters or not system.silent:
+        return group
+    others = reachable_hosts(ctx, cluster.hosts, without=host)[:_MOST_ASKED]
+    with ThreadPoolExecutor(_MOST_ASKED) as threads:
+        seen = list(threads.map(lambda name: observe_system(ctx, name), others))
+    return replace(group, reachable=any(not each.unread for each in seen))

@@ -1,0 +1,54 @@
+"""Edits for the volumes and the backup repository of a host that is replaced. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from metalswarm.commands.proposals.draft import Draft
+from metalswarm.commands.status.report import FleetStatus
+from metalswarm.volumes.status import VolumeState, VolumeStatus
+
+__all__ = ["is_leaving", "replace_keeper", "restore_volumes", "volumes_on", "without_backup"]
+
+
+def is_leaving(draft: Draft, host: str) -> bool:
+    """Return True if the settings have taken a host out of service already."""
+    spec = draft.fleet.hosts.get(host)
+    return spec is None or spec.cluster is None or bool(spec.hold or spec.lost)
+
+
+def volumes_on(found: FleetStatus, host: str) -> list[VolumeStatus]:
+    return [one for one in found.volumes if host in one.hosts and one.state is not VolumeState.NOT_BOUND]
+
+
+def without_backup(volumes: Sequence[VolumeStatus], host: str) -> list[str]:
+    """Name the volumes that have no backup, or that another host may have too."""
+    return [one.name for one in volumes if not (one.backup and one.backup.time and {one.home, *one.hosts} == {host})]
+
+
+def restore_volumes(draft: Draft, volumes: Sequence[VolumeStatus], host: str) -> Iterator[str]:
+    """Write the consent to restore the last backup of each volume that has one."""
+    for one in volumes:
+        if not one.backup or without_backup([one], host):
+            continue
+        others = draft.more.get(("limits", "restore"), draft.fleet.limits.restore)
+        entry = f"{host}/{one.name}@"
+        kept = [each for each in others if not each.startswith(entry)]
+        draft.more["limits", "restore"] = [*kept, entry + one.backup.time]
+        if (spec := draft.fleet.hosts.get(host)) and spec.hold and not spec.given_up:
+            draft.more["hosts", host, "evict"] = True
+        yield f"volume {one.name}: will be restored to {one.backup.time} ({one.backup}); LATER WRITES ARE LOST"
+        if unasked := ", ".join(one.backup.unasked):
+            yield f"volume {one.name}: {unasked} could not be asked, and may have a newer backup"
+
+
+def replace_keeper(draft: Draft, old: str, joining: Sequence[str]) -> Iterator[str]:
+    """Give the backups that a host keeps to its successor, or else to another member."""
+    for cluster in draft.fleet.clusters.values():
+        path = ("clusters", cluster.name, "backup", "volumes", "to")
+        keepers = draft.more.get(path, cluster.backup.volumes.keepers if cluster.backup.volumes else ())
+        members = (name for name in cluster.hosts if len(keepers) > 1 and not is_leaving(draft, name))
+        new = next((name for name in (*joining, *members) if name not in (*keepers, *draft.faulty)), "")
+        if old in keepers and new:
+            draft.more[path] = [new if name == old else name for name in keepers]
+            yield f"{cluster.name}: {new} keeps the volume backups instead of {old}, and copies those of the others"

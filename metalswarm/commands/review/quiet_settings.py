@@ -1,0 +1,89 @@
+"""Lines of a preview about changed settings that no resource has as an input, such as a deadline or a pool's name."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from metalswarm.cluster.preview import names_in_short
+from metalswarm.commands.review.report import Settings
+from metalswarm.settings.codec import plain_values
+from metalswarm.settings.requirements import spell_size
+from metalswarm.settings.seeds import split_number
+from metalswarm.settings.spec import Fleet
+
+__all__ = ["describe_quiet_settings"]
+
+_QUIET = re.compile(
+    r"folder$|(limits|deadlines|registries|unmanaged)\."
+    r"|clusters\.[^.]+\.(name|override|backup|swarm\.rebalance|identity\.(join|swarm))\b"
+    r"|hosts\.[^.]+\.(pool|max_unavailable|blank|protected|rack)$"
+)
+"""Settings that the program uses in each run, or that only the engine or FleetPlan keeps."""
+
+_SECRET = re.compile(r"clusters\.[^.]+\.(workloads|stacks)\.")
+"""Settings that may hold a secret: variables of Compose files. The Docker stacks have lines of their own."""
+
+_OF_A_SPARE = re.compile(r"hosts\.[^.]+\.(hold|lost|evict)$")
+"""Settings whose change is described for members of clusters."""
+
+_ROTATION = re.compile(r"clusters\.[^.]+\.identity\.")
+_SIZE = re.compile(r"clusters\.[^.]+\.backup\.volumes\.reserve$")
+_AWAY = "max_unavailable"
+
+
+def describe_quiet_settings(last: Fleet, now: Fleet, *, alone: bool) -> Iterator[str]:
+    """Yield a line for each changed setting that changes no resource of a host.
+
+    :param last: settings of the last update.
+    :param alone: the preview has no other line, so every changed setting is one of these.
+    """
+    before, after = plain_values(last), plain_values(now)
+    old, new = dict(_leaves(before)), dict(_leaves(after))
+    found: dict[tuple[str, str, str], list[str]] = {}
+    for path in sorted({*old, *new}):
+        was, will = old.get(path, ""), new.get(path, "")
+        if _ROTATION.match(path) and was and will:
+            was, will = (str(split_number(int(number))[0]) for number in (was, will))
+        shown = not _SECRET.match(path) if alone else _is_quiet(path, before, after)
+        if was == will or not shown:
+            continue
+        if _SIZE.match(path):
+            was, will = (size and spell_size(int(size)) for size in (was, will))
+        kind, _, rest = path.partition(".")
+        host, _, key = rest.partition(".")
+        of_host = kind in ("hosts", "unmanaged")
+        found.setdefault((key if of_host else path, was, will), []).extend([host] if of_host else [])
+    for (setting, was, will), hosts in found.items():
+        yield f"setting {setting}{f' of {names_in_short(hosts)}' if hosts else ''}: {was or 'none'} to {will or 'none'}"
+
+
+def _is_quiet(path: str, before: Settings, after: Settings) -> bool:
+    kind, _, rest = path.partition(".")
+    name = rest.partition(".")[0]
+    if kind in ("hosts", "clusters", "unmanaged") and not (name in before[kind] and name in after[kind]):
+        return False  # all of it comes or goes, which other lines say
+    if kind == "hosts":
+        was, will = before["hosts"][name], after["hosts"][name]
+        if (was["purpose"], was["cluster"]) != (will["purpose"], will["cluster"]):
+            return False  # the host moves, and gets all settings of its new pool
+        limits = ((was, before["limits"]), (will, after["limits"]))
+        if path.endswith(".max_unavailable") and all(each[_AWAY] == limit[_AWAY] for each, limit in limits):
+            return bool(was["pool"] != will["pool"])  # `limits` has its line
+        if _OF_A_SPARE.match(path):
+            return will["cluster"] is None
+    return bool(_QUIET.match(path))
+
+
+def _leaves(value: Any, path: str = "") -> Iterator[tuple[str, str]]:
+    if isinstance(value, Mapping):
+        for key, member in value.items():
+            yield from _leaves(member, f"{path}.{key}" if path else str(key))
+    elif isinstance(value, list):
+        yield path, ", ".join(map(str, value))
+    elif value is not None:
+        yield (
+            path,
+            str(value).lower() if isinstance(value, bool) else f"{value:g}" if type(value) is float else str(value),
+        )

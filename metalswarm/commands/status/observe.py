@@ -1,0 +1,351 @@
+"""Queries to all hosts in parallel, then to their clusters through the hosts that answered. Nothing is changed."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime
+from typing import Any, TypeVar
+
+from metalswarm.commands.status.ask_host import (
+    SILENT,
+    Answer,
+    HostAnswers,
+    ask_host,
+    presence_of,
+    show_installation,
+    try_ask,
+)
+from metalswarm.commands.status.evicted import running_check
+from metalswarm.commands.status.hardware import QUICK_SECONDS, complete_health
+from metalswarm.commands.status.host_certificates import accepting_check, expired_check
+from metalswarm.commands.status.last_update import DeployedService
+from metalswarm.commands.status.next_step import UP, lost_majority
+from metalswarm.commands.status.parallel import ask_all
+from metalswarm.commands.status.portainer import PortainerStatus, observe_portainer
+from metalswarm.commands.status.report import (
+    NOT_ASKED,
+    Check,
+    FleetStatus,
+    HostStatus,
+    consul_check,
+    engine_check,
+    locked_check,
+    power_check,
+    ready_check,
+    swarm_check,
+)
+from metalswarm.commands.status.stacks import Problem, StackStatus, compare_stacks
+from metalswarm.commands.status.strangers import fixed_settings, unknown_members, unknown_nodes
+from metalswarm.compose.stacks import stack_names
+from metalswarm.consul.connect import leader_api
+from metalswarm.consul.spec import MemberSpec
+from metalswarm.consul.state import CatalogMember, read_settled_catalog
+from metalswarm.context import Context
+from metalswarm.deployment.drift import digest_services
+from metalswarm.docker.api import DockerApi
+from metalswarm.errors import ClusterError
+from metalswarm.features.floating.spec import candidates
+from metalswarm.features.status import ClusterView, observe_cluster_features
+from metalswarm.pki.expiry import expiries_of
+from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec
+from metalswarm.stackengine.driver import RingNode
+from metalswarm.stackengine.ring import read_nodes
+from metalswarm.swarm.advice import SwarmServices, read_swarm
+from metalswarm.swarm.managers import open_manager
+from metalswarm.swarm.plan import LocalState
+from metalswarm.swarm.services import group_tasks
+from metalswarm.swarm.state import Node, SwarmState, View
+from metalswarm.swarm.steady import read_clock
+from metalswarm.swarm.task_errors import TaskErrors
+from metalswarm.volumes.status import VolumeState, VolumeStatus, observe_volumes
+
+__all__ = ["observe_fleet"]
+
+
+T = TypeVar("T")
+
+# Limits for the examination of all hosts, and then of all clusters.
+_HOSTS_SECONDS = 60.0
+_CLUSTERS_SECONDS = 30.0
+# A cluster without a leader elects one within a few seconds.
+_LEADER_SECONDS = 10.0
+
+
+@dataclass(frozen=True)
+class _ClusterAnswers:
+    """Answers of one cluster.
+
+    :ivar settings: those that its swarm has had since its creation.
+    """
+
+    consul: Answer[dict[str, CatalogMember]] = field(default_factory=Answer)
+    swarm: Answer[tuple[Node, ...]] = field(default_factory=Answer)
+    manager: Answer[dict[str, RingNode]] = field(default_factory=Answer)
+    stacks: tuple[StackStatus, ...] = ()
+    settings: SwarmState | None = None
+    portainer: PortainerStatus = field(default_factory=PortainerStatus)
+    volumes: tuple[VolumeStatus, ...] = ()
+
+
+def observe_fleet(
+    ctx: Context,
+    names: Collection[str] = (),
+    *,
+    services: Mapping[str, Mapping[str, DeployedService]] | None = None,
+    updating: bool = False,
+    installing: Collection[str] = (),
+    sensor_seconds: float = QUICK_SECONDS,
+) -> FleetStatus:
+    """Return the status of the named hosts and of the services in their clusters; default: every host in a pool.
+
+    Hosts on hold are skipped. Hosts that do not answer are reported as unreachable. Members that the settings do not
+    know are reported only without `names`.
+
+    :param services: those that the last update has deployed, by cluster id and name.
+    :param updating: an update of the stack runs.
+    :param installing: hosts whose installation has begun and whose new system has not answered yet.
+    :param sensor_seconds: limit for reading the sensors of all hosts.
+    """
+    fleet = ctx.fleet
+    shown = [fleet.hosts[name] for name in names or fleet.hosts]
+    clusters = {host.cluster: fleet.clusters[host.cluster] for host in shown if host.cluster}
+    asked = {host.name: host for host in shown}
+    asked |= {name: fleet.hosts[name] for cluster in clusters.values() for name in _control_plane(cluster)}
+    asked |= {name: fleet.hosts[name] for cluster in clusters for name in candidates(fleet, cluster)}
+    hosts = ask_all(ctx, "all hosts have been checked", asked, ask_host, _HOSTS_SECONDS)
+    hosts |= {name: show_installation(hosts[name], updating=updating) for name in hosts.keys() & set(installing)}
+    late = HostAnswers()
+    answering = {name for name, seen in hosts.items() if seen.ready and seen.ready.condition not in SILENT}
+    through = _only(ctx, answering)
+
+    def ask_cluster(ctx: Context, cluster: ClusterSpec) -> _ClusterAnswers:
+        return _ask_cluster(ctx, fleet, cluster, None if updating else (services or {}).get(cluster.id, {}))
+
+    # Sensors are read only now, so that they take no BMC session from the reading of a power state.
+    visits = {host.name: hosts.get(host.name, late).visit for host in shown if host.bmc and not host.hold}
+    with ThreadPoolExecutor(max_workers=1) as pool:
+        hardware = pool.submit(complete_health, ctx, visits, sensor_seconds)
+        answers = ask_all(through, "all clusters are examined", clusters, ask_cluster, _CLUSTERS_SECONDS)
+    mute = Answer[Any](None, f"not examined within {_CLUSTERS_SECONDS:.0f} s")
+    too_late = _ClusterAnswers(mute, mute, mute)
+    found = {
+        host.name: _observe_host(
+            host,
+            hosts.get(host.name, late),
+            answers.get(host.cluster, too_late) if host.cluster else _ClusterAnswers(),
+            must_refuse=fleet.docker.refuse_host_certificates,
+        )
+        for host in shown
+    }
+    for host in shown:
+        nodes = answers.get(host.cluster or "", too_late).swarm.value
+        found[host.name] = _with_doubts(fleet, found[host.name], hosts.get(host.name), nodes)
+    found |= {name: replace(found[name], hardware=check) for name, check in hardware.result().items()}
+    strangers = [] if names else [one for name, seen in answers.items() for one in _strangers(fleet, name, seen)]
+    stacks = tuple(stack for name in clusters if name in answers for stack in answers[name].stacks)
+    lost = {clusters[name].name: _lost_voters(clusters[name], hosts, seen) for name, seen in answers.items()}
+    lost = {name: gone for name, gone in lost.items() if gone}
+    portainer = tuple(problem for answer in answers.values() for problem in answer.portainer.problems)
+    status = FleetStatus(found, tuple(strangers), stacks, portainer=portainer, lost=lost, updating=updating)
+    for name in (name for name in clusters if name in answers):
+        not_silent = _only(ctx, answering | (fleet.hosts.keys() - asked.keys()))
+        volumes = answers[name].volumes
+        features = observe_cluster_features(not_silent, ClusterView(clusters[name], fleet, volumes))
+        for feature in features:
+            volumes = feature.annotate(volumes)
+        status = replace(status, volumes=status.volumes + volumes, features=status.features + features)
+    return status
+
+
+def _with_doubts(
+    fleet: Fleet, status: HostStatus, own: HostAnswers | None, nodes: tuple[Node, ...] | None
+) -> HostStatus:
+    """Correct the status of a host that may run although it seems to be gone: a slow one, or an evicted one."""
+    if own is None and not status.hold:
+        return _unexamined(status)
+    # Without a manager, it is unknown whether the eviction has happened.
+    if own and own.sign_of_life and nodes is not None:
+        node = _incarnation_of(status.host, nodes)
+        return replace(status, power=running_check(fleet, fleet.hosts[status.host], own.sign_of_life, node))
+    return status
+
+
+def _unexamined(status: HostStatus) -> HostStatus:
+    """Describe a host whose examination took too long. That says nothing about its power or its services."""
+    step = f"run `metalswarm status {status.host}`, which asks fewer hosts. The host or this machine may only be busy"
+    ready = Check("not examined", False, f"its examination did not finish within {_HOSTS_SECONDS:.0f} s", step)
+    return replace(status, power=NOT_ASKED, ready=ready)
+
+
+def _control_plane(cluster: ClusterSpec) -> tuple[str, ...]:
+    return (*cluster.managers, *cluster.consul_servers, *cluster.container_managers)
+
+
+def _only(ctx: Context, answering: Collection[str]) -> Context:
+    """Derive a context in which all other hosts are on hold, so that no query waits for them."""
+    hosts = {
+        name: host if name in answering else replace(host, hold=host.hold or "does not answer")
+        for name, host in ctx.fleet.hosts.items()
+    }
+    return replace(ctx, fleet=replace(ctx.fleet, hosts=hosts))
+
+
+def _lost_voters(cluster: ClusterSpec, hosts: Mapping[str, HostAnswers], seen: _ClusterAnswers) -> tuple[str, ...]:
+    """Return the servers that are gone if a cluster has lost its majority and cannot get it back by itself."""
+    leaderless = ((cluster.managers, seen.swarm), (cluster.consul_servers, seen.consul))
+    gone = [
+        lost_majority({name: presence_of(hosts.get(name)) for name in voters})
+        for voters, answer in leaderless
+        if answer.value is None
+    ]
+    return tuple(dict.fromkeys(name for names in gone for name in names))
+
+
+def _ask_cluster(
+    ctx: Context, fleet: Fleet, cluster: ClusterSpec, deployed: Mapping[str, DeployedService] | None
+) -> _ClusterAnswers:
+    """Ask a cluster through the hosts that answer.
+
+    :param fleet: the settings. In those of `ctx`, silent hosts are on hold.
+    """
+    # A cluster that exceeds its limit loses all answers, so a slow one gets no time for repeated checks.
+    halfway = ctx.run.deadline(_CLUSTERS_SECONDS / 2)
+
+    def catalogue(nodes: Collection[Node]) -> dict[str, CatalogMember]:
+        answering = {name for name, host in ctx.fleet.hosts.items() if not host.hold}
+        ready = answering & {node.host for node in nodes if node.ready}
+        spec = MemberSpec.asking(ctx.fleet, cluster.id)
+        with leader_api(ctx, spec, deadline=ctx.run.deadline(_LEADER_SECONDS)) as api:
+            return read_settled_catalog(api, ready, deadline=halfway)
+
+    def ask(hosts: Collection[str], question: Callable[[], T]) -> Answer[T]:
+        if not all(ctx.fleet.hosts[name].hold for name in hosts):
+            return try_ask(question)
+        silent = ClusterError(f"none of its hosts answers: {', '.join(hosts)}", next_step=UP)
+        return Answer(None, silent.what, silent)
+
+    def swarm() -> tuple[View, tuple[StackStatus, ...], tuple[VolumeStatus, ...]]:
+        wanted = stack_names(cluster)
+        with open_manager(ctx, cluster.id) as (api, view):
+            seen, now = _read_services(ctx, fleet, cluster, api, wanted), read_clock(api)
+            volumes = observe_volumes(ctx, cluster, api)
+        return view, compare_stacks(cluster.name, wanted, seen, deployed, now), volumes
+
+    has_manager = cluster.manager.driver.on_hosts
+    asked = ask(cluster.managers, swarm)
+    view, stacks, volumes = asked.value or (None, (), ())
+    return _ClusterAnswers(
+        consul=ask(cluster.consul_servers, lambda: catalogue(view.nodes if view else ())),
+        swarm=Answer(view.nodes if view else None, asked.why, asked.error),
+        manager=ask(cluster.container_managers, lambda: read_nodes(ctx, cluster.id)) if has_manager else Answer(),
+        portainer=observe_portainer(ctx, cluster, view.nodes if view else ()),
+        stacks=stacks,
+        volumes=volumes,
+        settings=view.settings if view else None,
+    )
+
+
+def _read_services(
+    ctx: Context, fleet: Fleet, cluster: ClusterSpec, api: DockerApi, stacks: Collection[str]
+) -> SwarmServices:
+    """Read all services with their tasks.
+
+    :param fleet: see :func:`_ask_cluster`.
+    :param stacks: Docker stacks whose services get a digest.
+    """
+    seen = read_swarm(api, fleet, cluster.id)
+    tasks = TaskErrors(ctx).explain(group_tasks(api, [str(entry["ID"]) for entry in seen.entries]), seen.nodes)
+    return replace(seen, tasks=tasks, digests=digest_services(seen.entries, stacks, ctx.credentials.seed()))
+
+
+def _observe_host(
+    host: HostSpec, own: HostAnswers, cluster: _ClusterAnswers, *, must_refuse: bool = False
+) -> HostStatus:
+    members, nodes, managed = cluster.consul, cluster.swarm, cluster.manager
+    member, node = (members.value or {}).get(host.name), _incarnation_of(host.name, nodes.value or ())
+    held = Check("on hold", None, host.hold) if host.hold else None
+    engine = _advised(engine_check(host, own.engine.value, own.engine.why), own.engine) if own.engine else NOT_ASKED
+    engine_end = own.engine.value.not_after if own.engine and own.engine.value else None
+    expiries = expiries_of(host, datetime.now(UTC), engine=engine_end, consul=own.consul_end)
+    expired = {one.layer: expired_check(one) for one in expiries if one.expired}
+    if engine.good:
+        engine = expired.get("engine", engine)
+    consul = expired.get("consul") or _advised(consul_check(host, member, members.why, own.consul), members)
+    if own.lost_rules and engine.good:
+        lost = own.lost_rules
+        engine = Check(f"{engine.state}, firewall rules lost", False, lost.seen, lost.next_step)
+    if engine.good and own.engine and own.engine.value and own.engine.value.accepts_hosts:
+        engine = accepting_check(host, engine.state, must_refuse=must_refuse)
+    swarm = _advised(swarm_check(host, node, nodes.why, own.moved), nodes)
+    if host.cluster and own.engine and own.engine.value and own.engine.value.swarm == LocalState.LOCKED:
+        swarm = locked_check(host.name, has_leader=nodes.value is not None)
+    manager = cluster.portainer.agents.get(host.name) or _advised(_container_manager_check(host, managed), managed)
+    return HostStatus(
+        host=host.name,
+        address=host.access.address,
+        purpose=host.purpose.value,
+        cluster=host.cluster,
+        power=held or power_check(host, own.power.value, own.power.error),
+        ready=held or ready_check(host, own.ready),
+        engine=held or engine,
+        consul=_unless_held(host, consul),
+        swarm=_unless_held(host, swarm),
+        manager=_unless_held(host, manager),
+        hold=host.hold or "",
+        versions=_versions(own, member),
+        certificate=(engine_end or "")[:10],
+        expiries=expiries,
+    )
+
+
+def _versions(own: HostAnswers, member: CatalogMember | None) -> dict[str, str]:
+    report, engine = own.ready and own.ready.report, own.engine and own.engine.value
+    found = {
+        "system": report.os if report else "",
+        "Docker Engine": (engine.version if engine else "") or "",
+        "Consul": member.version if member else "",
+    }
+    return {name: version for name, version in found.items() if version}
+
+
+def _advised(check: Check, answer: Answer[Any]) -> Check:
+    """Add the next step of the error that prevented an answer."""
+    return replace(check, next_step=answer.error.next_step) if answer.error and check.good is False else check
+
+
+def _unless_held(host: HostSpec, word: Check) -> Check:
+    """Show the cluster's view of a host on hold, but do not count it as an error."""
+    return replace(word, good=None) if host.hold else word
+
+
+def _incarnation_of(host: str, nodes: tuple[Node, ...]) -> Node | None:
+    own = [node for node in nodes if node.is_of(host)]
+    return next((node for node in own if node.ready), own[0] if own else None)
+
+
+def _container_manager_check(host: HostSpec, answer: Answer[dict[str, RingNode]]) -> Check:
+    if host.cluster is None or (answer.value is None and not answer.why):
+        return NOT_ASKED
+    node = (answer.value or {}).get(host.name)
+    if node is None:
+        return Check("no answer" if answer.why else "absent", False, answer.why or "not registered")
+    role, wanted = ("admin" if is_admin else "member" for is_admin in (node.admin, host.is_container_manager))
+    if not node.active:
+        return Check(f"{role}, inactive", False, "its node is inactive")
+    if role != wanted:
+        return Check(f"{role}, active", False, f"its node is {role}, wanted {wanted}")
+    return Check(role, True)
+
+
+def _strangers(fleet: Fleet, id_: str, seen: _ClusterAnswers) -> Iterator[Problem]:
+    """Yield what a cluster has and the settings do not want."""
+    cluster = fleet.clusters[id_]
+    yield from fixed_settings(cluster, seen.settings)
+    at_stake = (one for one in seen.volumes if one.state is not VolumeState.NOT_BOUND or not one.services)
+    yield from unknown_nodes(fleet, cluster, seen.swarm.value or (), {host for one in at_stake for host in one.hosts})
+    # Consul lists a member that was switched off for three more days.
+    active = [name for name, member in (seen.consul.value or {}).items() if member.alive or member.voter]
+    yield from unknown_members(fleet, cluster, "Consul", active)
+    yield from unknown_members(fleet, cluster, "controller", seen.manager.value or {})

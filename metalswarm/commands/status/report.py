@@ -1,0 +1,344 @@
+"""Comparison of each host's layers with the settings."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from metalswarm.advice import naming_stack, on_host, refresh_docker
+from metalswarm.cluster.preview import names_in_short
+from metalswarm.cluster.verdict import Check
+from metalswarm.commands.status.next_step import UP, choose_next_step
+from metalswarm.commands.status.stacks import Problem, StackStatus
+from metalswarm.consul.state import CatalogMember
+from metalswarm.docker.packet_filter import no_forwarding
+from metalswarm.docker.spec import EngineStatus
+from metalswarm.errors import BmcError, BmcFault, MetalError, SettingsError
+from metalswarm.features.status import FeatureStatus
+from metalswarm.host.service import UnitState
+from metalswarm.host.spec import ReadyStatus
+from metalswarm.pki.expiry import Expiry
+from metalswarm.settings.spec import EngineRule, HostSpec, PowerState, Purpose
+from metalswarm.swarm.plan import Role
+from metalswarm.swarm.state import Node
+from metalswarm.volumes.status import VolumeStatus
+
+__all__ = [
+    "LAYERS",
+    "NOT_ASKED",
+    "NO_JUMP",
+    "UNKNOWN",
+    "Check",
+    "FleetStatus",
+    "HostStatus",
+    "bmc_state",
+    "consul_check",
+    "engine_check",
+    "locked_check",
+    "power_check",
+    "ready_check",
+    "swarm_check",
+    "unknown_health",
+]
+
+
+NO_JUMP = "no jump host"
+"""Power state of a host whose BMC was not asked, because its jump host has failed."""
+
+LAYERS = ("power", "ready", "engine", "consul", "swarm", "manager")
+NOT_ASKED = Check("-", None)
+UNKNOWN = "unknown"
+"""State of hardware whose health could not be read."""
+
+# States of an engine that runs no swarm node.
+_NO_ENGINE = ("stopped", "none", "silent", "no answer")
+# End of the state of a Consul agent that runs, while its host's swarm node does not.
+_NODE_FAILS = "node not passing"
+
+
+@dataclass(frozen=True)
+class HostStatus:
+    """One host. Its results have the order of :data:`LAYERS`.
+
+    :ivar hold: reason why the host is excluded from every run; empty without one.
+    :ivar versions: of its software, by name.
+    :ivar certificate: day on which the certificate of its engine ends, as in 2027-03-01; empty if unknown.
+    :ivar hardware: health that its BMC reports. It is no setting, so it does not count for :attr:`good`.
+    :ivar expiries: of the certificates of its engine and its Consul agent.
+    """
+
+    host: str
+    address: str
+    purpose: str
+    cluster: str | None
+    power: Check
+    ready: Check
+    engine: Check
+    consul: Check
+    swarm: Check
+    manager: Check
+    hold: str = ""
+    versions: Mapping[str, str] = field(default_factory=dict)
+    certificate: str = ""
+    hardware: Check = NOT_ASKED
+    expiries: tuple[Expiry, ...] = ()
+
+    @property
+    def good(self) -> bool:
+        return not any(getattr(self, layer).good is False for layer in LAYERS)
+
+    @property
+    def faults(self) -> dict[str, str]:
+        """Faults by layer, without the consequences of a fault that another layer names."""
+        checks: dict[str, Check] = {layer: getattr(self, layer) for layer in LAYERS}
+        bad = {layer: check.detail or check.state for layer, check in checks.items() if check.good is False}
+        follows: tuple[str, ...] = ()
+        if "power" in bad and self.power.state == "off":
+            follows = LAYERS[1:]
+        elif "ready" in bad and self.engine == NOT_ASKED:  # its system answers nothing
+            follows = LAYERS[2:]
+        elif "engine" in bad and self.engine.state in _NO_ENGINE:
+            follows = ("swarm", "manager")
+        if self.consul.state.endswith(_NODE_FAILS) and bad.keys() & {"engine", "swarm"}:
+            follows += ("consul",)
+        faults = {layer: what for layer, what in bad.items() if layer not in follows}
+        return faults | ({"hardware": self.hardware.detail} if self.hardware.good is False else {})
+
+    def to_dict(self) -> dict[str, Any]:
+        layers = {layer: getattr(self, layer).to_dict() for layer in LAYERS}
+        return {
+            "address": self.address,
+            "purpose": self.purpose,
+            "cluster": self.cluster,
+            "good": self.good,
+            **layers,
+            "hardware": self.hardware.to_dict(),
+            "certificates": {one.layer: one.end.isoformat() for one in self.expiries},
+        }
+
+
+@dataclass(frozen=True)
+class FleetStatus:
+    """All hosts in the settings, unknown members of their clusters, and Docker stacks.
+
+    :ivar strangers: one for each node in Swarm, Consul or the controller that the settings do not want there, and
+        for each setting that a swarm does not have since its creation.
+    :ivar note: how the settings files differ from the last update; empty if they do not.
+    :ivar lost: managers and Consul servers that are gone, by the name of a cluster that has lost its majority.
+    :ivar updating: an update of the stack runs, so differences are no faults.
+    :ivar killed: hosts that a killed update has changed, so that the state does not show their changes.
+    :ivar erased: hosts whose reinstallation was killed and is taken back too late, with the generation that has begun.
+    :ivar locked: a killed run holds the lock of the stack.
+    :ivar unreadable: what to do about a state that cannot be read; empty if it can.
+    :ivar stack: its name, if commands must name it; empty for the selected one.
+    :ivar reminder: of consent to lose data that is still in the settings; empty without any.
+    """
+
+    hosts: dict[str, HostStatus]
+    strangers: tuple[Problem, ...] = field(default=())
+    stacks: tuple[StackStatus, ...] = field(default=())
+    note: str = ""
+    lost: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    updating: bool = False
+    killed: tuple[str, ...] = ()
+    erased: Mapping[str, int] = field(default_factory=dict)
+    locked: bool = False
+    unreadable: str = ""
+    stack: str = ""
+    volumes: tuple[VolumeStatus, ...] = ()
+    reminder: str = ""
+    features: tuple[FeatureStatus, ...] = ()
+    portainer: tuple[Problem, ...] = ()
+
+    @property
+    def good(self) -> bool:
+        return not (self.strangers or self.problems) and all(host.good for host in self.hosts.values())
+
+    @property
+    def problems(self) -> tuple[Problem, ...]:
+        """Problems of volumes, of host features, of services in the settings, and of Portainer."""
+        of_volumes = (problem for volume in self.volumes for problem in volume.problems())
+        of_features = (problem for feature in self.features for problem in feature.problems())
+        of_stacks = (problem for stack in self.stacks for problem in stack.problems())
+        return (*of_volumes, *of_features, *of_stacks, *self.portainer)
+
+    @property
+    def next_step(self) -> str:
+        """The cure of the worst cause; empty if nothing needs a repair."""
+        step = choose_next_step(self)
+        return naming_stack(step, self.stack) if self.stack else step
+
+    def to_dict(self) -> dict[str, Any]:
+        features: dict[str, list[dict[str, Any]]] = {}
+        for feature in self.features:
+            features.setdefault(feature.key, []).append(feature.to_dict())
+        return {
+            "good": self.good,
+            "hosts": {name: host.to_dict() for name, host in self.hosts.items()},
+            "strangers": [stranger.what for stranger in self.strangers],
+            "stacks": [stack.to_dict() for stack in self.stacks],
+            "volumes": [volume.to_dict() for volume in self.volumes],
+            **features,
+            "services": [problem.what for problem in self.problems],
+            "note": "; ".join(filter(None, (self.note, self.reminder))),
+            "updating": self.updating,
+            "next_step": self.next_step,
+        }
+
+
+def unknown_health(hardware: Mapping[str, Check]) -> list[str]:
+    """Return a line for each reason why the hardware health of hosts could not be read."""
+    reasons: dict[str, list[str]] = {}
+    for name, check in hardware.items():
+        if check.state == UNKNOWN and check.detail:
+            reasons.setdefault(check.detail, []).append(name)
+    return [f"{names_in_short(names)}: hardware health is unknown: {why}" for why, names in reasons.items()]
+
+
+_NO_LOGIN = (BmcFault.AUTH, BmcFault.PRIVILEGE, BmcFault.NO_SLOT, BmcFault.SUITE)
+
+
+def bmc_state(error: MetalError) -> str:
+    """Describe the error of a BMC in one or two words."""
+    if isinstance(error, SettingsError):
+        return "not asked"
+    if not isinstance(error, BmcError):
+        return "error"
+    if error.word == "busy":
+        return "busy"
+    if error.fault is BmcFault.JUMP:
+        return NO_JUMP
+    if error.fault in (BmcFault.TIMEOUT, BmcFault.UNREACHABLE):
+        return "no answer"
+    if error.fault is BmcFault.CERTIFICATE:
+        return "other certificate"
+    return "no login" if error.fault in _NO_LOGIN else "error"
+
+
+def power_check(host: HostSpec, state: str | None, error: MetalError | None = None) -> Check:
+    """Compare the power state.
+
+    :param state: `on`, `off`, or None if the BMC did not answer because of `error`.
+    """
+    if host.bmc is None:
+        return Check("no BMC", None)
+    if state is None:
+        if error is None:
+            return Check("no answer", False)
+        what = "; ".join(error.problems) if isinstance(error, SettingsError) else error.brief
+        return Check(bmc_state(error), False, what, " ".join(error.next_step.split()) or UP)
+    wanted = host.power.value
+    return Check(state, True) if state == wanted else Check(state, False, f"{state}, wanted {wanted}")
+
+
+def ready_check(host: HostSpec, seen: ReadyStatus | None) -> Check:
+    """Describe the ready state of a host that is wanted on."""
+    if host.power is PowerState.OFF or seen is None:
+        return NOT_ASKED
+    if seen.ready and seen.report and seen.report.reboot:
+        return Check("needs a reboot", True, seen.report.reboot)
+    return Check(seen.condition, seen.ready, seen.cause or (seen.report.os if seen.report else ""), seen.next_step)
+
+
+def engine_check(host: HostSpec, seen: EngineStatus | None, why: str = "") -> Check:
+    """Compare Docker Engine.
+
+    :param why: reason why the host was not asked.
+    """
+    wanted = host.purpose.has_docker
+    if seen is None:
+        return Check("no answer", False, why) if wanted else NOT_ASKED
+    if not seen.active:
+        stopped = Check("stopped", False) if seen.installed else Check("none", False, "not installed")
+        return stopped if wanted else NOT_ASKED
+    if not wanted:
+        return Check(seen.version or "silent", False, "runs, wanted none")
+    if seen.edited and host.engine is not EngineRule.KEEP:
+        return Check(
+            f"{seen.version or 'silent'}, other daemon.json", False, "it was changed by hand", refresh_docker(host.name)
+        )
+    if seen.no_forwarding:
+        found = no_forwarding(host.name)
+        return Check(f"{seen.version or 'silent'}, no IP forwarding", False, found.seen, found.next_step)
+    if seen.version and seen.runtime_exposed and host.engine is not EngineRule.KEEP:
+        return Check(
+            f"{seen.version}, runtime unprotected",
+            True,
+            "unattended-upgrades may replace containerd and runc while services run",
+            "run `pulumi up --refresh`, which excludes them without a restart",
+        )
+    return Check(seen.version, True) if seen.version else Check("silent", False, "does not answer")
+
+
+def consul_check(host: HostSpec, member: CatalogMember | None, why: str = "", unit: UnitState | None = None) -> Check:
+    """Compare the Consul agent.
+
+    :param member: None if the catalogue does not list the host, or if no server answered (`why`).
+    :param unit: of the agent on the host; None if the host did not answer.
+    """
+    if host.purpose is not Purpose.SWARM:
+        return NOT_ASKED
+    # The cluster notices later that an agent has stopped, and then lists it as failed or not at all.
+    if unit and unit.load != "not-found" and unit.active in ("inactive", "failed"):
+        return Check("stopped", False)
+    if member is None:
+        return Check("no answer" if why else "absent", False, why or "no agent in the cluster")
+    role = "leader" if member.leader else "server" if member.voter else "client"
+    if not member.alive:
+        return Check(f"{role}, failed", False, "its agent does not answer the others")
+    if member.voter != host.is_consul_server:
+        wanted = "server" if host.is_consul_server else "client"
+        return Check(f"{role}, wanted as {wanted}", False, f"its agent is {role}, wanted {wanted}")
+    if not member.healthy:
+        lacks = "its server is unhealthy, or does not store new entries: its disk may be full or read-only"
+        restart, journal = (
+            on_host(host.name, "systemctl restart consul"),
+            on_host(host.name, "journalctl -u consul -n 50"),
+        )
+        cure = f"run {restart}. If the server stays unhealthy, {journal} shows the cause"
+        return Check(f"{role}, unhealthy", False, lacks, cure)
+    if not member.swarm_passing:
+        return Check(f"{role}, {_NODE_FAILS}", False, "the check of its swarm node fails")
+    return Check(role, True)
+
+
+def locked_check(host: str, *, has_leader: bool) -> Check:
+    """Describe a manager of a swarm with autolock that has restarted."""
+    typed = f"run `metalswarm ssh --tty {host} docker swarm unlock`, and type the swarm's unlock key"
+    step = f"{UP}: it unlocks {host} with the key from another manager" if has_leader else typed
+    return Check("locked", False, "the manager has restarted and is locked (autolock)", step)
+
+
+_JOIN_AGAIN = {
+    Role.WORKER: f"{UP}; the host is drained and joins again",
+    Role.MANAGER: f"{UP}; it joins again if there are other managers",
+}
+
+
+def swarm_check(host: HostSpec, node: Node | None, why: str = "", moved: str = "") -> Check:
+    """Compare the swarm node.
+
+    :param node: None if the managers do not list the host, or if no manager answered (`why`).
+    :param moved: how the addresses that it joined with differ from the wanted ones.
+    """
+    if host.purpose is not Purpose.SWARM:
+        return NOT_ASKED
+    if node is None:
+        return Check("no answer" if why else "absent", False, why or "no node in the swarm")
+    role = "leader" if node.leader else node.role.value
+    wanted = Role.MANAGER if host.is_manager else Role.WORKER
+    pairs = ((node.state, "ready"), (node.availability, host.availability.value))
+    if wrong := [pair for pair in pairs if pair[0] != pair[1]]:
+        seen, lacks = (" and ".join(words) for words in zip(*wrong, strict=True))
+        usual = " (normal for a minute after a leader election)" if node.state == "unknown" else ""
+        detail = f"its node is {seen}, wanted {lacks}{usual}"
+        return Check(f"{role}, {node.state}, {node.availability}", False, detail)
+    if node.role is not wanted:
+        lacks = f"its node is {node.role.value}, wanted {wanted.value}"
+        return Check(f"{role}, wanted as {wanted.value}", False, lacks)
+    if node.role is Role.MANAGER and not node.reachable:
+        return Check(f"{role}, unreachable", False, "the leader does not reach its node")
+    if moved:
+        return Check(f"{role}, other address", False, f"its node {moved}", _JOIN_AGAIN[node.role])
+    return Check(role, True, f"node {node.id}")

@@ -1,0 +1,208 @@
+"""Docker stacks of a cluster, compared with the settings and with what the last update has deployed."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+from typing import Any
+
+from metalswarm.advice import Problem, on_host
+from metalswarm.cluster.preview import names_in_short
+from metalswarm.cluster.verdict import Check
+from metalswarm.commands.status.last_update import DeployedService
+from metalswarm.commands.status.next_step import UP
+from metalswarm.compose.names import WORKLOADS
+from metalswarm.swarm.advice import SwarmServices, advise, missing_hosts
+from metalswarm.swarm.restarts import count_restarts, find_crash_loop, last_return
+from metalswarm.swarm.service_state import Phase, changed_at, examine_service, is_job
+from metalswarm.swarm.shortage import Shortage, find_shortage
+from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
+
+__all__ = ["Problem", "ServiceStatus", "StackStatus", "SwarmServices", "compare_stacks"]
+
+
+@dataclass(frozen=True)
+class ServiceStatus:
+    """Service of a Docker stack.
+
+    :ivar running: number of tasks that run.
+    :ivar wanted: number of tasks that the service should have; 0 for a removed service if unknown.
+    :ivar error: why the service does not run completely; empty if all tasks run, or start without an error.
+    :ivar by_hand: `changed` or `removed` if somebody did so since the last update.
+    :ivar image: without its digest.
+    :ivar shortage: None if its tasks have nodes.
+    :ivar restarts: failed tasks that Swarm has replaced in the last hour.
+    """
+
+    name: str
+    running: int = 0
+    wanted: int = 0
+    error: str = ""
+    next_step: str = ""
+    by_hand: str = ""
+    image: str = ""
+    shortage: Shortage | None = None
+    restarts: int = 0
+
+    def problems(self) -> Iterator[Problem]:
+        if self.error:
+            yield Problem(self.error, self.next_step)
+        if self.by_hand:
+            yield Problem(f"{self.by_hand} by hand", f"{UP}: it restores the service {self.name}")
+
+    def to_dict(self) -> dict[str, Any]:
+        known = {"name": self.name, "running": self.running, "wanted": self.wanted}
+        return known | {
+            key: value for key in ("error", "next_step", "by_hand", "restarts") if (value := getattr(self, key))
+        }
+
+
+@dataclass(frozen=True)
+class StackStatus:
+    """Docker stack of a cluster.
+
+    :ivar in_settings: False for a stack that somebody else has deployed. Its problems are no errors.
+    :ivar updating: an update runs, which may create or change its services at any moment.
+    :ivar unfinished: the state has no update that has deployed its present files.
+    """
+
+    name: str
+    cluster: str
+    services: tuple[ServiceStatus, ...] = ()
+    in_settings: bool = True
+    updating: bool = False
+    unfinished: bool = False
+
+    @property
+    def tasks(self) -> Check:
+        running, wanted = (sum(getattr(one, key) for one in self.services) for key in ("running", "wanted"))
+        good: bool | None = None
+        if self.in_settings and (self.services or not self.updating):
+            fails = not self.services or any(one.error or one.by_hand == "removed" for one in self.services)
+            good = False if fails else running >= wanted or None
+        uncounted = [one.name for one in self.services if one.by_hand == "removed" and not one.wanted]
+        missing = f", without {', '.join(uncounted)}" if uncounted else ""
+        return Check(f"{running} of {wanted}{missing}", good)
+
+    @property
+    def settings(self) -> Check:
+        if not self.in_settings:
+            return Check("none", None)
+        if self.updating:
+            return Check("update runs", None)
+        if not self.services:
+            return Check("not applied", False)
+        if self.unfinished:
+            return Check("not finished", False)
+        changed = any(one.by_hand for one in self.services)
+        return Check("changed by hand" if changed else "applied", not changed)
+
+    def problems(self) -> Iterator[Problem]:
+        if not self.in_settings:
+            return
+        if not self.services:
+            yet = " yet" if self.updating else ""
+            what = f"stack {self.name} in {self.cluster}: does not exist{yet}"
+            yield Problem(what, f"{UP}: it deploys the stack {self.name}")
+        for service in self.services:
+            for problem in service.problems():
+                yield Problem(f"service {service.name} in {self.cluster}: {problem.what}", problem.next_step)
+        if self.services and self.unfinished:
+            what = f"stack {self.name} in {self.cluster}: no update has finished deploying it"
+            yield Problem(what, "run `pulumi up`, which continues or names the cause")
+
+    def to_dict(self) -> dict[str, Any]:
+        return {
+            "name": self.name,
+            "cluster": self.cluster,
+            "tasks": self.tasks.to_dict(),
+            "settings": self.settings.to_dict(),
+            "services": [service.to_dict() for service in self.services],
+        }
+
+
+def compare_stacks(
+    cluster: str,
+    wanted: Collection[str],
+    seen: SwarmServices,
+    deployed: Mapping[str, DeployedService] | None,
+    now: datetime | None = None,
+) -> tuple[StackStatus, ...]:
+    """Return the Docker stacks of a cluster: those of the settings, then others.
+
+    :param cluster: its name.
+    :param wanted: names of the stacks in the settings.
+    :param deployed: services after the last update, by name; empty if unknown, None while an update runs.
+    :param now: on the managers' clock; default: on this machine's.
+    """
+    updating, deployed = deployed is None, deployed or {}
+    found: dict[str, list[ServiceStatus]] = {name: [] for name in sorted(wanted)}
+    for entry in sorted(seen.entries, key=_name):
+        if stack := _stack_of(entry):
+            status = _with_restarts(_service(entry, seen, deployed), entry, seen, now or datetime.now(UTC))
+            found.setdefault(stack, []).append(status)
+    for name in sorted(deployed.keys() - {_name(entry) for entry in seen.entries}):
+        # The name of a stack may have the character _ too.
+        if owners := [stack for stack in wanted if name.startswith(f"{stack}_")]:
+            found[max(owners, key=len)].append(
+                ServiceStatus(name, wanted=deployed[name].replicas or 0, by_hand="removed")
+            )
+    return tuple(
+        StackStatus(name, cluster, tuple(services), name in wanted, updating) for name, services in found.items()
+    )
+
+
+def _service(entry: Mapping[str, Any], seen: SwarmServices, deployed: Mapping[str, DeployedService]) -> ServiceStatus:
+    name = _name(entry)
+    missing = missing_hosts(entry, seen)
+    tasks = seen.tasks.get(str(entry["ID"]), ())
+    state = examine_service(entry, tasks, seen.nodes, missing)
+    # After an update, the tasks of global services start on new hosts.
+    starts = state.phase is Phase.STARTS and not state.cause and not missing
+    if missing and not state.cause:
+        next_step = f"{UP}: it starts the service {name} on {names_in_short(missing)}"
+    else:
+        next_step = "" if starts or not state.problem else advise(seen, name, state.cause)
+    is_changed = name in deployed and seen.digests.get(name) != deployed[name].digest
+    return ServiceStatus(
+        name,
+        running=state.running,
+        wanted=state.wanted,
+        error="" if starts else str(state),
+        next_step=next_step,
+        by_hand="changed" if is_changed else "",
+        image=str(_container(entry).get("Image") or "").partition("@")[0],
+        shortage=find_shortage(entry, tasks, seen),
+    )
+
+
+def _with_restarts(
+    status: ServiceStatus, entry: Mapping[str, Any], seen: SwarmServices, now: datetime
+) -> ServiceStatus:
+    """Add the number of restarts, and an error if a service runs only between its crashes."""
+    tasks = seen.tasks.get(str(entry["ID"]), ())
+    status = replace(status, restarts=count_restarts(tasks, now))
+    if status.error or is_job(entry) or not any(task.state == "failed" for task in tasks):
+        return status
+    # A release may have cured earlier crashes. So may the return of another service, such as the database.
+    siblings = [other for other in seen.entries if other is not entry and _stack_of(other) == _stack_of(entry)]
+    since = max([changed_at(entry), *(last_return(seen.tasks.get(str(other["ID"]), ())) for other in siblings)])
+    if (loop := find_crash_loop(tasks, now, since, seen.tasks.values())) is None:
+        return status
+    logs = on_host(seen.manager, f"docker service logs --tail 50 {status.name}")
+    return replace(status, error=str(loop), next_step=f"correct the cause of the crashes. {logs} shows the output")
+
+
+def _container(entry: Mapping[str, Any]) -> Mapping[str, Any]:
+    return (entry["Spec"].get("TaskTemplate") or {}).get("ContainerSpec") or {}
+
+
+def _name(entry: Mapping[str, Any]) -> str:
+    return str(entry["Spec"]["Name"])
+
+
+def _stack_of(entry: Mapping[str, Any]) -> str:
+    """Return the service's Docker stack. Releases before Docker stacks gave the services of `workloads` none."""
+    labels = entry["Spec"].get("Labels") or {}
+    return str(labels.get(NAMESPACE) or (WORKLOADS if OWNER_LABEL in labels else ""))

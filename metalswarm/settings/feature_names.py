@@ -1,0 +1,17 @@
+"""The list of host features, whose keys are part of the settings."""
+
+NAMES = (
+    "ssh_keys",
+    "timezone",
+    "firewall",
+    "backups",
+    "floating",
+    "watchdog",
+    "network",
+    "upgrade",
+    "bios",
+    "reboot",
+    "tuning",
+    "images",
+)
+"""The packages of all features, in the order in which a host gets them."""
