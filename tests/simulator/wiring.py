@@ -56,7 +56,7 @@ def _connect(ctx: Context, access: Any, seconds: float | None = None) -> Ssh:
 
 
 for _path, _result in {
-    "backup.backup.back_up_at_risk": (),
+    "commands.cluster_backup.backup.back_up_at_risk": (),
     "compose.normal_form.has_docker": True,
     "consul.state.keep_quorum": False,
     "consul.stopped.start_stopped": False,
@@ -130,8 +130,8 @@ _REMEMBERED = {
     "compose.document.read_document": lambda text: text,
     "compose.prepare.prepare_stacks": with_stacks,
     "features.backups.keys.keeper_certificate": lambda *given: given,
-    "review.quiet_settings.describe_quiet_settings": _by_identity,
-    "review.report.changed_settings": _by_identity,
+    "commands.review.quiet_settings.describe_quiet_settings": _by_identity,
+    "commands.review.report.changed_settings": _by_identity,
     "settings.codec.plain_values": _by_identity,
     "settings.codec.unpack": lambda kind, line: (kind, line),
     "settings.load.load_fleet": lambda fleet, root, owner: (
@@ -403,7 +403,7 @@ def _replacements() -> list[tuple[Any, str, Any]]:
     """Return holder, name and new value of each attribute. Functions are replaced wherever they were imported."""
     for name in (
         "runtime.provider.acts",
-        "status.observe",
+        "commands.status.observe",
         "features.backups.status",
         "cli.status",
         "cli.volume",
