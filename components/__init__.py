@@ -1,4 +1,7 @@
-"""Pulumi components: which resources a host and a cluster have."""
+"""The Python API: `public/` has the four components, `swarm.py` a whole cluster, and `program.py` runs a stack file.
+
+`internal/` decides which resources a host and a cluster have.
+"""
 
 from metalswarm.compat.modules import redirect_package
 from metalswarm.workstation import refuse_windows

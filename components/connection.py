@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import pulumi
 
-from metalswarm.components.secrecy import kept_secret, stack_file_secrecy
+from metalswarm.components.internal.secrecy import kept_secret, stack_file_secrecy
 from metalswarm.providers.host_ready import HostReady
 from metalswarm.settings.access import Access
 from metalswarm.settings.credentials import Credentials

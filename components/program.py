@@ -12,10 +12,10 @@ from typing import Any
 import pulumi
 
 from metalswarm.cluster.parallel import advice
-from metalswarm.components.fleet import BuiltFleet, Waits, build_fleet
-from metalswarm.components.inputs import Secrets, read_secrets
-from metalswarm.components.outputs import fleet_outputs
-from metalswarm.components.secrecy import kept_secret, stack_file_secrecy
+from metalswarm.components.internal.fleet import BuiltFleet, Waits, build_fleet
+from metalswarm.components.internal.inputs import Secrets, read_secrets
+from metalswarm.components.internal.outputs import fleet_outputs
+from metalswarm.components.internal.secrecy import kept_secret, stack_file_secrecy
 from metalswarm.errors import MetalError
 from metalswarm.providers.applied_settings import AppliedSettings
 from metalswarm.runtime.command.selected import for_stack
@@ -94,7 +94,7 @@ async def register(
     """Register all resources, wait for them, and report failed hosts.
 
     :param more: registers further resources.
-    :param options: as in :func:`metalswarm.components.fleet.build_fleet`.
+    :param options: as in :func:`metalswarm.components.internal.fleet.build_fleet`.
     :param waits, secrecy: as there.
     :raises pulumi.RunError: a resource has failed.
     """

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Any, Unpack
 
 import pulumi
 
-from metalswarm.components.collection import Component
-from metalswarm.components.docker_provider import docker_provider
-from metalswarm.components.fleet import BuiltFleet
+from metalswarm.components.internal.collection import Component
+from metalswarm.components.internal.docker_provider import docker_provider
+from metalswarm.components.internal.fleet import BuiltFleet
 from metalswarm.settings.in_code import swarm_document
 from metalswarm.settings.in_components import Kind
 

@@ -41,7 +41,7 @@ def own(built):
 metalswarm.run(own)
 """
 LAST_YEAR = """
-import metalswarm.components.docker_provider as late
+import metalswarm.components.internal.docker_provider as late
 from datetime import datetime as real
 
 

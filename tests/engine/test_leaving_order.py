@@ -43,7 +43,7 @@ def settings(n2: str) -> dict[str, Any]:
 
 
 AS_RELEASED = """
-from metalswarm.components import fleet
+from metalswarm.components.internal import fleet
 
 with_engines = fleet.ConsulCluster
 fleet.ConsulCluster = lambda *given: with_engines(*given[:5])

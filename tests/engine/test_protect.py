@@ -55,9 +55,9 @@ from pathlib import Path
 
 import pulumi
 
-import metalswarm.components.consul_cluster as consul
-from metalswarm.components.inputs import fleet_plan_inputs
-from metalswarm.components.ready_host import ReadyHost
+import metalswarm.components.internal.consul_cluster as consul
+from metalswarm.components.internal.inputs import fleet_plan_inputs
+from metalswarm.components.internal.ready_host import ReadyHost
 from metalswarm.settings.load import load_fleet
 from parts import Member, Ready
 from metalswarm.providers.fleet_plan import FleetPlan

@@ -22,7 +22,7 @@ from pathlib import Path
 
 import pulumi
 
-import metalswarm.components.fleet
+import metalswarm.components.internal.fleet
 from metalswarm.errors import HostError, HostFault
 from metalswarm.providers import boot_device, consul_member, docker_engine, formed, host_ready, manager_node, power
 from metalswarm.providers import swarm_node
@@ -110,9 +110,9 @@ def late_plan_inputs(*arguments):
     return {**inputs, "settings": pulumi.Output.from_input(late(inputs["settings"]))}
 
 
-plan_inputs = metalswarm.components.fleet.fleet_plan_inputs
+plan_inputs = metalswarm.components.internal.fleet.fleet_plan_inputs
 if "PLAN_IS_LATE" in os.environ:
-    metalswarm.components.fleet.fleet_plan_inputs = late_plan_inputs
+    metalswarm.components.internal.fleet.fleet_plan_inputs = late_plan_inputs
 
 boot_device.BootDeviceProvider = BootDevice
 power.PowerProvider = Power

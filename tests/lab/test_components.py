@@ -12,8 +12,8 @@ from tests.lab.stack import MANAGER_KEY, LabStack
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
 COVERS = (
-    "components/collection.py",
-    "components/public.py",
+    "components/internal/collection.py",
+    "components/public",
     "metalswarm/bmc/ipmi/pyghmi_session.py",
     "metalswarm/settings/in_components.py",
 )

@@ -15,7 +15,7 @@ from tests.lab.stack import IMAGE, LabStack, busybox_image
 from tools.docker import build_docker_plugin
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("components/docker_provider.py", "metalswarm/docker/access.py")
+COVERS = ("components/internal/docker_provider.py", "metalswarm/docker/access.py")
 
 OWN = f"""
 import pulumi

@@ -14,7 +14,7 @@ from tests.lab.stack import LabStack
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
 COVERS = (
-    "components/hooks.py",
+    "components/internal/hooks.py",
     "providers/hook.py",
     "metalswarm/rollout/hooks.py",
     "metalswarm/host/job.py",

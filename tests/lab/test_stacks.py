@@ -30,7 +30,7 @@ COVERS = (
     "metalswarm/deployment/deploy.py",
     "metalswarm/deployment/command.py",
     "metalswarm/swarm/services.py",
-    "components/workloads.py",
+    "components/internal/workloads.py",
     "providers/docker_stacks.py",
 )
 

@@ -15,7 +15,13 @@ from pulumi.output import Unknown
 from metalswarm import locks
 from metalswarm.actions import Action
 from metalswarm.commands.review.report import Report
-from metalswarm.components.inputs import StackSecrets, cluster_inputs, fleet_plan_inputs, host_inputs, stacks_inputs
+from metalswarm.components.internal.inputs import (
+    StackSecrets,
+    cluster_inputs,
+    fleet_plan_inputs,
+    host_inputs,
+    stacks_inputs,
+)
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.docker.spec import EngineSpec
 from metalswarm.errors import MetalError, PlanRefused

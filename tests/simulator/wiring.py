@@ -408,7 +408,7 @@ def _replacements() -> list[tuple[Any, str, Any]]:
         "cli.status",
         "cli.volume",
         "volumes.listing",
-        "components.inputs",
+        "components.internal.inputs",
     ):
         import_module(f"metalswarm.{name}")
     new = {}

@@ -12,7 +12,7 @@ import pulumi
 from metalswarm.runtime.server import CONTENTS
 
 if TYPE_CHECKING:
-    from metalswarm.components.fleet import BuiltFleet
+    from metalswarm.components.internal.fleet import BuiltFleet
 
 __all__ = ["read_contents", "update_contents"]
 

@@ -21,7 +21,7 @@ from metalswarm.settings.codec import decode
 from metalswarm.settings.spec import DestroyRule, Fleet, OnLeave
 
 if TYPE_CHECKING:
-    from metalswarm.components.fleet import BuiltFleet
+    from metalswarm.components.internal.fleet import BuiltFleet
 
 __all__ = ["describe_destroy"]
 

@@ -14,7 +14,7 @@ import pulumi
 from pulumi.runtime import resource, rpc
 from pulumi.runtime.mocks import MockMonitor, MockResourceArgs, Mocks, set_mocks
 
-from metalswarm.components.fleet import build_fleet
+from metalswarm.components.internal.fleet import build_fleet
 from metalswarm.runtime.program import sdk
 from metalswarm.settings.spec import Fleet
 

@@ -9,7 +9,7 @@ import pulumi
 import pytest
 from pulumi.runtime.mocks import set_mocks
 
-from metalswarm.components.fleet import build_fleet
+from metalswarm.components.internal.fleet import build_fleet
 from metalswarm.runtime.program.destroying import describe_destroy
 from metalswarm.runtime.server import DESTROY
 from metalswarm.settings.spec import Fleet

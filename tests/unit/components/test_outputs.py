@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from metalswarm.components.outputs import fleet_outputs
+from metalswarm.components.internal.outputs import fleet_outputs
 from tests.unit.small_fleet import document, small_fleet
 
 

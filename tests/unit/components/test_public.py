@@ -20,7 +20,7 @@ from pulumi.runtime.settings import SETTINGS
 
 import metalswarm
 from metalswarm.commands.status.last_update import fleet_of_program
-from metalswarm.components import collection
+from metalswarm.components.internal import collection
 from metalswarm.settings.codec import unpack
 from metalswarm.settings.in_code import COMPONENT_TYPE
 from metalswarm.settings.spec import Fleet

@@ -9,7 +9,8 @@ from pathlib import Path
 import pulumi
 import pytest
 
-SOURCES = {path.name: path.read_text() for path in (Path(__file__).resolve().parents[3] / "components").glob("*.py")}
+FOLDER = Path(__file__).resolve().parents[3] / "components"
+SOURCES = {str(path.relative_to(FOLDER)): path.read_text() for path in FOLDER.rglob("*.py")}
 PUBLIC = {"pulumi": {*pulumi.__all__, "log"}, "pulumi.runtime": {*pulumi.runtime.__all__, "is_config_secret"}}
 NODES = [node for source in SOURCES.values() for node in ast.walk(ast.parse(source))]
 OWN = {node.name for node in NODES if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)} | {
@@ -33,7 +34,7 @@ def internals(source: str) -> Iterator[str]:
 
 
 def test_no_component_uses_internals_of_the_sdk() -> None:
-    assert "collection.py" in SOURCES
+    assert "internal/collection.py" in SOURCES
     assert [(name, found) for name, source in SOURCES.items() for found in internals(source)] == []
 
 

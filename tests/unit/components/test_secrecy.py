@@ -31,7 +31,7 @@ def test_only_the_command_with_a_secret_is_a_secret_input(run):
 
 
 def test_a_secret_in_the_environment_of_a_docker_stack_makes_the_settings_secret(run, tmp_path, monkeypatch):
-    monkeypatch.setattr("metalswarm.components.inputs.has_docker", lambda: False)
+    monkeypatch.setattr("metalswarm.components.internal.inputs.has_docker", lambda: False)
     run.config["metalswarm:seed"] = "QUJD" * 10 + "QUI="
     (tmp_path / "shop.yml").write_text("services: {db: {image: 'redis:7', environment: {WORD: '${WORD}'}}}")
 

@@ -18,7 +18,7 @@ import pytest
 import yaml
 
 from metalswarm.cluster.dissolving import SwarmContents
-from metalswarm.components import inputs
+from metalswarm.components.internal import inputs
 from metalswarm.compose.source import Source
 from metalswarm.providers.docker_stacks import DockerStacksProvider
 from metalswarm.runtime.provider.process import process

@@ -8,7 +8,7 @@ import pytest
 
 from metalswarm.cluster.diff import BEGUN
 from metalswarm.commands.status.features import with_features
-from metalswarm.components.inputs import hook_inputs, host_inputs
+from metalswarm.components.internal.inputs import hook_inputs, host_inputs
 from metalswarm.docker.spec import EngineSpec
 from metalswarm.features.host import change_features, remove_features
 from metalswarm.host.spec import ReadySpec, ReadyStatus

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from metalswarm.components.inputs import host_inputs
+from metalswarm.components.internal.inputs import host_inputs
 from metalswarm.errors import PlanRefused
 from metalswarm.machine.boot import BootResult
 from metalswarm.machine.records import Entry

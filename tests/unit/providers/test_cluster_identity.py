@@ -2,7 +2,7 @@ from __future__ import annotations
 
 from cryptography import x509
 
-from metalswarm.components.inputs import cluster_inputs
+from metalswarm.components.internal.inputs import cluster_inputs
 from metalswarm.providers.cluster_identity import ClusterIdentityProvider
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.codec import encode

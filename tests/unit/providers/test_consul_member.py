@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from pulumi.output import Unknown
 
-from metalswarm.components.inputs import host_inputs
+from metalswarm.components.internal.inputs import host_inputs
 from metalswarm.consul.spec import MemberResult, MemberSpec
 from metalswarm.consul.state import MemberStatus
 from metalswarm.providers.consul_member import ConsulMemberProvider

@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from pulumi.output import Unknown
 
-from metalswarm.components.inputs import host_inputs
+from metalswarm.components.internal.inputs import host_inputs
 from metalswarm.docker.spec import EngineResult, EngineSpec, EngineStatus
 from metalswarm.errors import PlanRefused
 from metalswarm.providers.docker_engine import DockerEngineProvider

@@ -8,7 +8,7 @@ from metalswarm.cluster.diff import plain
 from metalswarm.cluster.dissolving import SwarmContents
 from metalswarm.cluster.fleet_plan import FleetPlan, last_resource
 from metalswarm.cluster.quorum import membership
-from metalswarm.components.inputs import fleet_plan_inputs
+from metalswarm.components.internal.inputs import fleet_plan_inputs
 from metalswarm.errors import PlanRefused
 from metalswarm.machine.unsaved import UnsavedChange
 from metalswarm.providers.fleet_plan import FleetPlanProvider

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from metalswarm.components.inputs import cluster_inputs, swarm_rotation
+from metalswarm.components.internal.inputs import cluster_inputs, swarm_rotation
 from metalswarm.errors import ClusterError, PlanRefused
 from metalswarm.providers.formed import ConsulFormedProvider, RingFormedProvider, SwarmFormedProvider
 from metalswarm.runtime.provider.process import process

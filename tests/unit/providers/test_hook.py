@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 from pulumi.output import Unknown
 
-from metalswarm.components.inputs import hook_inputs
+from metalswarm.components.internal.inputs import hook_inputs
 from metalswarm.providers.hook import HookProvider
 from metalswarm.settings.spec import HookSpec, Moment
 from tests.unit.providers.wire import arriving

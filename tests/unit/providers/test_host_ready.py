@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 from pulumi.output import Unknown
 
-from metalswarm.components.inputs import host_inputs
+from metalswarm.components.internal.inputs import host_inputs
 from metalswarm.host.spec import ReadyResult, ReadySpec, ReadyStatus
 from metalswarm.providers.host_ready import HostReadyProvider
 from tests.unit.providers.wire import arriving

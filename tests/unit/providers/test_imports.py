@@ -22,8 +22,8 @@ print(*(name for name in {unwanted!r} if name in sys.modules))
 
 
 def modules(room: str) -> list[str]:
-    names = [path.stem for path in sorted((CHECKOUT / room).glob("*.py"))]
-    return [f"{room}.{name}" for name in names if name != "__init__"]
+    files = [path.relative_to(CHECKOUT) for path in sorted((CHECKOUT / room).rglob("*.py"))]
+    return [".".join(path.with_suffix("").parts) for path in files if path.stem != "__init__"]
 
 
 def loaded(names: list[str], unwanted: tuple[str, ...]) -> list[str]:

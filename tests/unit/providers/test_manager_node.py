@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 from pulumi.output import Unknown
 
-from metalswarm.components.inputs import host_inputs
+from metalswarm.components.internal.inputs import host_inputs
 from metalswarm.errors import PlanRefused
 from metalswarm.providers.manager_node import ManagerNodeProvider
 from metalswarm.stackengine.ring import ManagerNodeStatus

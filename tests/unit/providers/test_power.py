@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 from pulumi.output import Unknown
 
-from metalswarm.components.inputs import host_inputs
+from metalswarm.components.internal.inputs import host_inputs
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.providers.power import PowerProvider
 from metalswarm.settings.spec import OnLeave, PowerRestore

@@ -7,7 +7,7 @@ import socket
 import asyncssh
 import pytest
 
-from metalswarm.components.inputs import host_inputs
+from metalswarm.components.internal.inputs import host_inputs
 from metalswarm.errors import HostError, HostFault, SettingsError
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.providers.boot_device import machine_spec

@@ -10,7 +10,7 @@ from unittest.mock import ANY
 import pytest
 from pulumi.output import Unknown
 
-from metalswarm.components.inputs import host_inputs
+from metalswarm.components.internal.inputs import host_inputs
 from metalswarm.providers.swarm_node import SwarmNodeProvider
 from metalswarm.rollout.change import Change
 from metalswarm.runtime.provider.process import process

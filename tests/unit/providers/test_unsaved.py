@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from metalswarm.components.inputs import hook_inputs, host_inputs
+from metalswarm.components.internal.inputs import hook_inputs, host_inputs
 from metalswarm.docker.spec import EngineResult, EngineSpec
 from metalswarm.errors import ClusterError, HostError, HostFault, PlanRefused, SettingsError
 from metalswarm.machine.boot import BootResult

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from metalswarm.cluster.fleet_plan import last_resource
-from metalswarm.components.inputs import host_inputs
+from metalswarm.components.internal.inputs import host_inputs
 from metalswarm.errors import Cancelled, HostError, HostFault
 from metalswarm.host.spec import ReadySpec
 from metalswarm.providers.host_ready import HostReadyProvider

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 import pulumi
 
-from metalswarm.components.inputs import cluster_inputs, host_inputs, rejoin, swarm_rotation
+from metalswarm.components.internal.inputs import cluster_inputs, host_inputs, rejoin, swarm_rotation
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.providers.cluster_identity import ClusterIdentity
 from metalswarm.providers.consul_member import ConsulMember

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pulumi
 
-from metalswarm.components.inputs import host_inputs
+from metalswarm.components.internal.inputs import host_inputs
 from metalswarm.host.spec import ReadySpec
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.providers.boot_device import BootDevice

@@ -6,8 +6,8 @@ from collections.abc import Collection
 
 import pulumi
 
-from metalswarm.components.inputs import hook_inputs
-from metalswarm.components.ready_host import ReadyHost
+from metalswarm.components.internal.inputs import hook_inputs
+from metalswarm.components.internal.ready_host import ReadyHost
 from metalswarm.providers.hook import Hook
 from metalswarm.providers.host_ready import HostReady
 from metalswarm.settings.spec import Fleet, HostSpec, Moment

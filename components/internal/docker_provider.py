@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import pulumi
 
-from metalswarm.components.secrecy import kept_secret, stack_file_secrecy
+from metalswarm.components.internal.secrecy import kept_secret, stack_file_secrecy
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.secrecy import Secrecy
 from metalswarm.settings.seeds import seed_name

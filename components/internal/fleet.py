@@ -9,15 +9,15 @@ from dataclasses import dataclass, field
 import pulumi
 
 from metalswarm.compat.docker_objects import keep_released_objects
-from metalswarm.components.consul_cluster import ConsulCluster
-from metalswarm.components.docker_host import DockerHost
-from metalswarm.components.hooks import register_hooks
-from metalswarm.components.inputs import Secrets, fleet_plan_inputs, read_secrets
-from metalswarm.components.ready_host import ReadyHost
-from metalswarm.components.secrecy import encrypt_inputs, stack_file_secrecy
-from metalswarm.components.stackengine import StackEngine
-from metalswarm.components.swarm_cluster import SwarmCluster
-from metalswarm.components.workloads import Workloads
+from metalswarm.components.internal.consul_cluster import ConsulCluster
+from metalswarm.components.internal.docker_host import DockerHost
+from metalswarm.components.internal.hooks import register_hooks
+from metalswarm.components.internal.inputs import Secrets, fleet_plan_inputs, read_secrets
+from metalswarm.components.internal.ready_host import ReadyHost
+from metalswarm.components.internal.secrecy import encrypt_inputs, stack_file_secrecy
+from metalswarm.components.internal.stackengine import StackEngine
+from metalswarm.components.internal.swarm_cluster import SwarmCluster
+from metalswarm.components.internal.workloads import Workloads
 from metalswarm.errors import SettingsError
 from metalswarm.providers.boot_service import BootService
 from metalswarm.providers.docker_engine import DockerEngine
@@ -76,7 +76,7 @@ async def build_fleet(
 ) -> BuiltFleet:
     """Register every resource that the settings ask for.
 
-    :param secrets: result of :func:`metalswarm.components.inputs.read_secrets`; None reads them here.
+    :param secrets: result of :func:`metalswarm.components.internal.inputs.read_secrets`; None reads them here.
     :param options: for the components of a cluster, by its name. Its hosts wait for the same resources.
     :param waits: further dependencies of single components.
     :param secrecy: the secrets among the settings; None takes those of the stack file.

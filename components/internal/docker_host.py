@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 import pulumi
 
-from metalswarm.components.inputs import host_inputs
+from metalswarm.components.internal.inputs import host_inputs
 from metalswarm.docker.spec import EngineSpec
 from metalswarm.providers.docker_engine import DockerEngine
 from metalswarm.providers.hook import Hook

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pulumi
 
-from metalswarm.components.inputs import Secrets, cluster_inputs, rejoin, stacks_inputs
-from metalswarm.components.swarm_cluster import SwarmCluster
+from metalswarm.components.internal.inputs import Secrets, cluster_inputs, rejoin, stacks_inputs
+from metalswarm.components.internal.swarm_cluster import SwarmCluster
 from metalswarm.providers.docker_stacks import DockerStacks
 from metalswarm.providers.portainer_environment import PortainerEnvironment
 from metalswarm.settings.spec import ClusterSpec, Fleet

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 
 import pulumi
 
-from metalswarm.components.inputs import cluster_inputs, host_inputs, rejoin
-from metalswarm.components.swarm_cluster import SwarmCluster
+from metalswarm.components.internal.inputs import cluster_inputs, host_inputs, rejoin
+from metalswarm.components.internal.swarm_cluster import SwarmCluster
 from metalswarm.providers.formed import RingFormed
 from metalswarm.providers.host_ready import HostReady
 from metalswarm.providers.manager_node import ManagerNode

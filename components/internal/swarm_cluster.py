@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Any
 
 import pulumi
 
-from metalswarm.components.consul_cluster import ConsulCluster
-from metalswarm.components.docker_provider import docker_access, docker_provider
-from metalswarm.components.inputs import cluster_inputs, host_inputs, rejoin, swarm_rotation
-from metalswarm.components.outputs import fleet_outputs
+from metalswarm.components.internal.consul_cluster import ConsulCluster
+from metalswarm.components.internal.docker_provider import docker_access, docker_provider
+from metalswarm.components.internal.inputs import cluster_inputs, host_inputs, rejoin, swarm_rotation
+from metalswarm.components.internal.outputs import fleet_outputs
 from metalswarm.providers.docker_engine import DockerEngine
 from metalswarm.providers.formed import SwarmFormed
 from metalswarm.providers.host_ready import HostReady
