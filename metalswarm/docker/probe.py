@@ -2,24 +2,12 @@
 
 from __future__ import annotations
 
+from metalswarm.host.script import HostScript
 from metalswarm.ssh.session import Ssh
 
 __all__ = ["start_container"]
 
-# The image is the host's own shell with its libraries. The container has the engine's default runtime, network, limits
-# and logging driver, because these are what a change may have broken.
-_SCRIPT = """
-# start a test container
-name=metalswarm-check
-engine() { docker -H unix:///var/run/docker.sock "$@" >/dev/null; }
-clean() { engine rm --force "$name" 2>/dev/null || :; engine rmi "$name" 2>/dev/null || :; }
-trap clean EXIT
-trap 'exit 1' HUP INT TERM
-clean
-libraries=$(ldd /bin/sh | grep -o '/[^ ]*' | cut -c 2-)
-tar -C / -chf - bin/sh $libraries | engine import - "$name"
-engine run --name "$name" --pull never "$name" /bin/sh -c :
-"""
+_SCRIPT = HostScript.load(__package__, "probe.sh")
 _LONGEST = 600
 
 
@@ -28,7 +16,7 @@ def start_container(ssh: Ssh, *, timeout: float) -> str:
 
     :raises HostError: the host does not answer in time.
     """
-    done = ssh.script(_SCRIPT, timeout=timeout, check=False)
+    done = _SCRIPT.call(ssh, timeout=timeout)
     if not done.rc:
         return ""
     lines = [line for line in done.stderr.splitlines() if line and "--help" not in line]

@@ -10,8 +10,8 @@ from metalswarm.advice import first_boot_late
 from metalswarm.errors import HostError, HostFault
 from metalswarm.host import hardware
 from metalswarm.host.hardware import Disk, Nic
-from metalswarm.host.redundancy import SCRIPT as _REDUNDANCY
 from metalswarm.host.redundancy import Array, BondState, parse_arrays, parse_bonds
+from metalswarm.host.script import HostScript
 from metalswarm.ssh.session import Ssh
 
 __all__ = [
@@ -40,51 +40,9 @@ if [ -e "/boot/vmlinuz-$(uname -r)" ] && [ ! -s /run/metalswarm-kernel ]; then
 fi
 """
 
-_RELEASE = """
-release=/etc/os-release
-[ -r "$release" ] || release=/usr/lib/os-release
-say os_id "$(. "$release"; printf %s "${ID:-}")"
-say os_like "$(. "$release"; printf %s "${ID_LIKE:-}")"
-say os_version "$(. "$release"; printf %s "${VERSION_ID:-}")"
-"""
+_RELEASE = HostScript.load(__package__, "release.sh")
 
-_SCRIPT = (
-    hardware.SCRIPT
-    + """
-say machine_id "$(first /etc/machine-id)"
-say boot_id "$(first /proc/sys/kernel/random/boot_id)"
-"""
-    + _RELEASE
-    + _REDUNDANCY
-    + """
-say kernel "$(uname -r)"
-say arch "$(uname -m)"
-say cpus "$(nproc)"
-say memory_kib "$(sed -n 's/^MemTotal: *\\([0-9]*\\) kB$/\\1/p' /proc/meminfo)"
-memory=/sys/devices/system/memory
-blocks=$(cat "$memory"/memory*/online 2>/dev/null | grep -c 1 || true)
-[ "$blocks" = 0 ] || say fitted "$blocks $(first "$memory/block_size_bytes")"
-# An engine that Metalswarm did not configure has its data folder in its own file.
-own=$(sed -n 's/.*"data-root" *: *"\\([^"]*\\)".*/\\1/p' /etc/docker/daemon.json 2>/dev/null || true)
-for path in "$@" ${own:+"$own"}; do
-  while [ ! -e "$path" ]; do path=$(dirname -- "$path"); done
-  [ -w "$path" ] || say read_only "$path"
-  say file_system "$(df --block-size=1 --output=avail,iavail,itotal,target -- "$path" | tail -n 1)"
-done
-if command -v ip >/dev/null 2>&1; then
-  ip -o addr show scope global | while read -r _ name _ address _; do say address "$name ${address%%/*}"; done
-fi
-# A container has no kernel in /boot.
-newest=$(ls /boot/vmlinuz-* 2>/dev/null | sort -V | tail -n 1)
-if [ -n "$newest" ] && [ "${newest#*-}" != "$(uname -r)" ]; then say reboot "kernel ${newest#*-} is installed"
-elif [ -s /run/metalswarm-kernel ] && ! sha256sum --check --status /run/metalswarm-kernel; then
-  say reboot "a new build of its kernel is installed"
-elif [ -e /run/reboot-required ]; then say reboot "a package asks for it"
-elif grep -qs '\\.so.* (deleted)$' /proc/1/maps; then say reboot "system libraries were replaced"
-fi
-say clock "$(date +%s.%N)"
-"""
-)
+_SCRIPT = HostScript.load(__package__, "facts.sh")
 
 
 @dataclass(frozen=True)
@@ -173,12 +131,12 @@ def observe_facts(ssh: Ssh, data_root: str = "/var/lib/docker") -> Facts:
     :param data_root: folder of the engine's data, which may not exist yet.
     :raises HostError: COMMAND: the script failed. NOT_READY: a value is missing that every system has.
     """
-    return parse_facts(ssh.script(_SCRIPT, *_FOLDERS, data_root, timeout=60).stdout, host=ssh.access.host)
+    return parse_facts(_SCRIPT.run(ssh, *_FOLDERS, data_root), host=ssh.access.host)
 
 
 def read_release(ssh: Ssh) -> Release:
     """Read only the release of the host's operating system."""
-    told = ssh.script(f'say() {{ printf \'%s=%s\\n\' "$1" "$2"; }}\n{_RELEASE}').stdout
+    told = ssh.script(f'say() {{ printf \'%s=%s\\n\' "$1" "$2"; }}\n{_RELEASE.text}').stdout
     values = dict(line.split("=", 1) for line in told.splitlines())
     return Release(_family(values["os_id"], values["os_like"]), _spelled(values["os_id"], values["os_version"]))
 

@@ -11,10 +11,10 @@ import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
-from importlib.resources import files
 from typing import TYPE_CHECKING, Any, TypeVar, get_origin, get_type_hints
 
 from metalswarm.errors import HostError, HostFault
+from metalswarm.ssh.script_files import read_script
 
 if TYPE_CHECKING:
     from metalswarm.ssh.process import Completed
@@ -42,7 +42,13 @@ class HostScript:
 
     @classmethod
     def load(cls, package: str, name: str, *, installed: str = "") -> HostScript:
-        return cls(name, files(package).joinpath(name).read_text(encoding="utf-8"), installed)
+        return cls(name, read_script(package, name), installed)
+
+    def call(self, ssh: Ssh, *arguments: str, stdin: bytes | str = "", timeout: float = 60) -> Completed:
+        """Run the script, and leave its exit status to the caller."""
+        if self.installed:
+            return ssh.run(["bash", self.installed, *arguments], stdin=stdin, timeout=timeout, check=False)
+        return ssh.script(self.text, *arguments, stdin=stdin, timeout=timeout, check=False)
 
     def run(
         self, ssh: Ssh, *arguments: str, what: str = "", next_step: str = "", stdin: str = "", timeout: float = 60
@@ -51,10 +57,7 @@ class HostScript:
 
         :param what, next_step: for the error if it fails.
         """
-        if self.installed:
-            done = ssh.run(["bash", self.installed, *arguments], stdin=stdin, timeout=timeout, check=False)
-        else:
-            done = ssh.script(self.text, *arguments, stdin=stdin, timeout=timeout, check=False)
+        done = self.call(ssh, *arguments, stdin=stdin, timeout=timeout)
         if done.rc:
             raise self._failure(ssh, arguments, done, what, next_step)
         return done.stdout
@@ -133,6 +136,8 @@ def _convert(name: str, kind: Any, texts: Sequence[str]) -> Any:
         return tuple(texts)
     if len(texts) > 1:
         raise ValueError(f"{len(texts)} lines for {name}")
+    if kind == str | None:
+        return texts[0]
     if kind is not bool:
         return kind(texts[0])
     if texts[0] not in ("yes", "no"):

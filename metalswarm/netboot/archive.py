@@ -13,6 +13,7 @@ _ROOT = Path(__file__).parents[2]
 _MODULES = (
     "metalswarm/host/__init__.py",
     "metalswarm/host/hardware.py",
+    "metalswarm/host/hardware.sh",
     "metalswarm/host/network_plan.py",
     "metalswarm/netboot/__init__.py",
     "metalswarm/netboot/task.py",

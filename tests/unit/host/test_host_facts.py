@@ -128,7 +128,7 @@ def test_the_script_says_of_this_machine_what_can_be_read() -> None:
     command = ["sh", "-eu", "-s", "--", "/etc", "/dev/shm/not/there yet"]
 
     def agrees() -> bool:
-        done = subprocess.run(command, input=_SCRIPT, capture_output=True, text=True, check=False)
+        done = subprocess.run(command, input=_SCRIPT.text, capture_output=True, text=True, check=False)
         assert (done.returncode, done.stderr) == (0, "")
         facts = parse_facts(done.stdout, host="here")
         assert facts.fitted is None or facts.fitted >= facts.memory
