@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import sys
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -15,6 +14,7 @@ from rich.text import Text
 
 from metalswarm.cli.interrupt import begin_run
 from metalswarm.errors import Cancelled, InputError, MetalError
+from metalswarm.parallel import in_parallel
 
 if TYPE_CHECKING:
     from metalswarm.bmc.password_journal import PasswordState
@@ -122,8 +122,8 @@ def _change_all(ctx: Context, addresses: Sequence[BmcAddress], wanted: str, agai
     if rest and not outcomes[0]:
         typer.echo(f"{addresses[0].host} failed first, so the other {len(rest)} were not changed", err=True)
     elif rest:
-        with ThreadPoolExecutor(min(len(rest), ctx.fleet.limits.bmc_sessions)) as threads:
-            outcomes += threads.map(lambda address: _change(ctx, address, wanted, again), rest)
+        sessions = ctx.fleet.limits.bmc_sessions
+        outcomes += in_parallel(lambda address: _change(ctx, address, wanted, again), rest, limit=sessions).values()
     return not all(outcomes)
 
 

@@ -37,7 +37,7 @@ def backup(volumes: _Volumes = None, cluster: _Cluster = None, stack: _Stack = N
 
     Exit code 1: a volume was not saved in every repository.
     """
-    from metalswarm.volumes.census import in_parallel
+    from metalswarm.parallel import in_parallel
     from metalswarm.volumes.coverage import needs_backup
     from metalswarm.volumes.gaps import observe_gaps
     from metalswarm.volumes.restore import by_host

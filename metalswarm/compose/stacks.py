@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 
@@ -13,6 +12,7 @@ from metalswarm.compose.portainer import portainer_stack
 from metalswarm.compose.project import read_project
 from metalswarm.compose.source import Source, read_source
 from metalswarm.compose.workloads import translate_workloads
+from metalswarm.parallel import in_parallel
 from metalswarm.settings.problems import Path as Place
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import ClusterSpec, Fleet
@@ -59,15 +59,12 @@ def _read_projects(
 ) -> dict[str, Source | None]:
     """Read the stacks with `compose: true` in parallel, because most of the time goes into starting Compose."""
     problems_of = {name: Problems() for name, stack in cluster.stacks.items() if stack.compose}
-    if not problems_of:
-        return {}
 
     def read(name: str) -> Source | None:
         place = ("clusters", cluster.name, "stacks", name)
         return read_project(name, cluster.stacks[name], root, values, problems_of[name], place, last_plans=last_plans)
 
-    with ThreadPoolExecutor(_COMPOSE_PROCESSES) as pool:
-        sources = dict(zip(problems_of, pool.map(read, problems_of), strict=True))
+    sources = in_parallel(read, problems_of, limit=_COMPOSE_PROCESSES)
     problems.lines += [line for own in problems_of.values() for line in own.lines]
     return sources
 

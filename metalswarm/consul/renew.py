@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 
 from metalswarm.advice import continue_or_read_log
@@ -19,6 +18,7 @@ from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError, PlanRefused
 from metalswarm.host.service import observe_unit
 from metalswarm.locks import cluster_lock, timeout
+from metalswarm.parallel import in_parallel
 from metalswarm.pki.authority import Authority, generation_of
 from metalswarm.pki.certificates import end_of_certificate
 from metalswarm.pki.renewal import CONSUL_DAYS, is_due
@@ -29,7 +29,6 @@ from metalswarm.wait import Pending, wait_until
 
 __all__ = ["certificate_end", "renew_expired"]
 
-_AT_ONCE = 32
 _CONNECT_SECONDS = 8.0
 # An unreachable server may be booting. It is asked again after this time.
 _AGAIN_SECONDS = 60.0
@@ -90,13 +89,12 @@ def _renew_cluster(ctx: Context, cluster: ClusterSpec, servers: Sequence[str]) -
             # No other host depends on a client, and its own update fails with this error.
             ctx.run.progress(f"{name}: could not renew its Consul certificate: {error.brief}")
 
-    with ThreadPoolExecutor(_AT_ONCE) as threads:
-        found = dict(zip(servers, threads.map(lambda name: _renew(ctx, cluster, name), servers), strict=True))
-        if renewed := [name for name in servers if found[name]]:
-            # A client that reloads without a leader may wait 30 s before it registers again.
-            _await_election(ctx, renewed[0])
-            clients = [name for name in cluster.hosts if name not in cluster.consul_servers]
-            list(threads.map(renew_client, _in_service(ctx, clients)))
+    found = in_parallel(lambda name: _renew(ctx, cluster, name), servers)
+    if renewed := [name for name in servers if found[name]]:
+        # A client that reloads without a leader may wait 30 s before it registers again.
+        _await_election(ctx, renewed[0])
+        clients = [name for name in cluster.hosts if name not in cluster.consul_servers]
+        in_parallel(renew_client, _in_service(ctx, clients))
     return found
 
 

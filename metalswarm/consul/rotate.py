@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Collection
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 
 from metalswarm.advice import continue_or_read_log
@@ -31,6 +30,7 @@ from metalswarm.consul.state import LocalFiles, observe_files
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError, MetalError
 from metalswarm.locks import cluster_lock
+from metalswarm.parallel import in_parallel
 from metalswarm.pki.authority import BOTH, Authority, generation_of, generations_in, joined, trusted
 from metalswarm.pki.certificates import CertificateResult, ensure_host_certificate
 from metalswarm.pki.renewal import CONSUL_DAYS, CONSUL_RENEW_DAYS
@@ -53,7 +53,6 @@ __all__ = [
 
 
 _CA = f"{paths.TLS_FOLDER}/ca.pem"
-_AT_ONCE = 16
 # Three phases, each with one repetition.
 _ROUNDS = 6
 # serf's states `alive` and `leaving`. An agent may list a member that has left and joined again as leaving for good.
@@ -233,9 +232,7 @@ class _Rotation:
             except (HostError, ClusterError) as error:
                 self._failures[host] = _brief(error)
 
-        if hosts:
-            with ThreadPoolExecutor(min(_AT_ONCE, len(hosts))) as threads:
-                list(threads.map(guarded, hosts))
+        in_parallel(guarded, hosts, limit=16)
 
 
 def _alive(api: ConsulApi) -> set[str]:

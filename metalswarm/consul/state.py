@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -18,6 +17,7 @@ from metalswarm.consul.renew import certificate_end
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError, PlanRefused
+from metalswarm.parallel import in_parallel
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import LOOK_SECONDS, Deadline, Pending, Run, wait_until
 
@@ -177,10 +177,7 @@ def observe_others(ctx: Context, spec: MemberSpec) -> dict[str, ServerState | No
     if len(names) == 1 and cluster is not None:
         names = list(cluster.hosts)
     names = reachable_hosts(ctx, names, without=spec.host)
-    if not names:
-        return {}
-    with ThreadPoolExecutor(max_workers=min(8, len(names))) as pool:
-        return dict(zip(names, pool.map(lambda name: _formed(ctx, spec, name), names), strict=True))
+    return in_parallel(lambda name: _formed(ctx, spec, name), names, limit=8)
 
 
 def _formed(ctx: Context, spec: MemberSpec, host: str) -> ServerState | None:

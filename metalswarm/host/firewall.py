@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Collection, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from enum import StrEnum
 from functools import partial
@@ -13,6 +12,7 @@ from metalswarm.advice import on_host
 from metalswarm.context import Context
 from metalswarm.errors import HostError, SettingsError
 from metalswarm.host.plan import Shortfall
+from metalswarm.parallel import in_parallel
 from metalswarm.settings.feature_ports import VRRP, FeaturePort, feature_ports
 from metalswarm.settings.layout import addresses_of
 from metalswarm.settings.spec import EngineRule, Fleet, HostSpec, PowerState
@@ -301,9 +301,9 @@ def member_addresses(ctx: Context, cluster: str) -> set[str]:
             return ""
 
     known = ctx.shared(_SwarmAddresses)
-    with known.lock, ThreadPoolExecutor(32) as threads:
+    with known.lock:
         unread = [host.name for host in members if interface and host.name not in known and was_ready(ctx, host)]
-        known.update(zip(unread, threads.map(read, unread), strict=True))
+        known.update(in_parallel(read, unread))
     return {address for host in members for address in (host.access.address, known.get(host.name)) if address}
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass
 
@@ -13,6 +12,7 @@ from metalswarm.consul.connect import leader_api
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError
+from metalswarm.parallel import in_parallel
 from metalswarm.pki.secrets import fingerprint
 from metalswarm.ssh.session import Ssh
 from metalswarm.stackengine.api import driver_for
@@ -224,8 +224,6 @@ def wait_formed(ctx: Context, cluster: str) -> RingResult:
     )
 
 
-_AT_ONCE = 16
-
 # Key that this process entered last, by ring. Every node calls rekey(), and only the first call has to act.
 _moved: dict[tuple[str, str], str] = {}
 
@@ -305,9 +303,7 @@ class _Move:
             accepted.add(host)
             active.update(node.name for node in nodes if node.active)
 
-        if hosts:
-            with ThreadPoolExecutor(min(_AT_ONCE, len(hosts))) as threads:
-                list(threads.map(one, hosts))
+        in_parallel(one, hosts, limit=16)
         self.active = frozenset(active)
         return accepted
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import random
 import threading
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 
 from metalswarm.advice import on_host
 from metalswarm.consul.connect import reachable_hosts
@@ -14,6 +13,7 @@ from metalswarm.docker.api import DockerApi
 from metalswarm.docker.archive import LocalImages
 from metalswarm.docker.image_copy import copy_images
 from metalswarm.errors import Cancelled, ClusterError, HostError, MetalError
+from metalswarm.parallel import in_parallel
 from metalswarm.settings.validate import known_names
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.managers import open_manager
@@ -23,7 +23,7 @@ from metalswarm.swarm.state import View
 from metalswarm.wait import LOOK_SECONDS
 
 __all__ = [
-    "AT_ONCE",
+    "PARALLEL_TRANSFERS",
     "connect",
     "copy_from",
     "copy_recorded",
@@ -33,7 +33,7 @@ __all__ = [
     "remove_images",
 ]
 
-AT_ONCE = 8
+PARALLEL_TRANSFERS = 8
 # Attempts to copy an image, each from another host.
 _SOURCES = 3
 
@@ -186,9 +186,7 @@ def on_engines(
         except MetalError as error:
             failures[host] = error
 
-    if hosts:
-        with ThreadPoolExecutor(min(AT_ONCE, len(hosts))) as threads:
-            list(threads.map(one, hosts))
+    in_parallel(one, hosts, limit=PARALLEL_TRANSFERS)
     return failures
 
 

@@ -16,7 +16,7 @@ from metalswarm.errors import ClusterError, HostError, MetalError
 from metalswarm.settings.spec import OnStuck
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.advice import pull_advice
-from metalswarm.swarm.images import AT_ONCE, connect, copy_from, on_engines
+from metalswarm.swarm.images import PARALLEL_TRANSFERS, connect, copy_from, on_engines
 from metalswarm.swarm.listing import read_candidates, read_tasks, service_of, task_of
 from metalswarm.swarm.placement import NodeCandidate, Task, fits, stuck_policy
 from metalswarm.swarm.steady import read_steady
@@ -181,7 +181,8 @@ class _Supply:
         """Supply the nodes in their order, until a pull shows that the others can get the image from the registry."""
         unknown = {node.host: node for node in nodes if not self._is_on(node)}
         silent: dict[str, MetalError] = {}
-        for batch in (nodes[:_FIRST], *(nodes[at : at + AT_ONCE] for at in range(_FIRST, len(nodes), AT_ONCE))):
+        later = [nodes[at : at + PARALLEL_TRANSFERS] for at in range(_FIRST, len(nodes), PARALLEL_TRANSFERS)]
+        for batch in (nodes[:_FIRST], *later):
             hosts = {node.host for node in batch} & unknown.keys()
             failures = on_engines(self._ctx, sorted(hosts), lambda host, ssh, api: self._give(unknown[host], ssh, api))
             for host, error in sorted(failures.items()):

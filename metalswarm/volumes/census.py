@@ -2,26 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
-from concurrent.futures import ThreadPoolExecutor
-from typing import TypeVar
+from collections.abc import Collection
 
 from metalswarm.context import Context
 from metalswarm.errors import SILENT, HostError
+from metalswarm.parallel import in_parallel
 from metalswarm.volumes.census_spec import UNREACHABLE, Census, Copy, Stock, Usage
 from metalswarm.volumes.copies import Volume, off_limits, read_stock
 
-__all__ = ["in_parallel", "measure_copies", "take_census"]
-
-A = TypeVar("A")
-T = TypeVar("T")
-
-_AT_ONCE = 32
-
-
-def in_parallel(call: Callable[[A], T], items: Collection[A]) -> dict[A, T]:
-    with ThreadPoolExecutor(_AT_ONCE) as pool:
-        return dict(zip(items, pool.map(call, items), strict=True))
+__all__ = ["measure_copies", "take_census"]
 
 
 def take_census(ctx: Context, hosts: Collection[str], *, newcomers: Collection[str] = ()) -> Census:

@@ -10,9 +10,9 @@ from metalswarm.advice import on_host
 from metalswarm.context import Context
 from metalswarm.errors import HostError
 from metalswarm.host.script import HostScript
+from metalswarm.parallel import in_parallel
 from metalswarm.ssh.session import Ssh
 from metalswarm.volumes.backup_paths import SCRIPT
-from metalswarm.volumes.census import in_parallel
 from metalswarm.volumes.copies import connect, off_limits
 from metalswarm.volumes.snapshots import Catalog, Snapshot, read_snapshots
 

@@ -14,8 +14,8 @@ from pydantic import TypeAdapter, ValidationError
 
 from metalswarm.context import Context
 from metalswarm.errors import HostError
+from metalswarm.parallel import in_parallel
 from metalswarm.swarm.spec import WITNESS_FILE
-from metalswarm.volumes.census import in_parallel
 from metalswarm.volumes.copies import connect, off_limits
 from metalswarm.volumes.known import Known, read_known
 from metalswarm.volumes.observe import Seen

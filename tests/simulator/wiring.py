@@ -378,10 +378,13 @@ def _time() -> float:
 
 
 class _Pool:
-    """A pool of threads that does each job at once."""
+    """The pool of `metalswarm.parallel`, which here does each job at once."""
 
-    def __init__(self, *given: Any, **named: Any) -> None:
-        self.map = lambda job, *lists: [*map(job, *lists)]
+    def __init__(self, limit: int) -> None:
+        pass
+
+    def shutdown(self, *, wait: bool, cancel_futures: bool) -> None:
+        pass
 
     def __enter__(self) -> _Pool:
         return self

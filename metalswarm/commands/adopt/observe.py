@@ -6,7 +6,6 @@ import ipaddress
 import json
 import re
 from collections.abc import Callable, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -22,6 +21,7 @@ from metalswarm.host.archive import stamp_of
 from metalswarm.host.facts import Facts, observe_facts
 from metalswarm.host.marker import Marker, read_marker
 from metalswarm.host.package_managers import packages_of
+from metalswarm.parallel import in_parallel
 from metalswarm.settings.access import Access
 from metalswarm.ssh.session import Ssh
 from metalswarm.stackengine.api import BINARY, CONFIG, parse_arguments
@@ -261,9 +261,6 @@ def _object(text: str) -> dict[str, Any]:
     return dict(found) if isinstance(found, dict) else {}
 
 
-_AT_ONCE = 32
-
-
 def observe_swarm(ctx: Context, manager: Access) -> ClusterState:
     """Observe the swarm of a manager, and every host that accepts the same login.
 
@@ -284,9 +281,9 @@ def observe_swarm(ctx: Context, manager: Access) -> ClusterState:
         swarm = SwarmState.of(api.swarm())
         view = observe_view(api)
     ordered = sorted(view.nodes, key=lambda node: (node.role is not Role.MANAGER, node.name))
-    with ThreadPoolExecutor(max_workers=_AT_ONCE, thread_name_prefix="adopt") as pool:
-        looks = [pool.submit(_look, ctx, manager, node, own=node.id == local.node) for node in ordered]
-        return ClusterState(swarm, tuple(look.result() for look in looks))
+    nodes = {node.id: node for node in ordered}
+    hosts = in_parallel(lambda node_id: _look(ctx, manager, nodes[node_id], own=node_id == local.node), nodes)
+    return ClusterState(swarm, tuple(hosts.values()))
 
 
 def _look(ctx: Context, manager: Access, node: Node, *, own: bool) -> HostState:

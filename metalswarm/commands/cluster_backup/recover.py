@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
 
@@ -35,6 +34,7 @@ from metalswarm.errors import SILENT, HostError, PlanRefused
 from metalswarm.host.service import restart, start, stop
 from metalswarm.machine.identity import refuse_other_machine
 from metalswarm.machine.observe import own_power
+from metalswarm.parallel import in_parallel
 from metalswarm.settings.access import with_port
 from metalswarm.settings.seeds import split_number
 from metalswarm.settings.spec import ClusterSpec
@@ -233,7 +233,6 @@ def node_spec(ctx: Context, cluster: str, host: str) -> NodeSpec:
 
 
 _LOOK_SECONDS = 15.0
-_AT_ONCE = 16
 
 
 @dataclass(frozen=True)
@@ -253,8 +252,7 @@ def observe_recovery(ctx: Context, cluster: str) -> RecoveryState:
     """Observe all wanted managers and Consul servers, their BMCs, the swarm and Consul. Changes nothing."""
     spec = ctx.fleet.clusters[cluster]
     names = sorted({*spec.managers, *spec.consul_servers})
-    with ThreadPoolExecutor(max_workers=_AT_ONCE, thread_name_prefix="rescue") as pool:
-        voters = tuple(pool.map(lambda name: _voter(ctx, cluster, name), names))
+    voters = tuple(in_parallel(lambda name: _voter(ctx, cluster, name), names, limit=16).values())
     member = MemberSpec.asking(ctx.fleet, cluster)
     consul = find_leader(ctx, member, deadline=ctx.run.deadline(_LOOK_SECONDS * len(names)))
     with ReachableManagers(ctx, cluster).open(None) as found:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from itertools import islice
 from pathlib import Path
@@ -26,6 +25,7 @@ from metalswarm.bmc.redfish.systems import device_of, link_to, member_paths, sys
 from metalswarm.bmc.rmcp.udp import Unreachable, resolve
 from metalswarm.commands.discover.match import Found, Machine
 from metalswarm.errors import BmcError, BmcFault, Cancelled, SettingsError
+from metalswarm.parallel import in_parallel
 from metalswarm.settings.access import BmcAddress, BmcProtocol, Jump
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.identifiers import own_serial, own_uuid, same_serial, same_uuid
@@ -247,7 +247,6 @@ def _read_ipmi(opened: LoggedIn) -> Machine:
     return Machine(**seen)  # type: ignore[arg-type]
 
 
-_THREADS = 64
 _MOST_CHARACTERS = 300
 
 
@@ -279,8 +278,8 @@ def log_in(
     limits = Limits()
     budget = SessionLimits(sessions=limits.bmc_sessions, per_subnet=limits.bmc_per_subnet)
     caller = _Caller(profile, pins, ca, trust_shown, credentials, budget, run, timeout, jump, ssh)
-    with ThreadPoolExecutor(max_workers=_THREADS, thread_name_prefix="discover") as threads:
-        return [each for several in threads.map(caller.ask, found) for each in several]
+    answers = in_parallel(lambda index: caller.ask(found[index]), range(len(found)), limit=64)
+    return [system for systems in answers.values() for system in systems]
 
 
 @dataclass(frozen=True)

@@ -5,10 +5,8 @@ from __future__ import annotations
 import re
 import secrets
 from collections import Counter
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
-from functools import partial
 
 from metalswarm.bmc.interface import BootTarget, Power
 from metalswarm.commands.discover.match import Found, Machine, Match, Verdict
@@ -20,6 +18,7 @@ from metalswarm.machine.reports import await_report
 from metalswarm.netboot.boot_host import Report, arm_task, ensure_service, forget_task, remove_service
 from metalswarm.netboot.server.answers import parse_machine
 from metalswarm.netboot.task import Event, InstallTask
+from metalswarm.parallel import in_parallel
 from metalswarm.settings.access import BmcAddress, BmcProtocol, Jump
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.installation import BootSpec
@@ -30,7 +29,6 @@ from metalswarm.wait import Run
 __all__ = ["hardware_of", "inspect_machines"]
 
 _OWNER = "metalswarm/discover"
-_THREADS = 20
 
 
 def inspect_machines(
@@ -44,18 +42,15 @@ def inspect_machines(
     :param profile: credential profile of the BMCs.
     :raises HostError: the boot service cannot run here.
     """
-    places = {match.found.place for match in found.matches if _is_unknown(match)}
-    if not places:
+    unknown = {match.found.place: match.found for match in found.matches if _is_unknown(match)}
+    if not unknown:
         return found
     fleet = Fleet(_OWNER, {}, {}, Limits(), Deadlines(), ReadyFloors(), DockerSpec(), None, boot=(boot,))
-    with Context.open(fleet, credentials, run) as ctx, ThreadPoolExecutor(_THREADS) as threads:
+    with Context.open(fleet, credentials, run) as ctx:
         ensure_service(ctx, boot, [])
-        inspect = partial(_inspect, ctx, boot, profile, jump)
-        seen = threads.map(
-            lambda each: inspect(each.found) if each.found.place in places else each.found, found.matches
-        )
-        matches = tuple(replace(each, found=new) for each, new in zip(found.matches, seen, strict=True))
+        inspected = in_parallel(lambda place: _inspect(ctx, boot, profile, jump, unknown[place]), unknown, limit=20)
         remove_service(ctx, boot)
+    matches = tuple(replace(match, found=inspected.get(match.found.place, match.found)) for match in found.matches)
     return replace(found, matches=matches)
 
 

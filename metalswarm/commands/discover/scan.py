@@ -7,7 +7,6 @@ import re
 import select
 import socket
 from collections.abc import Iterable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
@@ -23,6 +22,7 @@ from metalswarm.bmc.rmcp.udp import Route, UdpWire, Unreachable, resolve
 from metalswarm.commands.discover.identify import log_in
 from metalswarm.commands.discover.match import Found, Known, Match, RedfishRoot, match
 from metalswarm.errors import BmcError, Cancelled, InputError
+from metalswarm.parallel import in_parallel
 from metalswarm.settings.access import Jump
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.spec import HostFacts
@@ -59,14 +59,14 @@ def service_roots(
     """
     began = run.clock()
     context = unverified()
+    position = {address: number for number, address in enumerate(addresses)}
 
-    def one(number: int, address: str) -> RedfishRoot | None:
-        run.pause(began + number / rate - run.clock())
+    def probe(address: str) -> RedfishRoot | None:
+        run.pause(began + position[address] / rate - run.clock())
         return _root(address, port, AnyCertificate(context), run.deadline(2 * timeout), route)
 
-    with ThreadPoolExecutor(max_workers=_THREADS, thread_name_prefix="redfish") as threads:
-        roots = list(threads.map(one, range(len(addresses)), addresses))
-    return {address: root for address, root in zip(addresses, roots, strict=True) if root is not None}
+    roots = in_parallel(probe, addresses, limit=_THREADS)
+    return {address: root for address, root in roots.items() if root is not None}
 
 
 def _root(
@@ -187,9 +187,10 @@ def sweep(
 def _sweep_through(route: Route, addresses: Sequence[str], spec: ScanOptions, run: Run) -> Sweep:
     """Ping every address from a jump host. Takes up to addresses / 128 * 2 * `spec.timeout` seconds."""
     began = run.clock()
+    position = {address: number for number, address in enumerate(addresses)}
 
-    def one(number: int, address: str) -> tuple[int, Pong | None]:
-        run.pause(began + number / spec.rate - run.clock())
+    def probe(address: str) -> tuple[int, Pong | None]:
+        run.pause(began + position[address] / spec.rate - run.clock())
         sent = 0
         with suppress(Unreachable), closing(UdpWire(resolve(address, spec.port, route), run, address)) as wire:
             for tag in range(2):
@@ -199,8 +200,7 @@ def _sweep_through(route: Route, addresses: Sequence[str], spec: ScanOptions, ru
                     return sent, pong
         return sent, None
 
-    with ThreadPoolExecutor(max_workers=_THREADS, thread_name_prefix="ping") as threads:
-        results = dict(zip(addresses, threads.map(one, range(len(addresses)), addresses), strict=True))
+    results = in_parallel(probe, addresses, limit=_THREADS)
     pongs = {address: pong for address, (_, pong) in results.items() if pong}
     return Sweep(pongs, sum(sent for sent, _ in results.values()))
 

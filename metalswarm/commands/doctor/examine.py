@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
 from typing import TypeVar
@@ -45,6 +44,7 @@ from metalswarm.host.firewall import check_ports
 from metalswarm.host.package_managers import packages_of
 from metalswarm.host.packages import lock_holder
 from metalswarm.host.spec import ReadySpec
+from metalswarm.parallel import in_parallel
 from metalswarm.settings.access import BmcAddress, BmcProtocol
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.spec import EngineRule, HostFacts, HostSpec
@@ -325,9 +325,6 @@ def _spec(ctx: Context, facts: HostFacts) -> ReadySpec:
     )
 
 
-_THREADS = 64
-
-
 def examine(ctx: Context, names: Sequence[str] = ()) -> Report:
     """Examine the named hosts; default: every host in a pool. Skips hosts that are on hold or lost.
 
@@ -339,9 +336,8 @@ def examine(ctx: Context, names: Sequence[str] = ()) -> Report:
     hosts = named(ctx, names)
     limits = ctx.fleet.limits
     budget = SessionLimits(sessions=limits.bmc_sessions, per_subnet=limits.bmc_per_subnet)
-    with ThreadPoolExecutor(max_workers=_THREADS, thread_name_prefix="doctor") as threads:
-        futures = {facts.name: threads.submit(_observe, ctx, facts, budget) for facts in hosts}
-    seen = {name: future.result() for name, future in futures.items()}
+    by_name = {facts.name: facts for facts in hosts}
+    seen = in_parallel(lambda name: _observe(ctx, by_name[name], budget), by_name, limit=64)
     compared: dict[str, list[Finding]] = {name: [] for name in seen}
     for name, finding in version_findings({name: state.bmc for name, state in seen.items()}):
         compared[name].append(finding)

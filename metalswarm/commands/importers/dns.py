@@ -4,24 +4,22 @@ from __future__ import annotations
 
 import ipaddress
 import socket
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
 from metalswarm.commands.importers.rows import Notes
 from metalswarm.commands.importers.servers import Taken
+from metalswarm.parallel import in_parallel
 
 __all__ = ["resolve_names"]
-
-_AT_ONCE = 32
 
 
 def resolve_names(taken: Taken) -> Taken:
     """Look up the servers without an address. Each lookup has the timeouts of the system's resolver."""
     wanted = [server for server in taken.servers if server.dns_name and not server.address]
-    with ThreadPoolExecutor(_AT_ONCE) as threads:
-        found = list(threads.map(_look_up, (server.dns_name for server in wanted)))
+    resolved = in_parallel(_look_up, (server.dns_name for server in wanted))
     notes, addresses = Notes(), {}
-    for server, several in zip(wanted, found, strict=True):
+    for server in wanted:
+        several = resolved[server.dns_name]
         if not several:
             notes.add("not found in DNS", server.dns_name)
             continue

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
 from metalswarm.commands.power.plan import Group, System, describe_outages
@@ -13,6 +12,7 @@ from metalswarm.consul.state import read_voters
 from metalswarm.context import Context
 from metalswarm.errors import SILENT, ClusterError, HostError, HostFault, SettingsError
 from metalswarm.host.marker import MARKER_PATH, MarkerState, parse_marker
+from metalswarm.parallel import in_parallel
 from metalswarm.settings.spec import ClusterSpec, Fleet
 from metalswarm.ssh.session import ABSENT, READ
 from metalswarm.swarm.listing import read_candidates, read_services, read_tasks
@@ -114,6 +114,5 @@ def _with_reach(ctx: Context, cluster: ClusterSpec, host: str, system: System, g
     if group.voters or not system.silent:
         return group
     others = reachable_hosts(ctx, cluster.hosts, without=host)[:_MOST_ASKED]
-    with ThreadPoolExecutor(_MOST_ASKED) as threads:
-        seen = list(threads.map(lambda name: observe_system(ctx, name), others))
-    return replace(group, reachable=any(not each.unread for each in seen))
+    systems = in_parallel(lambda name: observe_system(ctx, name), others)
+    return replace(group, reachable=any(not other.unread for other in systems.values()))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor, wait
+from concurrent.futures import wait
 from dataclasses import dataclass, field, replace
 from typing import Generic, TypeVar
 
@@ -24,6 +24,7 @@ from metalswarm.host.service import UnitState, observe_unit
 from metalswarm.host.spec import ReadySpec, ReadyStatus
 from metalswarm.machine.install import read_progress
 from metalswarm.netboot.task import Event
+from metalswarm.parallel import in_background
 from metalswarm.settings.access import Access, BmcAddress
 from metalswarm.settings.spec import EngineRule, HostSpec, PowerState
 from metalswarm.ssh.session import Ssh
@@ -88,10 +89,9 @@ def ask_host(ctx: Context, host: HostSpec) -> HostAnswers:
         return HostAnswers(sign_of_life=try_ask(lambda: find_sign_of_life(ctx, host)).value)
     if host.hold:
         return HostAnswers()
-    bmc = host.bmc
-    with ThreadPoolExecutor(max_workers=1) as pool:
-        # At the same time, because a dead BMC says nothing about its host.
-        power = pool.submit(lambda: _ask_bmc(ctx, bmc) if bmc else HostAnswers())
+    # At the same time, because a dead BMC says nothing about its host.
+    with in_background(lambda bmc: _ask_bmc(ctx, bmc) if bmc else HostAnswers(), [host.bmc]) as calls:
+        power = calls[host.bmc]
         wait([power], timeout=_BMC_SECONDS)
         if host.power is PowerState.OFF or (power.done() and power.result().power.value == "off"):
             return power.result()

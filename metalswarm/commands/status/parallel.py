@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Mapping
-from concurrent.futures import ThreadPoolExecutor, wait
+from concurrent.futures import wait
 from dataclasses import replace
 from typing import TypeVar
 
 from metalswarm.context import Context
 from metalswarm.errors import Cancelled, ClusterError
+from metalswarm.parallel import in_background
 from metalswarm.wait import Pending, wait_until
 
 __all__ = ["ask_all"]
@@ -31,9 +32,8 @@ def ask_all(
     """
     stop = threading.Event()
     quiet = ctx.with_run(replace(ctx.run, cancel=stop, progress=lambda line: None))
-    with ThreadPoolExecutor(max_workers=max(1, len(subjects)), thread_name_prefix="status") as pool:
-        deadline = ctx.run.deadline(seconds)
-        futures = {name: pool.submit(ask, quiet, subject) for name, subject in subjects.items()}
+    deadline = ctx.run.deadline(seconds)
+    with in_background(lambda name: ask(quiet, subjects[name]), subjects) as futures:
 
         def probe() -> bool | Pending:
             wait(futures.values(), timeout=max(0.0, min(_QUIET_SECONDS, deadline.remaining)))

@@ -9,9 +9,9 @@ from metalswarm.errors import HostError
 from metalswarm.features.backups.history import History, histories
 from metalswarm.features.backups.peers import Erasures, connect_briefly, known_hosts
 from metalswarm.features.backups.roles import is_in_service
+from metalswarm.parallel import in_parallel
 from metalswarm.settings.access import Access
 from metalswarm.settings.spec import Fleet
-from metalswarm.volumes.census import in_parallel
 
 
 def guard_update(ctx: Context, old: Fleet, erased: Collection[str]) -> None:

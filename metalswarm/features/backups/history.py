@@ -20,13 +20,13 @@ from metalswarm.features.backups.roles import is_in_service
 from metalswarm.features.backups.staging import passwords_of, seeds_of, staged
 from metalswarm.host.script import HostScript
 from metalswarm.locks import cluster_lock
+from metalswarm.parallel import in_parallel
 from metalswarm.settings.access import Access
 from metalswarm.settings.spec import ClusterSpec, Fleet
 from metalswarm.settings.volume_backups import BackupRole
 from metalswarm.ssh.session import File, Ssh
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.volumes.backup_paths import FOLDER, REPOSITORY, STATE
-from metalswarm.volumes.census import in_parallel
 from metalswarm.volumes.copies import off_limits
 from metalswarm.volumes.observe import read_bindings
 from metalswarm.volumes.repositories import BACKUP, list_repositories, run_job

@@ -11,9 +11,9 @@ from metalswarm.advice import Problem, on_host
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError
 from metalswarm.features.status import ClusterView, FeatureStatus
+from metalswarm.parallel import in_parallel
 from metalswarm.settings.spec import ClusterSpec
 from metalswarm.swarm.managers import ReachableManagers
-from metalswarm.volumes.census import in_parallel
 from metalswarm.volumes.copies import off_limits
 from metalswarm.volumes.coverage import Gap, needs_backup
 from metalswarm.volumes.gaps import observe_gaps

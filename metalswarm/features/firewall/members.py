@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterable, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager
 from dataclasses import replace
 
@@ -19,12 +18,11 @@ from metalswarm.features.firewall.files import SCRIPT
 from metalswarm.features.firewall.spec import NAME, cluster_addresses, within
 from metalswarm.host.firewall import observe_filter
 from metalswarm.locks import cluster_lock
+from metalswarm.parallel import in_parallel
 from metalswarm.settings.layout import addresses_of
 from metalswarm.settings.spec import Fleet, PowerState
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import LOOK_SECONDS
-
-_AT_ONCE = 32
 
 
 class Members:
@@ -113,10 +111,9 @@ class Members:
                 return f"{error.brief}\n  next: when it answers, run `pulumi up --refresh`" if host in running else ""
             return ""
 
-        with ThreadPoolExecutor(_AT_ONCE) as threads:
-            for host, why in zip(hosts, threads.map(visit, hosts), strict=True):
-                if why:
-                    warn(f"{host}: its firewall may block new members and admit former ones: {why}")
+        for host, why in in_parallel(visit, hosts).items():
+            if why:
+                warn(f"{host}: its firewall may block new members and admit former ones: {why}")
 
 
 def _has_firewall(fleet: Fleet, hosts: Iterable[str]) -> bool:

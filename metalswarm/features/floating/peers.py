@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from concurrent.futures import ThreadPoolExecutor
 
 from metalswarm.context import Context
 from metalswarm.errors import HostError
 from metalswarm.features.floating.answers import Candidate
 from metalswarm.features.floating.files import SCRIPT
+from metalswarm.parallel import in_parallel
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import LOOK_SECONDS
-
-_AT_ONCE = 32
 
 
 def connect(ctx: Context, host: str) -> Ssh:
@@ -31,5 +29,4 @@ def ask_hosts(ctx: Context, hosts: Collection[str], *arguments: str) -> dict[str
         except HostError:
             return None
 
-    with ThreadPoolExecutor(_AT_ONCE) as threads:
-        return {host: seen for host, seen in zip(hosts, threads.map(ask, hosts), strict=True) if seen is not None}
+    return {host: candidate for host, candidate in in_parallel(ask, hosts).items() if candidate is not None}

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from concurrent.futures import ThreadPoolExecutor
 from contextvars import copy_context
 from importlib import import_module
 
@@ -10,6 +9,7 @@ from metalswarm.compat.classes import present_name
 from metalswarm.errors import MetalError
 from metalswarm.machine.plan import DeleteReason
 from metalswarm.machine.unsaved import UnsavedChange, find_leftovers
+from metalswarm.parallel import in_background
 from metalswarm.runtime.provider.process import process
 
 __all__ = ["find", "hosts", "remove", "remove_others"]
@@ -59,10 +59,8 @@ def remove_others(owner: str) -> None:
     fleet = process.ctx(owner).fleet
     process.unsaved.settle(fleet)
     left = [host for host in hosts(owner) if host not in fleet.hosts or process.leaving(host) is DeleteReason.DESTROYED]
-    if not left:
-        return
-    with ThreadPoolExecutor(len(left)) as pool:
-        done = [pool.submit(copy_context().run, remove, owner, host) for host in left]
-    errors = [error for each in done if (error := each.exception())]
+    operation = copy_context()
+    with in_background(lambda host: operation.copy().run(remove, owner, host), left) as removals:
+        errors = [error for removal in removals.values() if (error := removal.exception())]
     if errors:
         raise next((error for error in errors if isinstance(error, MetalError)), errors[0])
