@@ -48,6 +48,7 @@ lint: venv  ## format, lint, types, import rules, workflows
 	@$(VENV)/ruff format --check .
 	@$(VENV)/mypy
 	@$(VENV)/lint-imports --no-cache
+	@$(VENV)/lint-imports --no-cache --config tools/import-cycles.toml
 	@"$$($(TOOLS) actionlint)" .github/workflows/*.yml metalswarm/project/workflows/*.yml
 
 docs: venv  ## rewrite the generated references, and build the manual in build/manual

@@ -19,7 +19,7 @@ import pulumi
 from metalswarm.cluster.parallel import needed_operations
 from metalswarm.components.internal.fleet import SWARM, BuiltFleet, Waits, build_fleet
 from metalswarm.components.internal.secrecy import argument_secrecy, kept_secret, stack_file_secrecy
-from metalswarm.components.program import read_settings, register, stack_settings
+from metalswarm.components.internal.steps import read_settings, register, stack_settings
 from metalswarm.errors import MetalError, PlanRefused, SettingsError
 from metalswarm.providers.swarm_ready import SwarmReady
 from metalswarm.runtime.command.selected import for_stack

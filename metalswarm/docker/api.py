@@ -13,10 +13,11 @@ from typing import Any
 import httpx
 
 from metalswarm.advice import restart_docker
-from metalswarm.docker.data import data_folder
+from metalswarm.docker.data import data_folder, data_folder_at
 from metalswarm.docker.image import image_ids
 from metalswarm.docker.spec import UNIT
 from metalswarm.errors import ClusterError, HostError
+from metalswarm.host.data import DataFolder
 from metalswarm.host.failure import Failure, find_failure
 from metalswarm.host.service import observe_unit
 from metalswarm.settings.spec import DATA_ROOT
@@ -24,7 +25,7 @@ from metalswarm.ssh.session import Ssh
 from metalswarm.ssh.tunnel_client import TunnelClient
 from metalswarm.wait import Deadline
 
-__all__ = ["DockerApi", "EngineRefused", "EngineSilent", "EngineUnready"]
+__all__ = ["DockerApi", "EngineRefused", "EngineSilent", "EngineUnready", "read_data_folder"]
 
 
 _SOCKET = "/var/run/docker.sock"
@@ -399,3 +400,11 @@ def _message(answer: httpx.Response) -> str:
     except ValueError:
         return answer.text.strip()[:500]
     return str(found.get("message", found) if isinstance(found, dict) else found)[:500]
+
+
+def read_data_folder(api: DockerApi) -> DataFolder:
+    """Return the folder with all data of a running engine.
+
+    :raises EngineSilent: the engine does not answer.
+    """
+    return data_folder_at(str(api.info()["DockerRootDir"]))

@@ -4,17 +4,13 @@ from __future__ import annotations
 
 from dataclasses import replace
 from pathlib import PurePosixPath
-from typing import TYPE_CHECKING
 
 from metalswarm.docker import spec as paths
 from metalswarm.host.data import DataFolder, refuse_lost_data
 from metalswarm.settings.spec import DATA_ROOT
 from metalswarm.ssh.session import Ssh
 
-if TYPE_CHECKING:  # the client asks for the folder too
-    from metalswarm.docker.api import DockerApi
-
-__all__ = ["data_folder", "read_data_folder", "refuse_lost_membership", "stranded_volumes", "swarm_folder"]
+__all__ = ["data_folder", "data_folder_at", "refuse_lost_membership", "stranded_volumes", "swarm_folder"]
 
 
 # With userns-remap, an engine keeps its data in `<data-root>/<user>.<group>`. It writes to its swarm folder when it
@@ -53,7 +49,7 @@ def data_folder(ssh: Ssh, data_root: str) -> DataFolder:
 
     :param data_root: see :func:`swarm_folder`.
     """
-    return _data(str(PurePosixPath(swarm_folder(ssh, data_root)).parent))
+    return data_folder_at(str(PurePosixPath(swarm_folder(ssh, data_root)).parent))
 
 
 def stranded_volumes(ssh: Ssh, data_root: str) -> list[str]:
@@ -64,15 +60,7 @@ def stranded_volumes(ssh: Ssh, data_root: str) -> list[str]:
     return ssh.script(_STRANDED, data_folder(ssh, data_root).path).stdout.split()
 
 
-def read_data_folder(api: DockerApi) -> DataFolder:
-    """Return the folder with all data of a running engine.
-
-    :raises EngineSilent: the engine does not answer.
-    """
-    return _data(str(api.info()["DockerRootDir"]))
-
-
-def _data(folder: str) -> DataFolder:
+def data_folder_at(folder: str) -> DataFolder:
     return DataFolder(folder, paths.UNIT, record=paths.DATA_RECORD, used=paths.STARTED)
 
 

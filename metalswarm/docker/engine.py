@@ -14,7 +14,7 @@ from metalswarm.advice import on_host, restart_docker
 from metalswarm.cluster.rollout_state.disrupt import Disrupt, Repair, Restart, at_once
 from metalswarm.context import Context
 from metalswarm.docker import spec as paths
-from metalswarm.docker.api import DockerApi, EngineSilent
+from metalswarm.docker.api import DockerApi, EngineSilent, read_data_folder
 from metalswarm.docker.config import (
     AUTHORITIES,
     TLS_DIRECTORY,
@@ -28,7 +28,7 @@ from metalswarm.docker.config import (
     listening_drop_in,
     without_ours,
 )
-from metalswarm.docker.data import data_folder, read_data_folder
+from metalswarm.docker.data import data_folder
 from metalswarm.docker.networks import changes_networks, refuse_cut_off
 from metalswarm.docker.package import RUNTIME_RULE, ensure_package, refuse_own_command, renew_runtime
 from metalswarm.docker.packet_filter import find_lost_rules, restore_forwarding

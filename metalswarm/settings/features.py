@@ -44,8 +44,6 @@ def _model(level: str) -> type[Model]:
 
 
 if TYPE_CHECKING:
-    from metalswarm.settings.problems import Problems
-
     StackFeatures = Model
     ClusterFeatures = Model
     PoolFeatures = Model
@@ -63,13 +61,6 @@ def with_derived(fleet: Fleet) -> Fleet:
                 given = values.pop(name)
                 hosts[host] = replace(hosts[host], features=values if more is None else {**values, name: given | more})
     return replace(fleet, hosts=hosts)
-
-
-def with_roles(fleet: Fleet, problems: Problems) -> Fleet:
-    """Give the features that have `roles.py` to their hosts."""
-    for module in feature_modules("roles").values():
-        fleet = module.assign_roles(fleet, problems)
-    return fleet
 
 
 def feature_values(model: Model | None) -> dict[str, Any]:

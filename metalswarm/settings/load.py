@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 from metalswarm.errors import SettingsError
 from metalswarm.settings.boot import resolve_boot, resolve_install, resolve_systems, with_boot_files
 from metalswarm.settings.checks import check, purpose_of
-from metalswarm.settings.features import feature_values, with_derived, with_roles
+from metalswarm.settings.features import feature_modules, feature_values, with_derived
 from metalswarm.settings.hooks import resolve_hooks
 from metalswarm.settings.inventory import Inventory, read_inventory
 from metalswarm.settings.link_warnings import network_warnings
@@ -246,7 +246,7 @@ def load_fleet(
     if inventory.complete and inventory.files:
         check(intent, inventory, problems)
     problems.raise_if_any()
-    fleet = with_roles(resolve(intent, inventory, owner), problems)
+    fleet = _with_roles(resolve(intent, inventory, owner), problems)
     if warnings is not None:
         warnings += network_warnings(intent, fleet)
     return fleet
@@ -304,3 +304,10 @@ def fleet_of(config: Any) -> Any:
 def _named_inventory(document: Mapping[str, Any]) -> list[str | Mapping[str, Any]]:
     files = document.get("inventory")
     return [file for file in files if isinstance(file, str | Mapping)] if isinstance(files, list) else []
+
+
+def _with_roles(fleet: Fleet, problems: Problems) -> Fleet:
+    """Give the features that have `roles.py` to their hosts."""
+    for module in feature_modules("roles").values():
+        fleet = module.assign_roles(fleet, problems)
+    return fleet

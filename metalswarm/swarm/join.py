@@ -13,9 +13,9 @@ from metalswarm.cluster.verdict import Keep, Refuse, Wait
 from metalswarm.consul.register import CHECK_SECONDS, SWARM_CHECK
 from metalswarm.consul.stopped import start_stopped
 from metalswarm.context import Context
-from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
+from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready, read_data_folder
 from metalswarm.docker.config import ensure_swarm_port, has_tls, remove_swarm_port
-from metalswarm.docker.data import read_data_folder, refuse_lost_membership
+from metalswarm.docker.data import refuse_lost_membership
 from metalswarm.errors import ClusterError, PlanRefused
 from metalswarm.locks import cluster_lock, timeout
 from metalswarm.settings.access import with_port

@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
 
 from metalswarm.cluster.verdict import Check
+from metalswarm.commands.status.findings import HostStatus
 from metalswarm.docker.spec import ACCEPTS_HOSTS, REFUSE_HOSTS
 from metalswarm.pki.expiry import Expiry
 from metalswarm.settings.spec import EngineRule, HostSpec
 from metalswarm.settings.validate import natural
-
-if TYPE_CHECKING:
-    from metalswarm.commands.status.report import HostStatus
 
 __all__ = ["accepting_check", "accepting_hosts", "expired_check", "expiring_hosts"]
 

@@ -5,18 +5,15 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import Enum
-from typing import TYPE_CHECKING
 
 from metalswarm.advice import UP
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.quorum import majority
 from metalswarm.cluster.verdict import Check
+from metalswarm.commands.status.findings import Findings, HostStatus
 from metalswarm.commands.status.host_certificates import accepting_hosts, expiring_hosts
 from metalswarm.machine.unsaved import continue_installation
 from metalswarm.settings.validate import natural
-
-if TYPE_CHECKING:
-    from metalswarm.commands.status.report import FleetStatus, HostStatus
 
 __all__ = ["UP", "Presence", "choose_next_step", "lost_majority"]
 
@@ -44,7 +41,7 @@ _EFFECTS = {
 }
 
 
-def choose_next_step(found: FleetStatus) -> str:
+def choose_next_step(found: Findings) -> str:
     """Return what to do about the worst cause; empty if nothing needs a repair."""
     if found.unreadable:
         return found.unreadable  # no update can run before
@@ -57,16 +54,16 @@ def choose_next_step(found: FleetStatus) -> str:
     return step.replace("run `pulumi up", "run `pulumi cancel` and `pulumi up", 1) if found.locked else step
 
 
-def _failing_hardware(found: FleetStatus) -> str:
+def _failing_hardware(found: Findings) -> str:
     failing = [name for name in _sorted(found.hosts) if found.hosts[name].hardware.good is False]
     return f"run `metalswarm doctor {' '.join(failing)}`: it names the failing parts" if failing else ""
 
 
-def _renew_soon(found: FleetStatus) -> str:
+def _renew_soon(found: Findings) -> str:
     return "" if found.updating else next((step for _, step in expiring_hosts(found.hosts)), "")
 
 
-def _refuse_hosts(found: FleetStatus) -> str:
+def _refuse_hosts(found: Findings) -> str:
     names = () if found.updating else accepting_hosts(found.hosts)
     return _applied(found.hosts[names[0]].engine.next_step) if names else ""
 
@@ -101,7 +98,7 @@ def lost_majority(servers: Mapping[str, Presence]) -> tuple[str, ...]:
     return gone if is_lost and Presence.ANSWERS in servers.values() else ()
 
 
-def _wait_for_update(found: FleetStatus) -> str:
+def _wait_for_update(found: Findings) -> str:
     """Say that an update runs, and what it has not finished yet."""
     left: dict[str, list[str]] = {}
     for name in _sorted(found.hosts):
@@ -117,7 +114,7 @@ def _wait_for_update(found: FleetStatus) -> str:
     return f"wait until the running update ends; nothing else is to be done. Not finished yet: {'; '.join(parts)}"
 
 
-def _steps(found: FleetStatus) -> Iterator[str]:
+def _steps(found: Findings) -> Iterator[str]:
     """Yield next steps, the one for the worst cause first. Some are empty."""
     hosts = [found.hosts[name] for name in _sorted(found.hosts)]
     # Without its secrets or its host, no other command works either.
@@ -147,7 +144,7 @@ def _steps(found: FleetStatus) -> Iterator[str]:
     yield UP
 
 
-def _lost_quorum(found: FleetStatus) -> Iterator[str]:
+def _lost_quorum(found: Findings) -> Iterator[str]:
     for cluster, gone in found.lost.items():
         yield (
             f"run `metalswarm recover {cluster}`. It continues with the servers that are left. Before that, repair "

@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 
-from metalswarm.advice import Problem
+from metalswarm.advice import UP, Problem
 from metalswarm.cluster.verdict import Check
 from metalswarm.commands.status.ask_host import try_ask
-from metalswarm.commands.status.next_step import UP
 from metalswarm.context import Context
 from metalswarm.portainer.health import CONNECTED, observe_console, server_in_service
 from metalswarm.settings.spec import ClusterSpec

@@ -3,26 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Any
 
 from metalswarm.advice import naming_stack, on_host, refresh_docker
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.verdict import Check
+from metalswarm.commands.status.findings import LAYERS, NODE_FAILS, NOT_ASKED, Findings, HostStatus
 from metalswarm.commands.status.next_step import UP, choose_next_step
-from metalswarm.commands.status.stacks import Problem, StackStatus
 from metalswarm.consul.state import CatalogMember
 from metalswarm.docker.packet_filter import no_forwarding
 from metalswarm.docker.spec import EngineStatus
 from metalswarm.errors import BmcError, BmcFault, MetalError, SettingsError
-from metalswarm.features.status import FeatureStatus
 from metalswarm.host.service import UnitState
 from metalswarm.host.spec import ReadyStatus
-from metalswarm.pki.expiry import Expiry
 from metalswarm.settings.spec import EngineRule, HostSpec, PowerState, Purpose
 from metalswarm.swarm.plan import Role
 from metalswarm.swarm.state import Node
-from metalswarm.volumes.status import VolumeStatus
 
 __all__ = [
     "LAYERS",
@@ -46,122 +43,13 @@ __all__ = [
 NO_JUMP = "no jump host"
 """Power state of a host whose BMC was not asked, because its jump host has failed."""
 
-LAYERS = ("power", "ready", "engine", "consul", "swarm", "manager")
-NOT_ASKED = Check("-", None)
 UNKNOWN = "unknown"
 """State of hardware whose health could not be read."""
 
-# States of an engine that runs no swarm node.
-_NO_ENGINE = ("stopped", "none", "silent", "no answer")
-# End of the state of a Consul agent that runs, while its host's swarm node does not.
-_NODE_FAILS = "node not passing"
-
 
 @dataclass(frozen=True)
-class HostStatus:
-    """One host. Its results have the order of :data:`LAYERS`.
-
-    :ivar hold: reason why the host is excluded from every run; empty without one.
-    :ivar versions: of its software, by name.
-    :ivar certificate: day on which the certificate of its engine ends, as in 2027-03-01; empty if unknown.
-    :ivar hardware: health that its BMC reports. It is no setting, so it does not count for :attr:`good`.
-    :ivar expiries: of the certificates of its engine and its Consul agent.
-    """
-
-    host: str
-    address: str
-    purpose: str
-    cluster: str | None
-    power: Check
-    ready: Check
-    engine: Check
-    consul: Check
-    swarm: Check
-    manager: Check
-    hold: str = ""
-    versions: Mapping[str, str] = field(default_factory=dict)
-    certificate: str = ""
-    hardware: Check = NOT_ASKED
-    expiries: tuple[Expiry, ...] = ()
-
-    @property
-    def good(self) -> bool:
-        return not any(getattr(self, layer).good is False for layer in LAYERS)
-
-    @property
-    def faults(self) -> dict[str, str]:
-        """Faults by layer, without the consequences of a fault that another layer names."""
-        checks: dict[str, Check] = {layer: getattr(self, layer) for layer in LAYERS}
-        bad = {layer: check.detail or check.state for layer, check in checks.items() if check.good is False}
-        follows: tuple[str, ...] = ()
-        if "power" in bad and self.power.state == "off":
-            follows = LAYERS[1:]
-        elif "ready" in bad and self.engine == NOT_ASKED:  # its system answers nothing
-            follows = LAYERS[2:]
-        elif "engine" in bad and self.engine.state in _NO_ENGINE:
-            follows = ("swarm", "manager")
-        if self.consul.state.endswith(_NODE_FAILS) and bad.keys() & {"engine", "swarm"}:
-            follows += ("consul",)
-        faults = {layer: what for layer, what in bad.items() if layer not in follows}
-        return faults | ({"hardware": self.hardware.detail} if self.hardware.good is False else {})
-
-    def to_dict(self) -> dict[str, Any]:
-        layers = {layer: getattr(self, layer).to_dict() for layer in LAYERS}
-        return {
-            "address": self.address,
-            "purpose": self.purpose,
-            "cluster": self.cluster,
-            "good": self.good,
-            **layers,
-            "hardware": self.hardware.to_dict(),
-            "certificates": {one.layer: one.end.isoformat() for one in self.expiries},
-        }
-
-
-@dataclass(frozen=True)
-class FleetStatus:
-    """All hosts in the settings, unknown members of their clusters, and Docker stacks.
-
-    :ivar strangers: one for each node in Swarm, Consul or the controller that the settings do not want there, and
-        for each setting that a swarm does not have since its creation.
-    :ivar note: how the settings files differ from the last update; empty if they do not.
-    :ivar lost: managers and Consul servers that are gone, by the name of a cluster that has lost its majority.
-    :ivar updating: an update of the stack runs, so differences are no faults.
-    :ivar killed: hosts that a killed update has changed, so that the state does not show their changes.
-    :ivar erased: hosts whose reinstallation was killed and is taken back too late, with the generation that has begun.
-    :ivar locked: a killed run holds the lock of the stack.
-    :ivar unreadable: what to do about a state that cannot be read; empty if it can.
-    :ivar stack: its name, if commands must name it; empty for the selected one.
-    :ivar reminder: of consent to lose data that is still in the settings; empty without any.
-    """
-
-    hosts: dict[str, HostStatus]
-    strangers: tuple[Problem, ...] = field(default=())
-    stacks: tuple[StackStatus, ...] = field(default=())
-    note: str = ""
-    lost: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    updating: bool = False
-    killed: tuple[str, ...] = ()
-    erased: Mapping[str, int] = field(default_factory=dict)
-    locked: bool = False
-    unreadable: str = ""
-    stack: str = ""
-    volumes: tuple[VolumeStatus, ...] = ()
-    reminder: str = ""
-    features: tuple[FeatureStatus, ...] = ()
-    portainer: tuple[Problem, ...] = ()
-
-    @property
-    def good(self) -> bool:
-        return not (self.strangers or self.problems) and all(host.good for host in self.hosts.values())
-
-    @property
-    def problems(self) -> tuple[Problem, ...]:
-        """Problems of volumes, of host features, of services in the settings, and of Portainer."""
-        of_volumes = (problem for volume in self.volumes for problem in volume.problems())
-        of_features = (problem for feature in self.features for problem in feature.problems())
-        of_stacks = (problem for stack in self.stacks for problem in stack.problems())
-        return (*of_volumes, *of_features, *of_stacks, *self.portainer)
+class FleetStatus(Findings):
+    """The findings, with the next step that follows from them."""
 
     @property
     def next_step(self) -> str:
@@ -299,7 +187,7 @@ def consul_check(host: HostSpec, member: CatalogMember | None, why: str = "", un
         cure = f"run {restart}. If the server stays unhealthy, {journal} shows the cause"
         return Check(f"{role}, unhealthy", False, lacks, cure)
     if not member.swarm_passing:
-        return Check(f"{role}, {_NODE_FAILS}", False, "the check of its swarm node fails")
+        return Check(f"{role}, {NODE_FAILS}", False, "the check of its swarm node fails")
     return Check(role, True)
 
 

@@ -7,11 +7,10 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Any
 
-from metalswarm.advice import Problem, on_host
+from metalswarm.advice import UP, Problem, on_host
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.verdict import Check
 from metalswarm.commands.status.last_update import DeployedService
-from metalswarm.commands.status.next_step import UP
 from metalswarm.compose.names import WORKLOADS
 from metalswarm.swarm.advice import SwarmServices, advise, missing_hosts
 from metalswarm.swarm.restarts import count_restarts, find_crash_loop, last_return

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
 
-from metalswarm.advice import on_host
-from metalswarm.commands.status.next_step import UP
+from metalswarm.advice import UP, on_host
 from metalswarm.commands.status.stacks import Problem
 from metalswarm.settings.spec import ClusterSpec, Fleet
 from metalswarm.swarm.plan import Role
