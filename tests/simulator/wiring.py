@@ -380,7 +380,7 @@ def _time() -> float:
 class _Pool:
     """The pool of `metalswarm.parallel`, which here does each job at once."""
 
-    def __init__(self, limit: int) -> None:
+    def __init__(self, max_workers: int) -> None:
         pass
 
     def shutdown(self, *, wait: bool, cancel_futures: bool) -> None:
