@@ -18,6 +18,7 @@ from tools.machine import require
 from tools.prepare import preparation
 from tools.pulumi import newest_pulumi, pulumi
 from tools.testing.commands import SUITES, run_tests, summarize
+from tools.uutils import uutils
 
 CONSUL_VERSION = "1.15.4"
 """A release under the MPL. Current releases are not open source, so this project does not build them."""
@@ -55,6 +56,13 @@ def gitea_runner() -> Path:
     return go_program(ROOT / "tools/go/gitea-runner", "gitea.com/gitea/runner", "1.0.9")
 
 
+def dockerd() -> Path:
+    """Return the daemon of Docker Engine 29, which Debian does not have."""
+    moby, tags = "github.com/moby/moby/v2", "exclude_graphdriver_btrfs,exclude_graphdriver_zfs"
+    variable = f"{moby}/dockerversion.Version"
+    return go_program(ROOT / "tools/go/dockerd", f"{moby}/cmd/dockerd", "29.5.2", version_variable=variable, tags=tags)
+
+
 def demo_metal() -> None:
     """Prepare this machine for an emulated server too, then become `metalswarm demo up --metal`."""
     demo("--metal")
@@ -80,6 +88,8 @@ COMMANDS: Mapping[str, Callable[[], Path | None]] = {
     "docker-plugin": build_docker_plugin,
     "gitea": gitea,
     "gitea-runner": gitea_runner,
+    "dockerd": dockerd,
+    "uutils": uutils,
     "consul": consul,
     "previous-consul": consul,  # its name in release 0.2
     "stackengine": stackengine,

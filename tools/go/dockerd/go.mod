@@ -1,0 +1,5 @@
+module metalswarm/tools/dockerd
+
+go 1.25.5
+
+require github.com/moby/moby/v2 v2.0.0-beta.15
