@@ -16,8 +16,8 @@ from metalswarm.commands.adopt.render import remarks, report_text
 from metalswarm.commands.adopt.settings import AdoptOptions, adopted
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault, InputError, SettingsError
-from metalswarm.local_files import create_files, refuse_existing
-from metalswarm.project.new_project import complete_project, name_for, new_project, program_edits
+from metalswarm.local_files import check_folder, create_files, refuse_existing
+from metalswarm.project.new_project import missing_parts, name_for, program_edits
 from metalswarm.project.pulumi_cli import find_project, project_name
 from metalswarm.settings.access import Access, Jump, with_port
 from metalswarm.settings.credentials import Credentials
@@ -119,7 +119,7 @@ def _to_manager(error: HostError, access: Access, key: Path) -> str:
 def _project(root: Path) -> tuple[str, dict[Path, str], list[str]]:
     """Return the project's name, the files that it lacks, and the commands that complete it.
 
-    :raises SettingsError: the folder does not exist, or is inside a project.
+    :raises SettingsError: the folder does not exist, cannot be written, or is inside a project.
     """
     quoted = shlex.quote(str(root))
     if not root.is_dir():
@@ -131,8 +131,10 @@ def _project(root: Path) -> tuple[str, dict[Path, str], list[str]]:
             [f"{root.absolute()}: is not a Pulumi project, but inside one; allowed: the directory with Pulumi.yaml"],
             next_step=f"run the same command with `--root {shlex.quote(str(project))}`",
         )
+    check_folder(root, "the stack file", files=False)
+    check_folder(root / "inventory", "the inventory", files=False)
     name = project_name(root) if project else name_for(root)
-    texts, commands = complete_project(root) if project else new_project(root)
+    texts, commands = missing_parts(root)
     into = [] if root == Path() else [f"cd {quoted}"]
     return name, texts, [*dict.fromkeys((*into, *commands)), *program_edits(root)]
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Collection, Iterable
+from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Annotated, Any
@@ -17,7 +18,7 @@ from metalswarm.local_files import create_files, refuse_existing
 from metalswarm.manual import settings_page
 from metalswarm.project import server_list
 from metalswarm.project.ci_files import ci_files, repository_steps
-from metalswarm.project.new_project import PROGRAM_SECRETS, complete_project, new_project, program_edits
+from metalswarm.project.new_project import PROGRAM_SECRETS, missing_parts, program_edits
 from metalswarm.project.pulumi_cli import find_project, project_name, pulumi_path
 from metalswarm.settings.checks import CONSUL
 from metalswarm.settings.credentials import secret_names, setup_commands
@@ -44,6 +45,59 @@ _STACK_NOTES = {
     "clusters": "The datacenter and the address pool cannot be changed later.",
     "pools": "These servers keep their systems. `generation: 1` installs them and ERASES THEIR DISKS.",
 }
+
+
+@dataclass(frozen=True, kw_only=True)
+class _Request:
+    """The arguments of `init`, and the directory of the project, which may not be one yet."""
+
+    root: Path
+    has_project: bool
+    entries: list[str]
+    inventory: list[Path]
+    source: Path | None
+    reading: server_list.Reading
+    login: str
+    stack: str
+    cluster: str
+    user: str
+    ci: bool
+    setup: bool
+
+    @property
+    def stack_file(self) -> Path:
+        return self.root / f"Pulumi.{self.stack}.yaml"
+
+    @property
+    def inventory_file(self) -> Path:
+        return self.root / "inventory" / f"{self.stack}.yaml"
+
+    @property
+    def describes_hosts(self) -> bool:
+        return bool(self.entries or self.inventory or self.source or self.cluster or self.user)
+
+    @property
+    def heading(self) -> list[str]:
+        return [f"Written by `metalswarm init`. {settings_page(self.root)} explains every key."]
+
+    def existing_inventories(self) -> list[str]:
+        return server_list.inventories_of(self.stack_file, self.root) if self.has_project else []
+
+
+@dataclass(frozen=True)
+class _FirstSettings:
+    """The settings of a new stack.
+
+    :ivar files: text of the inventory, if it is new.
+    :ivar logins: profiles whose BMC login is in the list of servers.
+    :ivar remarks: how that list was read.
+    """
+
+    document: dict[str, Any]
+    fleet: Fleet
+    files: dict[Path, str]
+    logins: Collection[str] = ()
+    remarks: Collection[str] = ()
 
 
 @app.command()
@@ -96,93 +150,167 @@ def init(
     check_name("--stack", stack)
     if (column or resolve) and not source:
         raise InputError([f"{'--column' if column else '--resolve'}: has no list to read; allowed: with --from"])
-    how = server_list.Reading(column or (), resolve)
     project = find_project(Path.cwd())
-    root = Path(os.path.relpath(project or Path.cwd()))
-    stack_file, new_inventory = root / f"Pulumi.{stack}.yaml", root / "inventory" / f"{stack}.yaml"
+    request = _Request(
+        root=Path(os.path.relpath(project or Path.cwd())),
+        has_project=project is not None,
+        entries=entries or [],
+        inventory=inventory or [],
+        source=source,
+        reading=server_list.Reading(column or (), resolve),
+        login=login,
+        stack=stack,
+        cluster=cluster,
+        user=user,
+        ci=ci,
+        setup=setup,
+    )
     if setup:
         pulumi_path()
-    is_configured = setup and _has_settings(stack_file)
-    if source and not (entries or inventory) and (login or not is_configured):
-        known = server_list.inventories_of(stack_file, root) if project else []
-        if login:
-            typer.echo(server_list.login_of(source, login, known, root, how))
-            return
-        if known and (cluster or user or ci):
-            raise InputError(
-                [f"--from = {source}: only adds servers, because the stack is configured; allowed: no other option"],
-                next_step=f"`metalswarm init --from {source} --stack {stack}`",
-            )
-        if known:
-            typer.echo(server_list.add_servers(source, known, root, stack, how))
-            return
-    no_hosts = not (entries or inventory or source or cluster or user)
-    texts, commands = (
-        complete_project(root, repair=setup)
-        if project
-        else new_project(root, own_program=no_hosts and not is_configured)
-    )
-    commands += [] if no_hosts else program_edits(root)
-    texts |= ci_files(root) if ci else {}
-    head = [f"Written by `metalswarm init`. {settings_page(root)} explains every key."]
-    if is_configured or (no_hosts and (ci or texts or setup)):
-        if is_configured:
-            _check_same(stack_file, source or entries, inventory or [], cluster, how)
-        elif setup or not project:
-            commands += [] if setup else _stack_commands(stack_file, PROGRAM_SECRETS, (), None, how)
-            texts[stack_file] = settings_text("stack", {"consul": dict(CONSUL)}, stack_file, head)
-        create_files(texts)
-        lines = [f"wrote {file}" for file in texts] or [f"the {'files' if setup else 'workflows'} are there already"]
-        lines += [] if project or is_configured else ["", "Declare your servers in __main__.py before `pulumi up`."]
-        lines += ["", "Next:", *(f"  {command}" for command in commands)] if commands and not setup else []
-        lines += ["", *repository_steps(root)] if ci else []
-        typer.echo("\n".join(lines))
-        if setup:
-            _set_up(stack_file, commands, None, source, how)
-        return
-    if [bool(entries), bool(inventory), bool(source)].count(True) != 1 or (login and not source):
+    _choose_task(request)
+
+
+def _choose_task(request: _Request) -> None:
+    repeats_setup = request.setup and _has_settings(request.stack_file)
+    only_list = None if request.entries or request.inventory else request.source
+    if only_list and request.login:
+        inventories = request.existing_inventories()
+        typer.echo(server_list.login_of(only_list, request.login, inventories, request.root, request.reading))
+    elif repeats_setup:
+        _repeat_setup(request)
+    elif only_list and request.existing_inventories():
+        _add_servers(request, only_list)
+    elif request.describes_hosts:
+        _create_stack(request)
+    else:
+        _create_without_hosts(request)
+
+
+def _repeat_setup(request: _Request) -> None:
+    """Complete the project and the secrets of a configured stack. Its settings stay."""
+    texts, commands = _project_parts(request)
+    _check_same(request)
+    _write_project(request, texts, commands)
+
+
+def _add_servers(request: _Request, source: Path) -> None:
+    if request.cluster or request.user or request.ci:
         raise InputError(
-            ["HOST: is missing, or given together with --inventory or --from; allowed: one of the three"],
-            next_step="for example: metalswarm init r1-01=10.77.1.11,bmc=10.9.1.11",
+            [f"--from = {source}: only adds servers, because the stack is configured; allowed: no other option"],
+            next_step=f"`metalswarm init --from {source} --stack {request.stack}`",
         )
-    if inventory and user:
+    inventories = request.existing_inventories()
+    typer.echo(server_list.add_servers(source, inventories, request.root, request.stack, request.reading))
+
+
+def _create_stack(request: _Request) -> None:
+    """Write the stack file and inventory for the given hosts, and the missing files of the project."""
+    texts, commands = _project_parts(request)
+    _check_host_arguments(request)
+    stack_file, entries, key = request.stack_file, request.entries, None
+    if request.inventory:
+        refuse_existing(*texts, stack_file)
+        settings = _from_existing_inventory(request)
+    else:
+        refuse_existing(*texts, stack_file, request.inventory_file)
+        if request.setup and entries:
+            from metalswarm.project.setup.ssh import name_hosts
+
+            entries, key = name_hosts(entries)
+        settings = _with_new_inventory(request, request.source or entries)
+    texts |= settings.files
+    texts[stack_file] = settings_text("stack", settings.document, stack_file, request.heading, notes=_STACK_NOTES)
+    by_hand = []
+    if not request.setup:
+        by_hand = [*commands, *_stack_commands(request, secret_names(settings.fleet), settings.logins)]
+    create_files(texts)
+    steps = _next_steps(request.stack, settings.fleet, settings.document["inventory"], by_hand)
+    _finish(request, [*settings.remarks, *(f"wrote {file}" for file in texts), *steps], commands, key)
+
+
+def _create_without_hosts(request: _Request) -> None:
+    """Create a project whose program declares the hosts, or add the missing files to an existing one."""
+    texts, commands = _project_parts(request, own_program=True)
+    if not (texts or request.ci or request.setup):
+        raise _needs_hosts()
+    if request.setup or not request.has_project:
+        stack_file = request.stack_file
+        texts[stack_file] = settings_text("stack", {"consul": dict(CONSUL)}, stack_file, request.heading)
+        if not request.setup:
+            commands += _stack_commands(request, PROGRAM_SECRETS)
+    _write_project(request, texts, commands, empty_program=not request.has_project)
+
+
+def _project_parts(request: _Request, *, own_program: bool = False) -> tuple[dict[Path, str], list[str]]:
+    """Return the files that the project lacks, and the commands that complete the others."""
+    texts, commands = missing_parts(request.root, repair=request.setup, own_program=own_program)
+    if request.describes_hosts:
+        commands += program_edits(request.root)
+    if request.ci:
+        texts |= ci_files(request.root)
+    return texts, commands
+
+
+def _write_project(
+    request: _Request, texts: dict[Path, str], commands: list[str], *, empty_program: bool = False
+) -> None:
+    create_files(texts)
+    lines = [f"wrote {file}" for file in texts]
+    if not texts:
+        lines.append(f"the {'files' if request.setup else 'workflows'} are there already")
+    if empty_program:
+        lines += ["", "Declare your servers in __main__.py before `pulumi up`."]
+    if commands and not request.setup:
+        lines += ["", "Next:", *(f"  {command}" for command in commands)]
+    _finish(request, lines, commands)
+
+
+def _finish(request: _Request, report: list[str], commands: list[str], key: Key | None = None) -> None:
+    if request.ci:
+        report = [*report, "", *repository_steps(request.root)]
+    typer.echo("\n".join(report))
+    if request.setup:
+        _set_up(request, commands, key)
+
+
+def _needs_hosts() -> InputError:
+    return InputError(
+        ["HOST: is missing, or given together with --inventory or --from; allowed: one of the three"],
+        next_step="for example: metalswarm init r1-01=10.77.1.11,bmc=10.9.1.11",
+    )
+
+
+def _check_host_arguments(request: _Request) -> None:
+    sources = [given for given in (request.entries, request.inventory, request.source) if given]
+    if len(sources) != 1 or request.login:
+        raise _needs_hosts()
+    if request.inventory and (user := request.user):
         raise InputError(
             [f"--user = {user}: has no effect with --inventory; allowed: `ssh: {{user: {user}}}` in that file"]
         )
-    if cluster and not is_name(cluster):
+    if request.cluster and not is_name(request.cluster):
         raise InputError(
-            [f"--cluster = {cluster}: is not a name; allowed: lower-case letters, digits and inner hyphens"]
+            [f"--cluster = {request.cluster}: is not a name; allowed: lower-case letters, digits and inner hyphens"]
         )
-    refuse_existing(*texts, stack_file, *([] if inventory else [new_inventory]))
-    key = None
-    if setup and entries:
-        from metalswarm.project.setup.ssh import name_hosts
 
-        entries, key = name_hosts(entries)
-    described: list[str] = []
-    logins: set[str] = set()
-    if not inventory:
-        given = source or entries or []
-        content, logins, described, fitness = server_list.first_inventory(given, user or "root", how)
-        texts[new_inventory] = settings_text("inventory", content, new_inventory, head, notes=_INVENTORY_NOTES)
-        with TemporaryDirectory(prefix="metalswarm-") as folder:
-            # Errors name the file, so it has the name of the argument.
-            name = source.name if source else "HOST"
-            Path(folder, name).write_text(texts[new_inventory], encoding="utf-8")
-            document, fleet = _settings([name], Path(folder), stack, cluster, fitness)
-        document["inventory"] = [str(new_inventory.relative_to(root))]
-    else:
-        document, fleet = _settings([os.path.relpath(file, root) for file in inventory or []], root, stack, cluster, {})
-    texts[stack_file] = settings_text("stack", document, stack_file, head, notes=_STACK_NOTES)
-    file = source if source is None or root == Path() else source.resolve()
-    manual = [*commands, *_stack_commands(stack_file, secret_names(fleet), logins, file, how)]
-    create_files(texts)
-    steps = _next_steps(stack, fleet, document["inventory"], [] if setup else manual)
-    if ci:
-        steps += ["", *repository_steps(root)]
-    typer.echo("\n".join([*described, *(f"wrote {file}" for file in texts), *steps]))
-    if setup:
-        _set_up(stack_file, commands, key, source, how)
+
+def _from_existing_inventory(request: _Request) -> _FirstSettings:
+    files = [os.path.relpath(file, request.root) for file in request.inventory]
+    document, fleet = _settings(files, request.root, request.stack, request.cluster, {})
+    return _FirstSettings(document, fleet, files={})
+
+
+def _with_new_inventory(request: _Request, hosts: Path | list[str]) -> _FirstSettings:
+    content, logins, remarks, fitness = server_list.first_inventory(hosts, request.user or "root", request.reading)
+    file = request.inventory_file
+    text = settings_text("inventory", content, file, request.heading, notes=_INVENTORY_NOTES)
+    with TemporaryDirectory(prefix="metalswarm-") as folder:
+        # Errors name the file, so it has the name of the argument.
+        name = request.source.name if request.source else "HOST"
+        Path(folder, name).write_text(text, encoding="utf-8")
+        document, fleet = _settings([name], Path(folder), request.stack, request.cluster, fitness)
+    document["inventory"] = [str(file.relative_to(request.root))]
+    return _FirstSettings(document, fleet, {file: text}, logins, remarks)
 
 
 def _stack_of(stack_file: Path) -> str:
@@ -204,14 +332,14 @@ def _load(stack_file: Path) -> tuple[list[str], Fleet | None]:
     return files, load_stack_file(stack_file, root=root, owner=f"{project_name(root)}/{_stack_of(stack_file)}")
 
 
-def _check_same(
-    stack_file: Path, hosts: Path | list[str] | None, inventory: list[Path], cluster: str, how: server_list.Reading
-) -> None:
+def _check_same(request: _Request) -> None:
     """Refuse arguments that a second run would ignore, because it keeps the settings."""
-    root, (files, fleet) = stack_file.parent, _load(stack_file)
+    root, stack_file, cluster = request.root, request.stack_file, request.cluster
+    hosts = request.source or request.entries
+    files, fleet = _load(stack_file)
     lacks = {
-        "these hosts": hosts and not (files and server_list.has_servers(hosts, files, root, how)),
-        "this inventory": {os.path.relpath(file, root) for file in inventory} - set(files),
+        "these hosts": hosts and not (files and server_list.has_servers(hosts, files, root, request.reading)),
+        "this inventory": {os.path.relpath(file, root) for file in request.inventory} - set(files),
         f"the cluster {cluster}": cluster and not (fleet and cluster in (one.name for one in fleet.clusters.values())),
     }
     if problems := [f"{stack_file}: exists already, but not with {what}" for what, found in lacks.items() if found]:
@@ -221,28 +349,27 @@ def _check_same(
         )
 
 
-def _set_up(
-    stack_file: Path, commands: list[str], key: Key | None, source: Path | None, how: server_list.Reading
-) -> None:
+def _set_up(request: _Request, commands: list[str], key: Key | None) -> None:
     from metalswarm.project.setup.steps import set_up
     from metalswarm.project.stack import Stack
 
-    root, (files, fleet) = stack_file.parent.resolve(), _load(stack_file)
-    logins = server_list.logins_of(source, files, root, how) if source else {}
-    set_up(Stack(_stack_of(stack_file), root), fleet, commands, key, logins)
+    root, (files, fleet) = request.root.resolve(), _load(request.stack_file)
+    logins = server_list.logins_of(request.source, files, root, request.reading) if request.source else {}
+    set_up(Stack(request.stack, root), fleet, commands, key, logins)
 
 
-def _stack_commands(
-    stack_file: Path, secrets: Iterable[str], logins: Collection[str], source: Path | None, how: server_list.Reading
-) -> list[str]:
+def _stack_commands(request: _Request, secrets: Iterable[str], logins: Collection[str] = ()) -> list[str]:
     """Return the commands that create the stack and store the secrets that its file lacks."""
-    stack, exists = _stack_of(stack_file), stack_file.exists()
-    before = stack_file.read_text(encoding="utf-8") if exists else ""
+    stack, exists = request.stack, request.stack_file.exists()
+    before = request.stack_file.read_text(encoding="utf-8") if exists else ""
     # To store a seed again would replace it.
     missing = [name for name in secrets if f"metalswarm:{name}:" not in before]
-    create, *store = (
-        server_list.setup_with_logins(stack, missing, logins, source, how) if source else setup_commands(stack, missing)
-    )
+    if request.source:
+        # The commands run in the project's directory.
+        source = request.source if request.root == Path() else request.source.resolve()
+        create, *store = server_list.setup_with_logins(stack, missing, logins, source, request.reading)
+    else:
+        create, *store = setup_commands(stack, missing)
     return [f"pulumi stack select --create {stack}" if exists else create, *store]
 
 

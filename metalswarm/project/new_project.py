@@ -21,6 +21,7 @@ __all__ = [
     "OLDEST_PULUMI",
     "PROGRAM_SECRETS",
     "complete_project",
+    "missing_parts",
     "name_for",
     "new_project",
     "program_edits",
@@ -71,6 +72,15 @@ def name_for(folder: Path) -> str:
     return re.sub(r"[^A-Za-z0-9._-]+", "-", folder.resolve().name).strip("-")[:_LONGEST_NAME] or "metalswarm"
 
 
+def missing_parts(
+    folder: Path, *, repair: bool = False, own_program: bool = False
+) -> tuple[dict[Path, str], list[str]]:
+    """Return the result of :func:`complete_project` for a Pulumi project, and of :func:`new_project` elsewhere."""
+    if (folder / "Pulumi.yaml").exists():
+        return complete_project(folder, repair=repair)
+    return new_project(folder, own_program=own_program)
+
+
 def new_project(folder: Path, *, own_program: bool = False) -> tuple[dict[Path, str], list[str]]:
     """Return the texts of a project's files, and the shell commands that complete its environment.
 
@@ -78,13 +88,7 @@ def new_project(folder: Path, *, own_program: bool = False) -> tuple[dict[Path, 
 
     :param folder: the project gets its name.
     :param own_program: the user declares the hosts in Python.
-    :raises SettingsError: the folder has a project file with the other ending that Pulumi accepts.
     """
-    if (other := folder / "Pulumi.yml").exists():
-        raise SettingsError(
-            [f"{other}: is not read by Metalswarm; allowed: Pulumi.yaml"],
-            next_step="rename it and its stack files from .yml to .yaml",
-        )
     # YAML would read a name like 2026 as a number.
     name = yaml.safe_dump(name_for(folder)).splitlines()[0]
     texts = {

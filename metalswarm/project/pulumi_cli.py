@@ -61,8 +61,19 @@ def project_folder(start: Path | None = None) -> Path:
 
 
 def find_project(start: Path) -> Path | None:
-    """Return the nearest folder upwards with a Pulumi.yaml; None without one."""
-    return next((folder for folder in (start, *start.parents) if (folder / "Pulumi.yaml").exists()), None)
+    """Return the nearest folder upwards with a Pulumi.yaml; None without one.
+
+    :raises SettingsError: the nearest project file has the other ending that Pulumi accepts.
+    """
+    for folder in (start, *start.parents):
+        if (folder / "Pulumi.yaml").exists():
+            return folder
+        if (other := folder / "Pulumi.yml").exists():
+            raise SettingsError(
+                [f"{other}: is not read by Metalswarm; allowed: Pulumi.yaml"],
+                next_step="rename it and its stack files from .yml to .yaml",
+            )
+    return None
 
 
 def project_name(folder: Path) -> str:

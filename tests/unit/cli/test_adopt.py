@@ -159,3 +159,15 @@ def test_a_manager_that_refuses_the_key_or_does_not_answer(project: Path, own: S
     assert isinstance(done.exception, HostError)
     assert f"`ssh -p {own.port} root@{own.address}` must work" in done.exception.next_step
     assert "pulumi" not in str(done.exception), "no stack can start this host yet"
+
+
+def test_no_project_is_created_inside_one_with_pulumi_yml(tmp_path: Path) -> None:
+    (tmp_path / "Pulumi.yml").write_text("name: mine\n")
+    (tmp_path / "stacks").mkdir()
+    assert "Pulumi.yml: is not read by Metalswarm" in refused(tmp_path / "stacks", "ssh://10.0.0.1")
+
+
+def test_an_unwritable_directory_is_refused_before_the_login(project: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    # No mode keeps root from writing.
+    monkeypatch.setattr("os.access", lambda path, mode, **_: not mode & os.W_OK)
+    assert "allowed: a writable directory for the stack file" in refused(project, "ssh://10.0.0.1")
