@@ -55,6 +55,24 @@ class RecoveryState:
     cluster: str = ""
 
     @property
+    def alive(self) -> list[Voter]:
+        return [voter for voter in self.voters if voter.answers]
+
+    @property
+    def silent(self) -> list[Voter]:
+        return [voter for voter in self.voters if not voter.answers]
+
+    @property
+    def remaining_managers(self) -> list[str]:
+        """Hosts that answer and have the swarm's raft log."""
+        return [voter.host for voter in self.alive if voter.raft is not None]
+
+    @property
+    def remaining_servers(self) -> list[str]:
+        """Hosts that answer and have the data of a Consul server."""
+        return [voter.host for voter in self.alive if voter.consul]
+
+    @property
     def left_over(self) -> tuple[str, ...]:
         """Running managers with the old raft data, left by an interrupted recovery."""
         return tuple(v.host for v in self.voters if self.swarm and v.raft is not None and v.host not in self.swarm)
@@ -103,68 +121,100 @@ def decide_recovery(
     :param given_up: hosts that the operator declares dead.
     :param founder: manager that the operator chose; None takes the one with the latest write to its raft log.
     """
-    leads = bool(state.swarm)
-    if leads and state.consul_leads:
-        if state.left_over:
-            return Recovery((), (), (), None, state.left_over, state.swarm[0])
-        return Refuse(
-            "Swarm and Consul both have their quorum",
-            "run `pulumi up --refresh`, which repairs single hosts. No recovery is needed",
-        )
-    dead = tuple(voter for voter in state.voters if not voter.answers)
-    alive = tuple(voter for voter in state.voters if voter.answers)
-    answering = [name for name in given_up if any(voter.host == name for voter in alive)]
-    command = f"metalswarm recover {state.cluster}"
-    if answering:
-        others = "".join(f" --dead {name}" for name in given_up if name not in answering)
-        return Refuse(
-            f"{', '.join(answering)} answers over SSH",
-            f"run `{command}{others}`, which keeps the data of {', '.join(answering)}",
-        )
-    for what, has_leader, wanted, left in (
-        ("Swarm managers", leads, _named(state, "manager"), [v.host for v in alive if v.raft is not None]),
-        ("Consul servers", state.consul_leads, _named(state, "server"), [v.host for v in alive if v.consul]),
-    ):
-        if has_leader:
-            continue
-        if not left:
-            return Refuse(
-                f"none of the {what} is left",
-                'start one of them. If all are lost for good, restore a backup, as the section "All managers lost" in '
-                f"{manual('failures/lost-cluster.md')} explains",
-            )
-        if len(left) >= majority(len(wanted)):
-            return Refuse(
-                f"a majority of the {len(wanted)} {what} answers ({', '.join(left)}), so the quorum is not lost",
-                "run `pulumi up --refresh`, which starts what has stopped on them",
-            )
-    unproven = sorted(voter.host for voter in dead if not voter.power and voter.host not in given_up)
-    if unproven:
-        return Refuse(
-            f"nothing shows that {', '.join(unproven)} is off, and a running host could form a second cluster",
-            f"switch {', '.join(unproven)} off by hand or unplug the network there, and run "
-            f"`{command}{''.join(f' --dead {name}' for name in sorted({*given_up, *unproven}))}`",
-        )
-    managers = [voter for voter in alive if voter.raft is not None]
-    best = max(managers, key=lambda voter: (voter.raft or 0, voter.host == founder), default=None)
-    chosen = founder or (best.host if best else None)
-    if not leads and chosen not in {voter.host for voter in managers}:
-        return Refuse(
-            f"{chosen} is not a remaining manager",
-            f"run `{command}`, which keeps {best.host}, the manager with the latest write" if best else "",
-        )
-    return Recovery(
-        fence=tuple(sorted(voter.host for voter in dead if voter.power == "on")),
-        dead=tuple(sorted(voter.host for voter in dead)),
-        servers=() if state.consul_leads else tuple(sorted(voter.host for voter in alive if voter.consul)),
-        founder=None if leads else chosen,
-        rejoin=state.left_over if leads else tuple(sorted(v.host for v in managers if v.host != chosen)),
-        through=state.swarm[0] if leads else chosen or "",
+    if state.swarm and state.consul_leads:
+        return _finish_interrupted_recovery(state)
+    refusal = (
+        _dead_hosts_must_be_silent(state, given_up)
+        or _quorum_must_be_lost(state)
+        or _silent_hosts_must_be_fenced(state, given_up)
+        or _founder_must_remain(state, founder)
+    )
+    return refusal or _plan_steps(state, founder)
+
+
+def _finish_interrupted_recovery(state: RecoveryState) -> Recovery | Refuse:
+    if state.left_over:
+        return Recovery(fence=(), dead=(), servers=(), founder=None, rejoin=state.left_over, through=state.swarm[0])
+    return Refuse(
+        "Swarm and Consul both have their quorum",
+        "run `pulumi up --refresh`, which repairs single hosts. No recovery is needed",
     )
 
 
-def _named(state: RecoveryState, what: str) -> list[str]:
-    return [voter.host for voter in state.voters if getattr(voter, what)]
+def _dead_hosts_must_be_silent(state: RecoveryState, given_up: Collection[str]) -> Refuse | None:
+    alive = {voter.host for voter in state.alive}
+    answering = ", ".join(name for name in given_up if name in alive)
+    if not answering:
+        return None
+    command = _command(state, dead=[name for name in given_up if name not in alive])
+    return Refuse(f"{answering} answers over SSH", f"run `{command}`, which keeps the data of {answering}")
+
+
+def _quorum_must_be_lost(state: RecoveryState) -> Refuse | None:
+    if not state.swarm:
+        managers = sum(voter.manager for voter in state.voters)
+        if refusal := _minority_must_remain("Swarm managers", managers, state.remaining_managers):
+            return refusal
+    if not state.consul_leads:
+        servers = sum(voter.server for voter in state.voters)
+        return _minority_must_remain("Consul servers", servers, state.remaining_servers)
+    return None
+
+
+def _minority_must_remain(role: str, wanted: int, remaining: Collection[str]) -> Refuse | None:
+    if not remaining:
+        return Refuse(
+            f"none of the {role} is left",
+            'start one of them. If all are lost for good, restore a backup, as the section "All managers lost" in '
+            f"{manual('failures/lost-cluster.md')} explains",
+        )
+    if len(remaining) >= majority(wanted):
+        return Refuse(
+            f"a majority of the {wanted} {role} answers ({', '.join(remaining)}), so the quorum is not lost",
+            "run `pulumi up --refresh`, which starts what has stopped on them",
+        )
+    return None
+
+
+def _silent_hosts_must_be_fenced(state: RecoveryState, given_up: Collection[str]) -> Refuse | None:
+    """Refuse unless each silent host has a BMC that answers, or the operator declares it dead."""
+    unproven = sorted(voter.host for voter in state.silent if not voter.power and voter.host not in given_up)
+    if not unproven:
+        return None
+    names, command = ", ".join(unproven), _command(state, dead=sorted({*given_up, *unproven}))
+    return Refuse(
+        f"nothing shows that {names} is off, and a running host could form a second cluster",
+        f"switch {names} off by hand or unplug the network there, and run `{command}`",
+    )
+
+
+def _founder_must_remain(state: RecoveryState, founder: str | None) -> Refuse | None:
+    if state.swarm or not founder or founder in state.remaining_managers:
+        return None
+    return Refuse(
+        f"{founder} is not a remaining manager",
+        f"run `{_command(state)}`, which keeps {_latest_writer(state)}, the manager with the latest write",
+    )
+
+
+def _plan_steps(state: RecoveryState, founder: str | None) -> Recovery:
+    fence = tuple(sorted(voter.host for voter in state.silent if voter.power == "on"))
+    dead = tuple(sorted(voter.host for voter in state.silent))
+    servers = () if state.consul_leads else tuple(sorted(state.remaining_servers))
+    if state.swarm:
+        return Recovery(fence, dead, servers, founder=None, rejoin=state.left_over, through=state.swarm[0])
+    founder = founder or _latest_writer(state)
+    others = tuple(sorted({*state.remaining_managers} - {founder}))
+    return Recovery(fence, dead, servers, founder, rejoin=others, through=founder)
+
+
+def _latest_writer(state: RecoveryState) -> str:
+    last_write = {voter.host: voter.raft for voter in state.alive if voter.raft is not None}
+    return max(last_write, key=lambda host: last_write[host])
+
+
+def _command(state: RecoveryState, dead: Iterable[str] = ()) -> str:
+    return f"metalswarm recover {state.cluster}" + "".join(f" --dead {name}" for name in dead)
 
 
 def edits_after(cluster: str, dead: Mapping[str, int]) -> str:
