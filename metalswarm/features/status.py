@@ -9,6 +9,8 @@ from typing import Any, ClassVar
 
 from metalswarm.advice import Problem
 from metalswarm.context import Context
+from metalswarm.errors import Cancelled
+from metalswarm.parallel import in_parallel
 from metalswarm.settings.features import feature_modules
 from metalswarm.settings.spec import ClusterSpec, Fleet
 from metalswarm.volumes.status import VolumeStatus
@@ -55,7 +57,36 @@ class FeatureStatus(ABC):
         return ()
 
 
+@dataclass(frozen=True)
+class Unexamined(FeatureStatus):
+    """A feature whose examination was stopped at the time limit of its cluster."""
+
+    key = "unexamined"
+
+    cluster: str
+    feature: str
+
+    @property
+    def subject(self) -> str:
+        return f"the feature `{self.feature}`"
+
+    def problems(self) -> list[Problem]:
+        step = "run `metalswarm doctor`, which tests the connections. A host or this machine may only be busy"
+        return [Problem(f"{self.cluster}: the examination of {self.subject} did not finish in time", step)]
+
+    def to_dict(self) -> dict[str, Any]:
+        return {"cluster": self.cluster, "feature": self.feature, "good": False}
+
+
 def observe_cluster_features(ctx: Context, view: ClusterView) -> tuple[FeatureStatus, ...]:
-    """Ask all features. One that the cluster does not use returns None."""
-    results = (module.observe(ctx, view) for module in feature_modules("status").values())
-    return tuple(result for result in results if result is not None)
+    """Ask all features in parallel, until the run is cancelled. One that the cluster does not use returns None."""
+    modules = feature_modules("status")
+
+    def observe(name: str) -> FeatureStatus | None:
+        try:
+            result: FeatureStatus | None = modules[name].observe(ctx, view)
+        except Cancelled:
+            return Unexamined(view.cluster.name, name)
+        return result
+
+    return tuple(result for result in in_parallel(observe, modules).values() if result is not None)

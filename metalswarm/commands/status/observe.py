@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from typing import Any, TypeVar
@@ -47,7 +46,8 @@ from metalswarm.deployment.drift import digest_services
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import ClusterError
 from metalswarm.features.floating.spec import candidates
-from metalswarm.features.status import ClusterView, observe_cluster_features
+from metalswarm.features.status import ClusterView, FeatureStatus, observe_cluster_features
+from metalswarm.parallel import in_background
 from metalswarm.pki.expiry import expiries_of
 from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec
 from metalswarm.stackengine.driver import RingNode
@@ -87,6 +87,7 @@ class _ClusterAnswers:
     settings: SwarmState | None = None
     portainer: PortainerStatus = field(default_factory=PortainerStatus)
     volumes: tuple[VolumeStatus, ...] = ()
+    features: tuple[FeatureStatus, ...] = ()
 
 
 def observe_fleet(
@@ -111,52 +112,102 @@ def observe_fleet(
     fleet = ctx.fleet
     shown = [fleet.hosts[name] for name in names or fleet.hosts]
     clusters = {host.cluster: fleet.clusters[host.cluster] for host in shown if host.cluster}
-    asked = {host.name: host for host in shown}
-    asked |= {name: fleet.hosts[name] for cluster in clusters.values() for name in _control_plane(cluster)}
-    asked |= {name: fleet.hosts[name] for cluster in clusters for name in candidates(fleet, cluster)}
-    hosts = ask_all(ctx, "all hosts have been checked", asked, ask_host, _HOSTS_SECONDS)
-    hosts |= {name: show_installation(hosts[name], updating=updating) for name in hosts.keys() & set(installing)}
-    late = HostAnswers()
-    answering = {name for name, seen in hosts.items() if seen.ready and seen.ready.condition not in SILENT}
-    through = _only(ctx, answering)
+    hosts = _ask_hosts(ctx, _hosts_to_ask(fleet, shown, clusters.values()), installing, updating=updating)
 
     def ask_cluster(ctx: Context, cluster: ClusterSpec) -> _ClusterAnswers:
-        return _ask_cluster(ctx, fleet, cluster, None if updating else (services or {}).get(cluster.id, {}))
+        deployed = None if updating else (services or {}).get(cluster.id, {})
+        answers = _ask_cluster(_only(ctx, hosts.answering), fleet, cluster, deployed)
+        # A feature may need a host that was not asked, such as a keeper of backups.
+        return _with_features(_only(ctx, fleet.hosts.keys() - hosts.silent), fleet, cluster, answers)
 
     # Sensors are read only now, so that they take no BMC session from the reading of a power state.
-    visits = {host.name: hosts.get(host.name, late).visit for host in shown if host.bmc and not host.hold}
-    with ThreadPoolExecutor(max_workers=1) as pool:
-        hardware = pool.submit(complete_health, ctx, visits, sensor_seconds)
-        answers = ask_all(through, "all clusters are examined", clusters, ask_cluster, _CLUSTERS_SECONDS)
-    mute = Answer[Any](None, f"not examined within {_CLUSTERS_SECONDS:.0f} s")
-    too_late = _ClusterAnswers(mute, mute, mute)
-    found = {
-        host.name: _observe_host(
-            host,
-            hosts.get(host.name, late),
-            answers.get(host.cluster, too_late) if host.cluster else _ClusterAnswers(),
-            must_refuse=fleet.docker.refuse_host_certificates,
-        )
-        for host in shown
-    }
-    for host in shown:
-        nodes = answers.get(host.cluster or "", too_late).swarm.value
-        found[host.name] = _with_doubts(fleet, found[host.name], hosts.get(host.name), nodes)
-    found |= {name: replace(found[name], hardware=check) for name, check in hardware.result().items()}
-    strangers = [] if names else [one for name, seen in answers.items() for one in _strangers(fleet, name, seen)]
-    stacks = tuple(stack for name in clusters if name in answers for stack in answers[name].stacks)
-    lost = {clusters[name].name: _lost_voters(clusters[name], hosts, seen) for name, seen in answers.items()}
-    lost = {name: gone for name, gone in lost.items() if gone}
-    portainer = tuple(problem for answer in answers.values() for problem in answer.portainer.problems)
-    status = FleetStatus(found, tuple(strangers), stacks, portainer=portainer, lost=lost, updating=updating)
-    for name in (name for name in clusters if name in answers):
-        not_silent = _only(ctx, answering | (fleet.hosts.keys() - asked.keys()))
-        volumes = answers[name].volumes
-        features = observe_cluster_features(not_silent, ClusterView(clusters[name], fleet, volumes))
-        for feature in features:
-            volumes = feature.annotate(volumes)
-        status = replace(status, volumes=status.volumes + volumes, features=status.features + features)
-    return status
+    visits = {host.name: hosts.of(host.name).visit for host in shown if host.bmc and not host.hold}
+    with in_background(lambda _: complete_health(ctx, visits, sensor_seconds), ["sensors"]) as calls:
+        answers = ask_all(ctx, "all clusters are examined", clusters, ask_cluster, _CLUSTERS_SECONDS)
+    rows = {host.name: _host_row(fleet, host, hosts, answers) for host in shown}
+    for name, check in calls["sensors"].result().items():
+        rows[name] = replace(rows[name], hardware=check)
+    return _report(fleet, rows, hosts, answers, with_strangers=not names, updating=updating)
+
+
+@dataclass(frozen=True)
+class _AskedHosts:
+    """The result of asking hosts.
+
+    :ivar answers: without hosts whose examination took too long.
+    :ivar silent: those that were asked, and are not among `answering`.
+    """
+
+    answers: Mapping[str, HostAnswers]
+    answering: set[str]
+    silent: set[str]
+
+    def of(self, host: str) -> HostAnswers:
+        return self.answers.get(host, HostAnswers())
+
+
+def _hosts_to_ask(fleet: Fleet, shown: Collection[HostSpec], clusters: Collection[ClusterSpec]) -> dict[str, HostSpec]:
+    """Return the shown hosts, and those through which their clusters are examined."""
+    names = [host.name for host in shown]
+    names += [name for cluster in clusters for name in _control_plane(cluster)]
+    names += [name for cluster in clusters for name in candidates(fleet, cluster.id)]
+    return {name: fleet.hosts[name] for name in names}
+
+
+def _ask_hosts(
+    ctx: Context, hosts: Mapping[str, HostSpec], installing: Collection[str], *, updating: bool
+) -> _AskedHosts:
+    answers = ask_all(ctx, "all hosts have been checked", hosts, ask_host, _HOSTS_SECONDS)
+    for name in answers.keys() & set(installing):
+        answers[name] = show_installation(answers[name], updating=updating)
+    answering = {name for name, answer in answers.items() if answer.ready and answer.ready.condition not in SILENT}
+    return _AskedHosts(answers, answering, silent=hosts.keys() - answering)
+
+
+def _with_features(ctx: Context, fleet: Fleet, cluster: ClusterSpec, answers: _ClusterAnswers) -> _ClusterAnswers:
+    volumes = answers.volumes
+    features = observe_cluster_features(ctx, ClusterView(cluster, fleet, volumes))
+    for feature in features:
+        volumes = feature.annotate(volumes)
+    return replace(answers, volumes=volumes, features=features)
+
+
+def _host_row(fleet: Fleet, host: HostSpec, hosts: _AskedHosts, clusters: Mapping[str, _ClusterAnswers]) -> HostStatus:
+    cluster = _ClusterAnswers()
+    if host.cluster:
+        too_late = Answer[Any](None, f"not examined within {_CLUSTERS_SECONDS:.0f} s")
+        cluster = clusters.get(host.cluster, _ClusterAnswers(consul=too_late, swarm=too_late, manager=too_late))
+    row = _observe_host(host, hosts.of(host.name), cluster, must_refuse=fleet.docker.refuse_host_certificates)
+    return _with_doubts(fleet, row, hosts.answers.get(host.name), cluster.swarm.value)
+
+
+def _report(
+    fleet: Fleet,
+    rows: dict[str, HostStatus],
+    hosts: _AskedHosts,
+    clusters: Mapping[str, _ClusterAnswers],
+    *,
+    with_strangers: bool,
+    updating: bool,
+) -> FleetStatus:
+    strangers: list[Problem] = []
+    lost = {}
+    for cluster_id, answers in clusters.items():
+        cluster = fleet.clusters[cluster_id]
+        if with_strangers:
+            strangers += _strangers(fleet, cluster_id, answers)
+        if voters := _lost_voters(cluster, hosts.answers, answers):
+            lost[cluster.name] = voters
+    return FleetStatus(
+        rows,
+        tuple(strangers),
+        stacks=tuple(stack for answers in clusters.values() for stack in answers.stacks),
+        portainer=tuple(problem for answers in clusters.values() for problem in answers.portainer.problems),
+        volumes=tuple(volume for answers in clusters.values() for volume in answers.volumes),
+        features=tuple(feature for answers in clusters.values() for feature in answers.features),
+        lost=lost,
+        updating=updating,
+    )
 
 
 def _with_doubts(
