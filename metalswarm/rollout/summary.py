@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
@@ -13,18 +13,19 @@ from metalswarm.cluster.fleet_plan import FleetPlan, dissolved, is_dropped, last
 from metalswarm.cluster.hooks import describe_end
 from metalswarm.cluster.preview import leaving, names_in_short, sentence, summarise
 from metalswarm.cluster.quorum import Member
-from metalswarm.cluster.rollout_state.slots import plan_waves, slot_of
 from metalswarm.compose.changes import StacksUpdate
 from metalswarm.features.plan import FEATURES
 from metalswarm.machine.plan import DiskLoss
 from metalswarm.rollout.change import Change, Installed, Operation
 from metalswarm.rollout.disks import (
+    Erased,
     describe_disks,
     describe_kept_systems,
     erased_hosts,
     unfinished_hosts,
     untouched_leavers,
 )
+from metalswarm.rollout.restarts import describe_restarts, plan_restarts
 from metalswarm.rollout.services import describe_additions, describe_losses, with_registered
 from metalswarm.rollout.unfinished import Built, describe_due, describe_redeployments, describe_repairs
 from metalswarm.settings.fencing import Fence
@@ -48,8 +49,6 @@ _EFFECTS = {
 # The state keeps a hook with `drain` whose command has failed, but there is nothing to undo.
 _IF_SUCCEEDED = ", if it has ever succeeded"
 
-
-_ONE_DRAIN = ("HostReady", "DockerEngine")
 
 # Types of a last resource that stand on a Docker Engine, from the bottom up.
 _WITH_ENGINE = ("DockerEngine", "SwarmNode", "ManagerNode")
@@ -115,20 +114,9 @@ class _Summary:
     def _lines(self) -> Iterator[Line]:
         dropped = self._built.dropped(self._old, self._new, OnLeave.REINSTALL)
         erased = erased_hosts(self._old, self._new, self._changes, self._installed, dropped)
-        killed = {one.host for one in self._built.killed if one.kind == "BootDevice"}
-        for line in describe_disks(self._new, erased, self._changes, self._installed, killed):
-            self._name(action.subject for action in line.may)
-            yield line
-        for cluster in dissolved(self._old, self._new):
-            hosts = sentence(self._name(cluster.hosts), "leaves")
-            line = leaving(cluster.hosts, f"{cluster.name}: WILL BE DELETED with its services, secrets and configs")
-            # The last managers and dead hosts take no step to leave.
-            ends = [Action(verb, cluster.id, "*") for verb in (Verb.REMOVE_SERVICE, Verb.OUTAGE)]
-            yield Line(f"{line}; {hosts}", may=[*line.will, *line.may, *ends])
-            if known := self._contents.get(cluster.id):
-                yield Line(known)
-        self._name(host.name for fence in Fence for host in newly_fenced(self._old, self._new, fence))
-        yield from describe_fencing(self._old, self._new)
+        yield from self._disks(erased)
+        yield from self._deleted_clusters()
+        yield from self._fencing()
         yield from self._volumes({host for hosts in erased for host in hosts})
         yield from describe_losses(*self._plans, self._stacks, self._built)
         yield from (line for feature in FEATURES for line in feature.describe_outages(self._new, self._stacks))
@@ -143,35 +131,51 @@ class _Summary:
         yield from self._removed()
         yield from self._taken_engines()
         yield from self._power()
+        yield from self._unreachable_leavers()
         yield from describe_additions(self._plans[1], self._stacks)
         for feature in FEATURES:
             yield from feature.describe_services(self._old, self._new, self._stacks)
-        was, will = ({f"{boot.place} ({boot.interface})": None for boot in of.boot} for of in (self._old, self._new))
-        yield from (Line(f"the boot service is removed from {place}") for place in was if place not in will)
+        yield from self._boot_services()
         yield from self._rest()
         yield from map(Line, describe_kept_systems(self._old, self._new, self._changes, self._installed))
 
+    def _disks(self, erased: Erased) -> Iterator[Line]:
+        killed = {one.host for one in self._built.killed if one.kind == "BootDevice"}
+        for line in describe_disks(self._new, erased, self._changes, self._installed, killed):
+            self._name(action.subject for action in line.may)
+            yield line
+
+    def _deleted_clusters(self) -> Iterator[Line]:
+        for cluster in dissolved(self._old, self._new):
+            hosts = sentence(self._name(cluster.hosts), "leaves")
+            line = leaving(cluster.hosts, f"{cluster.name}: WILL BE DELETED with its services, secrets and configs")
+            # The last managers and dead hosts take no step to leave.
+            ends = [Action(verb, cluster.id, "*") for verb in (Verb.REMOVE_SERVICE, Verb.OUTAGE)]
+            yield Line(f"{line}; {hosts}", may=[*line.will, *line.may, *ends])
+            if known := self._contents.get(cluster.id):
+                yield Line(known)
+
+    def _fencing(self) -> Iterator[Line]:
+        self._name(host.name for fence in Fence for host in newly_fenced(self._old, self._new, fence))
+        yield from describe_fencing(self._old, self._new)
+
+    def _boot_services(self) -> Iterator[Line]:
+        was, will = ({f"{boot.place} ({boot.interface})": None for boot in of.boot} for of in (self._old, self._new))
+        yield from (Line(f"the boot service is removed from {place}") for place in was if place not in will)
+
     def _volumes(self, erased: Collection[str]) -> Iterator[Line]:
         drained = {change.host for change in self._changes if change.disrupts or self._drains(change)}
+        repaired = self._repaired_by(Verb.DRAIN)
         # A node that is replaced leaves its swarm first, also if its disks stay.
-        nodes = [change for change in self._changes if change.resource == "SwarmNode"]
-        repaired = {action.subject for line in self._repairs for action in line.may if action.verb is Verb.DRAIN}
-        gone = {*erased, *(change.host for change in nodes if change.operation is Operation.REPLACE)}
+        gone = self._hosts_with("SwarmNode", Operation.REPLACE).union(erased)
         killed = bool(self._built.killed)
-        unrecorded = {
-            change.host
-            for change in self._changes
-            if change.resource == "BootDevice" and change.operation is Operation.CREATE
-        } & {*erased}
+        unrecorded = self._hosts_with("BootDevice", Operation.CREATE).intersection(erased)
         yield from describe_limits(self._new)
         yield from describe_new_volumes(
             self._new, self._stacks, self._known, {*self._new.clusters} - {*self._old.clusters}
         )
         late = self._built.overdue(self._old, self._new)
-        behind = {
-            change.host for change in nodes if self._old.hosts.get(change.host) == self._new.hosts.get(change.host)
-        }
-        behind |= {action.subject for line in self._repairs for action in line.may if action.verb is Verb.LEAVE}
+        behind = self._nodes_behind()
         for name, cluster in self._new.clusters.items():
             if name in self._old.clusters:
                 known = self._known.get(name, Known())
@@ -191,14 +195,16 @@ class _Summary:
                 )
                 yield from (line.about([name], f"{cluster.name}: {line}") for line in update.lines())
 
+    def _nodes_behind(self) -> set[str]:
+        """Return the hosts whose swarm node may change although their settings do not."""
+        changing = self._hosts_with("SwarmNode", *Operation)
+        unedited = {host for host in changing if self._old.hosts.get(host) == self._new.hosts.get(host)}
+        return unedited | self._repaired_by(Verb.LEAVE)
+
     def _members(self, name: str) -> tuple[Line, ...]:
         """Compare with the resources that exist, not with what the last update intended."""
         reinstalled = {change.host for change in self._changes if change.disks is DiskLoss.REINSTALL}
-        unfinished = {
-            change.host
-            for change in self._changes
-            if change.resource == "SwarmNode" and change.operation is Operation.CREATE
-        }
+        unfinished = self._hosts_with("SwarmNode", Operation.CREATE)
         old, new = self._plans
         before = old.membership(name) if name in self._old.clusters else None
         after = new.membership(name)
@@ -261,40 +267,9 @@ class _Summary:
                 yield Line(text, on_hosts(hosts, Verb.POWER_OFF) if action is OnLeave.OFF else ())
 
     def _restarts(self) -> Iterator[Line]:
-        reasons: dict[tuple[Line, bool], list[str]] = {}
-        members = {name for name, host in self._new.hosts.items() if host.cluster}
-        again = [change for change in self._changes if change.disks is DiskLoss.REINSTALL]
-        for change in self._changes:
-            # The order of a single reinstall needs no line.
-            disrupts = (*change.disrupts, *(change.hooks if self._drains(change) else ()))
-            for reason in (
-                *disrupts,
-                *([Line("the host is reinstalled")] if change in again and len(again) > 1 else []),
-            ):
-                reasons.setdefault((reason, change.host in members), []).append(change.host)
-        # A hook without `drain` runs between the drain for the features and that for the engine.
-        apart = {one.host for one in self._changes if one.hooks and not self._drains(one) and not _is_tuning(one)}
-        features = {line for one in self._changes if one.resource in _ONE_DRAIN for line in one.disrupts}
-        features -= {
-            line for one in self._changes if one.resource != "HostReady" and one.host in apart for line in one.disrupts
-        }
-        sharing: set[str] = set()
-        # Hooks run before the reboot. A later drain must not stand between the lines that share one.
-        later = {line for one in self._changes if not one.hook for line in one.disrupts} - features
-        for reason, drained in sorted(reasons, key=lambda key: (key[0] in later, Action(Verb.REBOOT) in key[0].will)):
-            hosts = reasons[reason, drained]
-            self._name(hosts)
-            waves = plan_waves(slot for host in {*hosts} if (slot := slot_of(self._new, host)))
-            text = f"{reason}; {_order(waves, drained=drained)}"
-            if drained and reason in features:
-                text = (
-                    f"{reason}, in the same drain: {names_in_short(sorted({*hosts}))}" if sharing >= {*hosts} else text
-                )
-                sharing.update(hosts)
-            # A swarm without a leader cannot drain a host.
-            yield Line(reason, reason.will, [*reason.may, *([Action(Verb.DRAIN)] if drained else [])]).about(
-                hosts, text
-            )
+        restarts = plan_restarts(self._new, self._changes, self._drains)
+        self._name(host for restart in restarts for host in restart.hosts)
+        return describe_restarts(self._new, restarts)
 
     def _power(self) -> Iterator[Line]:
         certain = {change.host: change.power for change in self._changes if change.power}
@@ -304,8 +279,11 @@ class _Summary:
                 yield Line(sentence(hosts, f"is switched {state}"), on_hosts(hosts, verb))
             if hosts := sorted(host for host, wanted in unknown.items() if wanted == state and host not in certain):
                 yield Line(sentence(hosts, f"may be switched {state}"), may=on_hosts(hosts, verb))
+
+    def _unreachable_leavers(self) -> Iterator[Line]:
         off = {name for name, host in self._gone() if host.on_leave is not OnLeave.KEEP}
-        off |= {*self._untouched(), *self._reinstalled(), *(host for host in certain if certain[host] == "off")}
+        off |= {*self._untouched(), *self._reinstalled()}
+        off |= {change.host for change in self._changes if change.power == "off"}
         if hosts := sorted(name for name, host in self._old.hosts.items() if name not in off and self._is_fenced(host)):
             text = f"{sentence(hosts, 'may be switched off')} if unreachable, so that no task runs twice"
             yield Line(text, may=on_hosts(hosts, Verb.POWER_OFF))
@@ -333,11 +311,7 @@ class _Summary:
 
     def _taken_engines(self) -> Iterator[Line]:
         """Name the hosts that get an engine. One may run containers already, and gets new certificates."""
-        made = {
-            one.host
-            for one in self._changes
-            if one.resource == "DockerEngine" and one.operation is not Operation.UPDATE
-        }
+        made = self._hosts_with("DockerEngine", Operation.CREATE, Operation.REPLACE)
         made -= {*self._reinstalled(), *(change.host for change in self._changes if change.power)}
         made -= unfinished_hosts(self._changes, self._installed)
         wanted = (spec for name, spec in self._new.hosts.items() if name in made and spec.purpose.has_docker)
@@ -402,6 +376,15 @@ class _Summary:
         for change in self._changes:
             for command in () if self._drains(change) else change.hooks:
                 found.setdefault(command, set()).add(change.host)
+        for host, command in self._ending_hooks():
+            found.setdefault(command, set()).add(host)
+        for command, hosts in sorted(found.items()):
+            skips = Verb.END_HOOK in {one.verb for one in command.may} and not command.endswith(_IF_SUCCEEDED)
+            unsure = " (skipped if a host is unreachable)" if skips else ""
+            yield command.about(hosts, f"{command}: {names_in_short(self._name(hosts))}{unsure}")
+
+    def _ending_hooks(self) -> Iterator[tuple[str, Line]]:
+        """Yield host and description of each hook that is undone, because it or its host is removed."""
         replaced = {change.host for change in self._changes if change.operation is Operation.REPLACE}
         failed = {(one.host, one.props["hook"]) for one in self._built.of("Hook") if one.props.get(BEGUN)}
         for (name, hook), spec in self._built.hooks(self._old).items():
@@ -412,11 +395,7 @@ class _Summary:
             if command := describe_end(hook, spec, leaves=leaves):
                 if command.will and (name, hook) in failed:
                     command = Line(f"{command}{_IF_SUCCEEDED}", may=command.will)
-                found.setdefault(command, set()).add(name)
-        for command, hosts in sorted(found.items()):
-            skips = Verb.END_HOOK in {one.verb for one in command.may} and not command.endswith(_IF_SUCCEEDED)
-            unsure = " (skipped if a host is unreachable)" if skips else ""
-            yield command.about(hosts, f"{command}: {names_in_short(self._name(hosts))}{unsure}")
+                yield name, command
 
     def _drains(self, change: Change) -> bool:
         """Return True if a hook drains its host first, because the host is in a swarm and keeps its system."""
@@ -425,6 +404,14 @@ class _Summary:
             return False
         before = self._old.hosts.get(change.host)
         return bool(before and before.cluster) and change.host not in self._reinstalled()
+
+    def _hosts_with(self, resource: str, *operations: Operation) -> set[str]:
+        return {
+            change.host for change in self._changes if change.resource == resource and change.operation in operations
+        }
+
+    def _repaired_by(self, verb: Verb) -> set[str]:
+        return {action.subject for line in self._repairs for action in line.may if action.verb is verb}
 
     def _reinstalled(self) -> set[str]:
         return {change.host for change in self._changes if change.disks is not DiskLoss.NONE}
@@ -457,24 +444,8 @@ def _with_wanted_hooks(changes: Collection[Change], wanted: Fleet) -> Iterator[C
             yield replace(change, hook=replace(change.hook, new=host.hooks[change.hook.name], returns=returns))
 
 
-def _is_tuning(change: Change) -> bool:
-    from metalswarm.settings.tuning import HOOK as TUNING  # it loads pydantic, which the resource classes must not
-
-    return change.hook is not None and change.hook.name == TUNING
-
-
 def _says(was: Member | None, will: Member | None) -> bool:
     """Return True if the summary of a membership names this change."""
     if was is None or will is None:
         return was is not will
     return replace(was, address="", rack="") != replace(will, address="", rack="")
-
-
-def _order(waves: Sequence[Sequence[str]], *, drained: bool) -> str:
-    hosts = sum(map(len, waves))
-    if len(waves) == 1:
-        return f"{'drained first' if drained else 'without a drain'}: {names_in_short(waves[0])}"
-    how = "drained in" if drained else "without a drain, in"
-    if hosts <= 12:
-        return f"{how} turn: {', then '.join(' + '.join(wave) for wave in waves)}"
-    return f"{hosts} hosts, {how} {len(waves)} batches, starting with {names_in_short(waves[0])}"
