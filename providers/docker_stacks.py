@@ -10,6 +10,7 @@ from typing import Any
 import pulumi
 from pulumi.dynamic import CheckFailure, CheckResult, Resource
 
+from metalswarm.actions import Line
 from metalswarm.cluster.diff import plain
 from metalswarm.compose.history import lost_dotenvs
 from metalswarm.deployment.record import Record, services_in
@@ -90,13 +91,14 @@ class DockerStacksProvider(HostResource):
         return Record.of(outputs, killed.props if killed else None)
 
     def refresh(self, props: dict[str, Any]) -> dict[str, Any]:
-        from metalswarm.deployment.deploy import observe_services, own_services
+        from metalswarm.deployment.deploy import hosts_without_images, observe_services, own_services
         from metalswarm.volumes.update import ClusterVolumes
 
         ctx, cluster = process.ctx(str(props["owner"])), str(props["cluster"])
         services = observe_services(ctx, cluster, props["stacks"])
         faults = {
             "unsettled": ClusterVolumes(ctx, cluster, Path.cwd(), process.warn).unsettled(),
+            "unsupplied": hosts_without_images(ctx, cluster),
             "leftovers": sorted(own_services(ctx, cluster) - {*(props.get("deployed") or ())}),
         }
         return {"services": services, **{key: found for key, found in faults.items() if found or key in props}}
@@ -109,6 +111,8 @@ class DockerStacksProvider(HostResource):
 
             lines += describe_drift(record.finished, record.refreshed)
             lines += describe_leftovers(record.leftovers, services_in(plans))
+        if hosts := olds.get("unsupplied"):
+            lines.append(Line(f"missing images are sent to {', '.join(hosts)}, and built first if no host has them"))
         process.preview.note_deployed(str(news["cluster"]), record, logins=record.has_other_logins(news))
         for line in lines:
             process.preview.note_line(line.about([str(news["cluster"])], f"{news['cluster']}: {line}"))
@@ -130,7 +134,8 @@ class DockerStacks(Resource, module="metalswarm", name="DockerStacks"):
     Outputs: `deployed` and `services`, digests of the services after the last update and at the last refresh;
     `unsettled`, volumes whose binding needs a repair; `leftovers`, services of earlier updates that are back; `marked`,
     which releases up to 0.3 lack, because they left no markers on the hosts; `tried` and `unfinished`, the
-    services and stacks of updates that have failed since. :class:`Record` reads them.
+    services and stacks of updates that have failed since. :class:`Record` reads them. `unsupplied` has the hosts
+    that lacked a built image at the last refresh.
     """
 
     def __init__(self, name: str, props: dict[str, Any], opts: pulumi.ResourceOptions | None = None) -> None:

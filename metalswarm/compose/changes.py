@@ -85,6 +85,7 @@ class StacksUpdate:
         """Describe rolling updates, new services, and stacks of which only the files are known."""
         stacks = [name for name in self.now if self.logins or name in self.changed or name in self.unfinished]
         deployed = {name for stack in stacks for name in self.now[stack].get("services", ())}
+        yield from self._builds()
         for service in self._kept_services:
             deploys = service.name in deployed
             if not service.ends and not service.interrupted and (line := service.describe(deploys=deploys)):
@@ -106,6 +107,11 @@ class StacksUpdate:
                 text = f"stack {name} is deployed again, which undoes changes by hand, because its files have changed"
                 yield Line(text, may=named([f"{name}_*"], Verb.CREATE_SERVICE, Verb.UPDATE_SERVICE))
         yield from (Line(note) for note in self.notes if self._shows(note))
+
+    def _builds(self) -> Iterator[Line]:
+        for stack in self.changed:
+            earlier = self.last.get(stack, {}).get("built", ())
+            yield from (Line(text) for text in self.now[stack].get("built", ()) if text not in earlier)
 
     def _jobs(self, released: Collection[str]) -> Iterator[Line]:
         """Describe the jobs that a release waits for, and those that a repair runs."""

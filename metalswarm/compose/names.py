@@ -13,7 +13,10 @@ from collections.abc import Mapping
 from typing import Any
 
 __all__ = [
+    "BUILT_LABEL",
     "DIFFERENTLY",
+    "FOR_HOSTS",
+    "FOR_REGISTRY",
     "PORTAINER",
     "PORTAINER_AGENTS",
     "WARNING",
@@ -22,6 +25,10 @@ __all__ = [
     "secret_name",
     "volume_name",
 ]
+
+BUILT_LABEL = "metalswarm.built"
+"""Label of built images and their services. On a service, its value tells where the image was delivered."""
+FOR_HOSTS, FOR_REGISTRY = "hosts", "registry"
 
 PORTAINER = "portainer"
 """Name of the Docker stack of the container manager Portainer."""

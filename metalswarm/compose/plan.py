@@ -27,6 +27,7 @@ def plan_stack(source: Source, normal: Mapping[str, Any] | None, seed: bytes) ->
     `digest` is that of the files. `services`, `networks`, `volumes`, `secrets` and `configs` have the settings of each
     object by its name in Docker, as text or lists of texts. External objects are left out. `data` lists the
     services that keep data on their hosts, and `awaited` the jobs that others depend on, if there are any.
+    `built` describes each build.
 
     :param normal: result of `docker stack config`. Without it, the plan has only `digest`, and `mounts` if a
         service has some.
@@ -40,6 +41,7 @@ def plan_stack(source: Source, normal: Mapping[str, Any] | None, seed: bytes) ->
     plan = _Plan(source, normal, seed)
     data = list(plan.data())
     optional = {"data": data, "awaited": sorted(Dependencies.of(source, normal).awaited_jobs)}
+    optional["built"] = [source.masked(build.describe(source.builder)) for build in source.builds]
     return {"digest": source.digest(seed), **plan.objects(), **{key: value for key, value in optional.items() if value}}
 
 

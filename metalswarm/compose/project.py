@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 import shlex
+import shutil
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
@@ -13,6 +14,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Any
 
+from metalswarm.compose.builds.tagging import tag_built_images
 from metalswarm.compose.document import check_aliases, entries, read_document, texts, write_document
 from metalswarm.compose.history import LastPlans, runs_unadapted, unadapted_warning
 from metalswarm.compose.program import FIXED_VARIABLES, Reading, find_compose, read_with_compose
@@ -53,6 +55,7 @@ def read_project(
     """
     before = len(problems.lines)
     given = secret_values(spec, values, problems, place)
+    _check_builder(spec, problems, place)
     if (program := find_compose()) is None:
         problems.add((*place, "compose"), f"needs Docker Compose on this machine, but no engine; {_INSTALL}")
     if program is None or len(problems.lines) > before:
@@ -78,8 +81,10 @@ def read_project(
         # As in a new clone, where the update would take away the passwords.
         what = f"no value for {', '.join(reading.unset)}, and there is no {project.dotenv}"
         result.refuse((), what, "a value in that file, or in `environment` or `secrets` of the stack")
+    builds = tag_built_images(result, project.source(), root, project.folder) if spec.build else ()
     by_default = spec.adapt is None and result.adapt and bool(result.risks)
     source = replace(project.source(result), renamed=renamed, is_adapted=result.adapt, adapts_by_default=by_default)
+    source = replace(source, builds=builds, builder=spec.builder)
     notes = [
         *project.notes(reading),
         *undecodable_values(result, project.variables),
@@ -90,6 +95,13 @@ def read_project(
     services = reading.document.get("services") or {}
     depends = {key: tuple(service.get("depends_on") or ()) for key, service in services.items()}
     return replace(source, depends=depends, notes=tuple(f"{name}: {note}" for note in dict.fromkeys(notes)))
+
+
+def _check_builder(spec: DockerStackSpec, problems: Problems, place: Place) -> None:
+    if spec.builder and not spec.build:
+        problems.add((*place, "builder"), "has no effect", "together with `build: true`")
+    if spec.build and not shutil.which("docker"):
+        problems.add((*place, "build"), "needs the `docker` command on this machine, but no engine")
 
 
 class _Project:

@@ -71,19 +71,20 @@ def build_commands(result: Translated, spec: DockerStackSpec) -> Iterator[str]:
     """Give the commands that bring the images of services with `build` to the hosts."""
     built = [name for name, keys in entries(result.read, "services") if keys.get("build")]
     images = sorted({result.document["services"][name]["image"] for name in built})
-    if not images:
+    if spec.build or not images:
         return
     files = [word for path in spec.files for word in ("-f", path)]
     commands = [["docker", "compose", "-p", result.stack.lower(), *files, "build"]]
-    commands += [["docker", "push", image] for image in images if _names_registry(image)]
-    if local := [image for image in images if not _names_registry(image)]:
+    commands += [["docker", "push", image] for image in images if names_registry(image)]
+    if local := [image for image in images if not names_registry(image)]:
         commands.append(["metalswarm", "image", "push", *local])
     variables = ", with the stack's variables in your shell" if spec.environment or spec.secrets else ""
     yield (
-        f"Swarm builds no images, and would pull those of {names_in_short(built)} by name. First run "
+        f"Swarm builds no images, and would pull those of {names_in_short(built)} by name. Set `build: true` in the "
+        "stack, or first run "
         f"`{' && '.join(map(shlex.join, commands))}`{variables}"
     )
 
 
-def _names_registry(image: str) -> bool:
+def names_registry(image: str) -> bool:
     return bool(re.match(r"([^/]*[.:][^/]*|localhost)/", image))

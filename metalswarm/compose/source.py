@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
 from typing import Any, NamedTuple
 
+from metalswarm.compose.builds.spec import Build
 from metalswarm.compose.digest import digest_with
 from metalswarm.compose.document import Map, Text, check_aliases, entries, read_document, replace, write_document
 from metalswarm.compose.newer_forms import awaited_services, find_refused, older_forms
@@ -61,6 +62,7 @@ class Source:
     :ivar used_dotenv, missing_dotenv: with `compose: true`, path of a `.env` that has values, or that does not exist.
     :ivar renamed: the name in `written` of each service that has another one in `files`.
     :ivar unread: note about a file that Compose would read, and that may explain a refusal.
+    :ivar builds, builder: with `build: true`, the builds of its images, and that key of the stack.
     """
 
     name: str
@@ -86,6 +88,8 @@ class Source:
     missing_dotenv: str = ""
     renamed: Mapping[str, str] = field(default_factory=dict)
     unread: str = ""
+    builds: tuple[Build, ...] = field(default=(), repr=False)
+    builder: str | None = None
 
     def digest(self, seed: bytes) -> str:
         """Return a text that differs if anything of the stack does."""
@@ -136,7 +140,7 @@ def read_source(
     """
     before = len(problems.lines)
     given = secret_values(spec, values, problems, place)
-    for key in ("adapt", "one_host"):
+    for key in ("adapt", "one_host", "build", "builder"):
         if getattr(spec, key):
             problems.add((*place, key), "needs the translation of the files", "together with `compose: true`")
     reader = _Reader(root, spec, {**spec.environment, **given}, problems)

@@ -11,6 +11,8 @@ from metalswarm.compose.deployment import Deployment, deployment_of
 from metalswarm.compose.normal_form import has_docker, normalise_here
 from metalswarm.compose.prepare import Prepared, prepare_stacks
 from metalswarm.context import Context
+from metalswarm.deployment.builds.stock import find_missing, remove_old_images
+from metalswarm.deployment.builds.supply import supply_images
 from metalswarm.deployment.changed import Bound
 from metalswarm.deployment.cleanup import make_way, read_contents, remove_unused
 from metalswarm.deployment.command import normalise_on
@@ -31,7 +33,16 @@ from metalswarm.swarm.managers import ReachableManagers, open_manager
 from metalswarm.swarm.services import any_manager
 from metalswarm.swarm.spec import OWNER_LABEL
 
-__all__ = ["Step", "check_stacks", "deploy_stacks", "observe_services", "own_services", "read_stacks", "remove_stacks"]
+__all__ = [
+    "Step",
+    "check_stacks",
+    "deploy_stacks",
+    "hosts_without_images",
+    "observe_services",
+    "own_services",
+    "read_stacks",
+    "remove_stacks",
+]
 
 Step = Callable[[Context, str], None]
 """Called with the cluster's id."""
@@ -64,11 +75,14 @@ def deploy_stacks(
     :raises PlanRefused: nothing was changed, with the reasons.
     :raises ClusterError: some releases have failed.
     """
-    # 1. Plan.
+    # 1. Plan, and build the images that nobody has.
     managers, prepared = any_manager(ctx, cluster), _read_previewed(ctx, cluster, root, digests)
     seed = ctx.credentials.seed()
     wanted = [deployment_of(source, prepared.normal[source.name], seed) for source in prepared.sources]
     plan, services = _plan(ctx, cluster, prepared, wanted, scope)
+    if any(source.builds for source in prepared.sources):
+        supply_images(ctx, cluster, prepared, scope.stacks, warn)
+        plan, services = _plan(ctx, cluster, prepared, wanted, scope)  # a build can take long
     releases, turn = plan_releases(prepared, plan, scope, services), Turn(ctx, cluster, binding)
     masks = [*map(secrets_mask, prepared.sources, wanted)]
     steps = Steps(ctx, cluster, managers, releases, services, dict(scope.recorded), turn.give_way, masks)
@@ -111,6 +125,7 @@ def deploy_stacks(
 
     # 7. Clean up only now: a service whose update has failed may go back to its old secret.
     remove_unused(ctx, cluster, managers, wanted)
+    remove_old_images(ctx, cluster, services)
     return released
 
 
@@ -170,6 +185,12 @@ def observe_services(ctx: Context, cluster: str, stacks: Collection[str]) -> dic
         failed = failed_updates(api, services)
     digests = digest_services(services, stacks, ctx.credentials.seed())
     return {name: digest + FAILED_UPDATE if name in failed else digest for name, digest in digests.items()}
+
+
+def hosts_without_images(ctx: Context, cluster: str) -> list[str]:
+    """Return the hosts that lack the built image of a service."""
+    with open_manager(ctx, cluster) as (api, _):
+        return sorted({host for hosts in find_missing(ctx, cluster, api).values() for host in hosts})
 
 
 def own_services(ctx: Context, cluster: str) -> set[str]:

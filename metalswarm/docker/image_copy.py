@@ -13,7 +13,7 @@ from contextlib import ExitStack
 from metalswarm.ssh.session import Ssh
 from metalswarm.ssh.temporary_key import REMOVE_KEY, TemporaryKey
 
-__all__ = ["copy_images"]
+__all__ = ["copy_archive", "copy_images"]
 
 _ENGINE = "docker -H unix:///var/run/docker.sock"
 
@@ -31,10 +31,15 @@ def copy_images(source: Ssh, target: Ssh, names: Collection[str], *, seconds: fl
 
     :raises HostError: the target cannot log in, the source lacks an image, or the copy took longer than `seconds`.
     """
+    copy_archive(source, target, names, f"{_ENGINE} image save -- {shlex.join(names)}", seconds=seconds)
+
+
+def copy_archive(source: Ssh, target: Ssh, names: Collection[str], command: str, *, seconds: float) -> None:
+    """Load the archive that a command prints on the source into the engine of the target."""
     name = f"metalswarm-image {secrets.token_hex(8)}"
     key = TemporaryKey(source, target, name)
     with ExitStack() as cleanup:
         for ssh in (target, source):
             cleanup.callback(ssh.script, REMOVE_KEY, name, ssh.access.user)
-        key.authorize(f'rm -- "$0" && exec {_ENGINE} image save -- {shlex.join(names)}', seconds=seconds)
+        key.authorize(f'rm -- "$0" && exec {command}', seconds=seconds)
         target.checked(key.pull(_PULL, timeout=seconds), f"copy {', '.join(names)} from {source.access.host}")

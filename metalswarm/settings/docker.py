@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 from metalswarm.settings.fields import Line, Positive, Profile, Text, Url
 from metalswarm.settings.rules import Rules, Setting, problem
@@ -81,6 +81,9 @@ class DockerStackSpec(Setting):
     :ivar adapt: with `compose: true`, also translate what means something else in Swarm, such as shared paths and
         health checks. By default, only a Docker stack that already runs without this is left as it is.
     :ivar one_host: with `compose: true`, keep all services on one host.
+    :ivar build: with `compose: true`, an update builds and delivers the images of services with `build`.
+    :ivar builder: the Docker Engine that builds: that of this machine, or that of a host. Default: this machine's, if
+        it is running.
     """
 
     files: Annotated[tuple[Line, ...], Rules(before=_one_file, schema=_FILES)]
@@ -89,6 +92,8 @@ class DockerStackSpec(Setting):
     compose: bool | None = field(default=None, kw_only=True)
     adapt: bool | None = field(default=None, kw_only=True)
     one_host: bool = field(default=False, kw_only=True)
+    build: bool = field(default=False, kw_only=True)
+    builder: Literal["local", "cluster"] | None = field(default=None, kw_only=True)
 
     @classmethod
     def __get_pydantic_json_schema__(cls, core: CoreSchema, handler: GetJsonSchemaHandler) -> JsonSchemaValue:

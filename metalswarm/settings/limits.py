@@ -90,7 +90,7 @@ class Deadlines(Setting):
     :ivar drain: the move of tasks away from a drained node.
     :ivar manager: the container manager.
     :ivar evict: the answer of a leaving host; then, for at least 60 s, its cluster's report that it is down.
-    :ivar job: the jobs of a release.
+    :ivar job: the jobs of a release; also each build of an image.
     :ivar move: a volume move.
     :ivar network: confirmation of a network or firewall change, after which the host rolls back.
     """

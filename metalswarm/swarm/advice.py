@@ -9,6 +9,7 @@ from typing import Any
 
 from metalswarm.advice import on_host
 from metalswarm.cluster.preview import names_in_short
+from metalswarm.compose.names import BUILT_LABEL, FOR_HOSTS
 from metalswarm.compose.volumes import VOLUME_LABEL, bound_volumes, with_volumes
 from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
 from metalswarm.docker.image import full_name
@@ -39,6 +40,7 @@ class SwarmServices:
     :ivar hosts: of the cluster in the settings, by name.
     :ivar files: first Compose file of each Docker stack, by the stack's name.
     :ivar manager: host of the manager that was asked.
+    :ivar unsupplied: hosts that lack the built image of a service, by its name.
     """
 
     entries: Sequence[Mapping[str, Any]] = ()
@@ -48,6 +50,7 @@ class SwarmServices:
     hosts: Mapping[str, HostSpec] = field(default_factory=dict, repr=False)
     files: Mapping[str, str] = field(default_factory=dict)
     manager: str = ""
+    unsupplied: Mapping[str, Sequence[str]] = field(default_factory=dict)
 
 
 def read_swarm(api: DockerApi, fleet: Fleet | None = None, cluster: str = "") -> SwarmServices:
@@ -173,6 +176,8 @@ class _Case:
 
     def _image(self, found: re.Match[str]) -> str:
         image, answer = found[1], found[2] or ""
+        if self.entry and (self.entry["Spec"].get("Labels") or {}).get(BUILT_LABEL) == FOR_HOSTS:
+            return "run `pulumi up --refresh`, which sends the image to the hosts that lack it"
         if any(re.search(cause, answer) for cause in (_LIMITED, _FAULTY, _NO_SPACE)):
             return pull_advice(image, answer)
         if "@" in image and not answer:  # the registry had the image when Docker resolved its digest

@@ -7,6 +7,7 @@ import threading
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
 from metalswarm.advice import on_host
+from metalswarm.compose.names import BUILT_LABEL
 from metalswarm.consul.connect import reachable_hosts
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
@@ -196,21 +197,31 @@ def copy_recorded(ctx: Context, ssh: Ssh, api: DockerApi, view: View, recorded: 
     An image that no other node can give is reported and skipped, because it must not keep a host out of the swarm.
     """
     host = ssh.access.host
-    others = [node.labels.get(HOST_LABEL, "") for node in view.nodes if node.ready and not node.is_of(host)]
-    others = [name for name in others if (facts := ctx.fleet.facts(name)) and not facts.hold]
+    nodes = {node.labels.get(HOST_LABEL, ""): node for node in view.nodes if node.ready and not node.is_of(host)}
+    others = [name for name in nodes if (facts := ctx.fleet.facts(name)) and not facts.hold]
     for name, ids in recorded.items():
         if not api.image_ids(name).isdisjoint(ids):
             continue
-        seen = "the swarm has no other ready node"
-        for other in random.sample(others, min(_SOURCES, len(others))):
-            try:
-                if copy_from(ctx, ssh, api, other, name):
-                    break
-                seen = f"{other} lacks it too"
-            except (HostError, ClusterError) as error:
-                seen = f"{other}: {error.seen or error.what}"
-        else:
-            ctx.run.progress(f"{host}: warning: lacks the image {name} ({seen}); run `metalswarm image push` again")
+        random.shuffle(others)
+        sources, cure = others[:_SOURCES], "`metalswarm image push` again"
+        if BUILT_LABEL in ids:  # each architecture has its own image under this name
+            arch = api.info()["Architecture"]
+            sources, cure = [other for other in others if nodes[other].arch == arch], "`pulumi up --refresh`"
+        if seen := _copy_from_any(ctx, ssh, api, sources, name):
+            ctx.run.progress(f"{host}: warning: lacks the image {name} ({seen}); run {cure}")
+
+
+def _copy_from_any(ctx: Context, ssh: Ssh, api: DockerApi, sources: Sequence[str], name: str) -> str:
+    """Return why the last source has failed, or an empty string after a copy."""
+    seen = "the swarm has no other ready node that could have it"
+    for other in sources:
+        try:
+            if copy_from(ctx, ssh, api, other, name):
+                return ""
+            seen = f"{other} lacks it too"
+        except (HostError, ClusterError) as error:
+            seen = f"{other}: {error.seen or error.what}"
+    return seen
 
 
 def copy_from(ctx: Context, ssh: Ssh, api: DockerApi, other: str, name: str) -> bool:

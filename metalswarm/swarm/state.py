@@ -68,6 +68,7 @@ class Node:
     labels: Mapping[str, str]
     version: int
     spec: Mapping[str, Any] = field(repr=False)
+    arch: str = ""
 
     @property
     def ready(self) -> bool:
@@ -256,6 +257,7 @@ def _node(entry: Mapping[str, Any]) -> Node:
         labels=dict(spec.get("Labels") or {}),
         version=int(entry["Version"]["Index"]),
         spec=spec,
+        arch=str(((entry.get("Description") or {}).get("Platform") or {}).get("Architecture", "")),
     )
 
 

@@ -42,6 +42,7 @@ from metalswarm.consul.connect import leader_api
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.consul.state import CatalogMember, read_settled_catalog
 from metalswarm.context import Context
+from metalswarm.deployment.builds.stock import find_missing
 from metalswarm.deployment.drift import digest_services
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import ClusterError
@@ -308,6 +309,7 @@ def _read_services(
     """
     seen = read_swarm(api, fleet, cluster.id)
     tasks = TaskErrors(ctx).explain(group_tasks(api, [str(entry["ID"]) for entry in seen.entries]), seen.nodes)
+    seen = replace(seen, unsupplied=find_missing(ctx, cluster.id, api))
     return replace(seen, tasks=tasks, digests=digest_services(seen.entries, stacks, ctx.credentials.seed()))
 
 

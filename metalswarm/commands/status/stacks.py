@@ -140,7 +140,7 @@ def compare_stacks(
     for entry in sorted(seen.entries, key=_name):
         if stack := _stack_of(entry):
             status = _with_restarts(_service(entry, seen, deployed), entry, seen, now or datetime.now(UTC))
-            found.setdefault(stack, []).append(status)
+            found.setdefault(stack, []).append(_with_missing_image(status, seen))
     for name in sorted(deployed.keys() - {_name(entry) for entry in seen.entries}):
         # The name of a stack may have the character _ too.
         if owners := [stack for stack in wanted if name.startswith(f"{stack}_")]:
@@ -174,6 +174,14 @@ def _service(entry: Mapping[str, Any], seen: SwarmServices, deployed: Mapping[st
         image=str(_container(entry).get("Image") or "").partition("@")[0],
         shortage=find_shortage(entry, tasks, seen),
     )
+
+
+def _with_missing_image(status: ServiceStatus, seen: SwarmServices) -> ServiceStatus:
+    hosts = seen.unsupplied.get(status.name)
+    if status.error or not hosts:
+        return status
+    error = f"cannot start on {names_in_short(hosts)}, where its image {status.image} is missing"
+    return replace(status, error=error, next_step=f"{UP}: it delivers the image of {status.name}")
 
 
 def _with_restarts(

@@ -1,0 +1,48 @@
+"""What git knows about the files of a directory, so that clones with other settings get the same image."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+
+_SECONDS = 120
+
+
+@dataclass(frozen=True)
+class Checkout:
+    """Paths below a directory. Outside of a repository, there are none.
+
+    :ivar converted: files that have CRLF only in this clone, as with `core.autocrlf`.
+    :ivar executable: the committed flag of each file, if this file system does not keep it.
+    :ivar ignored: files and directories that other clones lack.
+    """
+
+    converted: frozenset[str] = frozenset()
+    executable: Mapping[str, bool] = field(default_factory=dict)
+    ignored: frozenset[str] = frozenset()
+
+
+def read_checkout(directory: Path) -> Checkout:
+    converted, executable = set(), {}
+    for line in _git(directory, "ls-files", "-z", "--stage", "--eol", "--recurse-submodules"):
+        staged, line_ends, path = line.split("\t", 2)
+        executable[path] = staged.startswith("100755")
+        if line_ends.split()[:2] == ["i/lf", "w/crlf"] and "eol=crlf" not in line_ends:
+            converted.add(path)
+    if not executable:
+        return Checkout()
+    if _git(directory, "config", "-z", "--bool", "core.fileMode") != ["false"]:
+        executable = {}
+    ignored = _git(directory, "ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory")
+    return Checkout(frozenset(converted), executable, frozenset(path.rstrip("/") for path in ignored))
+
+
+def _git(directory: Path, *arguments: str) -> list[str]:
+    if not shutil.which("git"):
+        return []
+    done = subprocess.run(["git", *arguments], cwd=directory, capture_output=True, timeout=_SECONDS, check=False)
+    return os.fsdecode(done.stdout).split("\0")[:-1]

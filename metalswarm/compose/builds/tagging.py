@@ -1,0 +1,96 @@
+"""With `build: true`, each built service gets an image whose tag is the digest of its build's inputs."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+
+from metalswarm.cluster.preview import names_in_short
+from metalswarm.compose.builds.recipe import BadBuild, RecipeReader
+from metalswarm.compose.builds.spec import Build, Recipe
+from metalswarm.compose.document import entries
+from metalswarm.compose.names import BUILT_LABEL, FOR_HOSTS, FOR_REGISTRY
+from metalswarm.compose.project_notes import names_registry
+from metalswarm.compose.source import Source
+from metalswarm.compose.translated import Translated
+
+
+def tag_built_images(result: Translated, source: Source, root: Path, folder: str) -> tuple[Build, ...]:
+    """Write the images into the translation, with faults and notes. Return the builds that make them.
+
+    :param source: has the stack's secrets and the names of its files.
+    :param folder: directory of the first Compose file, relative to `root`.
+    """
+    reader = RecipeReader(root, root / folder, source.written, dict(_secret_contents(result, source.secrets)))
+    recipes = _read_recipes(result, reader, source)
+    services = result.document["services"]
+    # As in Compose, a service without `build` can use the image that another one builds.
+    by_image = {services[name]["image"]: recipe for name, recipe in recipes.items()}
+    builds: dict[tuple[str, bool], Build] = {}
+    for name, service in services.items():
+        if recipe := recipes.get(name) or by_image.get(service.get("image")):
+            service["image"] = image = f"{_repository(service['image'])}:{recipe.tag}"
+            has_registry = names_registry(image)
+            labels = service.setdefault("deploy", {}).setdefault("labels", {})
+            labels[BUILT_LABEL] = FOR_REGISTRY if has_registry else FOR_HOSTS
+            key = (recipe.tag, has_registry)
+            others = builds[key].services if key in builds else {}
+            builds[key] = Build(recipe, {**others, name: image}, has_registry)
+    _drop_build_secrets(result)
+    result.notes += [note for recipe in recipes.values() for note in _uncommitted_files(recipe, root)]
+    return tuple(builds.values())
+
+
+def _repository(image: str) -> str:
+    return re.sub(r"(:[^/@]*)?(@.*)?$", "", image).lower()
+
+
+def _read_recipes(result: Translated, reader: RecipeReader, source: Source) -> dict[str, Recipe]:
+    recipes = {}
+    for name, service in entries(result.read, "services"):
+        if not service.get("build"):
+            continue
+        try:
+            recipes[name] = reader.read(service["build"])
+            _check_arguments(recipes[name], source)
+        except BadBuild as fault:
+            result.refuse(("services", name, "build", fault.key), fault.what, fault.allowed)
+    return recipes
+
+
+def _check_arguments(recipe: Recipe, source: Source) -> None:
+    only_secrets = Source(source.name, {}, secrets=source.secrets)
+    for name, value in recipe.arguments.items():
+        if only_secrets.holds_secret(value):
+            what = f"{name} has a secret of the stack, which the image's history would show"
+            raise BadBuild("args", what, "`build.secrets`, with `RUN --mount=type=secret` in the Dockerfile")
+
+
+def _secret_contents(result: Translated, given: Mapping[str, str]) -> Iterator[tuple[str, bytes]]:
+    for name, entry in entries(result.document, "secrets"):
+        if "file" in entry:
+            yield name, result.attached[entry["file"]]
+        elif name in given:
+            yield name, given[name].encode()
+
+
+def _drop_build_secrets(result: Translated) -> None:
+    """Keep the secrets that only builds use out of the swarm."""
+    of_builds, of_tasks = set[str](), set[str]()
+    for _, service in entries(result.read, "services"):
+        of_builds.update(used["source"] for used in service.get("build", {}).get("secrets", ()))
+        of_tasks.update(used["source"] for used in service.get("secrets", ()))
+    for name in of_builds - of_tasks:
+        result.section("secrets").pop(name, None)
+
+
+def _uncommitted_files(recipe: Recipe, root: Path) -> Iterator[str]:
+    for context in (recipe.context, *recipe.more_contexts.values()):
+        if paths := context.uncommitted:
+            rules = os.path.relpath(context.directory / ".dockerignore", root.resolve())
+            yield (
+                f"the build gets {names_in_short(paths)}, which git ignores, so another clone may build another "
+                f"image. List what the image does not need in {rules}"
+            )

@@ -1,0 +1,63 @@
+"""Decisions about built images: for which hosts they are made, and which old ones go."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Iterator, Sequence
+
+from metalswarm.compose.builds.spec import TAG_DIGITS
+from metalswarm.compose.constraints import read_constraint
+from metalswarm.compose.names import BUILT_LABEL, FOR_HOSTS
+from metalswarm.compose.volumes import with_volumes
+from metalswarm.deployment.images import IMAGE_LABEL
+from metalswarm.deployment.objects import Entry, labels_of
+from metalswarm.swarm.placement import NodeCandidate
+
+_ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64", "armv7l": "arm", "i686": "386"}
+_BUILT = re.compile(rf"(.+):[0-9a-f]{{{TAG_DIGITS}}}")
+
+
+def hosts_by_architecture(placements: Iterable[Sequence[str]], nodes: Sequence[NodeCandidate]) -> dict[str, list[str]]:
+    """Return the architectures on which services may run, each with all its hosts, because labels and roles change.
+
+    Workers come first, so that a build does not slow down a manager.
+
+    :param placements: the constraints of each service.
+    """
+    machines = {node.arch for constraints in placements for node in _possible_nodes(constraints, nodes)}
+    hosts: dict[str, list[str]] = {}
+    for node in sorted(nodes, key=lambda node: (not node.open, node.role == "manager", node.host)):
+        if node.arch in machines:
+            hosts.setdefault(_ARCHITECTURES.get(node.arch, node.arch), []).append(node.host)
+    return hosts
+
+
+def _possible_nodes(texts: Sequence[str], nodes: Sequence[NodeCandidate]) -> list[NodeCandidate]:
+    constraints = [*map(read_constraint, with_volumes(texts))]
+    if fitting := [node for node in nodes if all(map(node.meets, constraints))]:
+        return fitting
+    # The service's hosts are still joining, and will copy the image from these.
+    platform = [constraint for constraint in constraints if constraint.key == "node.platform.arch"]
+    return [node for node in nodes if all(map(node.meets, platform))]
+
+
+def delivered_image(service: Entry) -> str:
+    """Return the image of a service if it was built and is in no registry; otherwise an empty string."""
+    labels = labels_of(service)
+    return labels.get(IMAGE_LABEL, "") if labels.get(BUILT_LABEL) == FOR_HOSTS else ""
+
+
+def used_images(services: Iterable[Entry]) -> set[str]:
+    """Return the images that services run, and those that a rollback would run."""
+    specs = [service[key] for service in services for key in ("Spec", "PreviousSpec") if service.get(key)]
+    return {spec["TaskTemplate"].get("ContainerSpec", {}).get("Image", "").partition("@")[0] for spec in specs}
+
+
+def surplus_images(newest_first: Iterable[str], used: Collection[str], keep: int) -> Iterator[str]:
+    """Yield the unused built images beyond the `keep` newest of each repository."""
+    repositories: dict[str, list[str]] = {}
+    for image in newest_first:
+        if built := _BUILT.fullmatch(image):
+            repositories.setdefault(built[1], []).append(image)
+    for images in repositories.values():
+        yield from (image for image in images[keep:] if image not in used)

@@ -1,0 +1,194 @@
+"""Before a release, each image is looked for, built if nobody has it, and delivered."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, field, replace
+
+from metalswarm.compose.builds.spec import Build
+from metalswarm.compose.names import BUILT_LABEL
+from metalswarm.compose.prepare import Prepared
+from metalswarm.compose.source import Source
+from metalswarm.context import Context
+from metalswarm.deployment.builds.builder import Builder, DockerFailed
+from metalswarm.deployment.builds.delivery import find_holders, spread, upload
+from metalswarm.deployment.builds.plan import hosts_by_architecture
+from metalswarm.deployment.builds.stock import ready_nodes
+from metalswarm.deployment.objects import Entry
+from metalswarm.docker.api import DockerApi, EngineRefused
+from metalswarm.errors import Cancelled, MetalError, PlanRefused
+from metalswarm.swarm.advice import pull_advice
+from metalswarm.swarm.images import connect, on_engines
+from metalswarm.swarm.record import open_record
+from metalswarm.swarm.services import any_manager
+from metalswarm.wait import Pending, wait_until
+
+# By a sign in Docker's output.
+_CURES = {
+    "exec format error": "set `builder: cluster` in the Docker stack, which builds on a host of that architecture",
+    "requires BuildKit": "install Docker's plugin buildx on this machine",
+    "unknown flag": "install Docker's plugin buildx on this machine",
+    "Cannot connect to the Docker daemon": "start Docker on this machine, or set `builder: cluster` in the stack",
+}
+
+
+def supply_images(
+    ctx: Context, cluster: str, prepared: Prepared, released: Collection[str], warn: Callable[[str], None]
+) -> None:
+    """Give the hosts, or their registry, the images of all services with a build.
+
+    :param released: the Docker stacks that this update deploys. The registries of others are not asked.
+    :raises PlanRefused: an image is missing. No service was changed.
+    """
+    for source in prepared.sources:
+        for build in source.builds:
+            supply = _Supply(ctx, cluster, source, build, prepared.normal[source.name]["services"], warn)
+            with _refusing(source):
+                if not build.has_registry:
+                    supply.to_hosts()
+                elif source.name in released:
+                    supply.to_registry()
+
+
+@contextmanager
+def _refusing(source: Source) -> Iterator[None]:
+    try:
+        yield
+    except Cancelled:
+        raise
+    except MetalError as error:
+        what, seen = source.masked(f"nothing was deployed: {error.what}"), source.masked(error.seen or "")
+        raise PlanRefused(what, host=error.host, seen=seen, next_step=source.masked(error.next_step)) from error
+    except OSError as error:
+        what = f"nothing was deployed: this machine cannot build the images of stack {source.name}"
+        raise PlanRefused(what, seen=str(error), next_step="correct the cause, and run `pulumi up` again") from error
+
+
+@dataclass
+class _Supply:
+    """One build on its way to a cluster.
+
+    :ivar services: of its Docker stack, in their normal form.
+    """
+
+    ctx: Context
+    cluster: str
+    source: Source
+    build: Build
+    services: Mapping[str, Entry] = field(repr=False)
+    warn: Callable[[str], None]
+
+    def to_hosts(self) -> None:
+        """Supply the present nodes. One that joins after the record is written copies the image by itself."""
+        supplied: set[str] = set()
+        ids = {BUILT_LABEL}  # tells this entry from those of `metalswarm image push`
+        while waiting := {arch: hosts for arch, hosts in self._hosts().items() if not supplied.issuperset(hosts)}:
+            for architecture, hosts in waiting.items():
+                ids |= self._deliver(architecture, hosts)
+                supplied.update(hosts)
+            with open_record(self.ctx, self.cluster) as record:
+                for image in self.build.images:
+                    record.add_image(image, ids)
+
+    def _deliver(self, architecture: str, hosts: Sequence[str]) -> set[str]:
+        """Give the image to the hosts of one architecture. Return its IDs there."""
+        images = self.build.images
+        holders, silent = find_holders(self.ctx, images, hosts)
+        answering = _answering(hosts, silent)
+        first = min(holders, key=hosts.index, default=answering[0])
+        if not holders:
+            with self._built(architecture, first) as builder:
+                if not builder.host:
+                    upload(self.ctx, builder, images, first)
+        failures = spread(self.ctx, images, first, [host for host in answering if host not in (first, *holders)])
+        for host, error in failures.items():
+            if not self.ctx.slots.holds(host):  # else this update is restarting it
+                raise error
+        for host, error in (silent | failures).items():
+            lack = self.source.masked(f"{host} did not get the image {images[0]}: {error.brief}")
+            self.warn(f"{lack}\n  next: run `pulumi up --refresh` when the host is back")
+        holders, _ = find_holders(self.ctx, images, answering)
+        return set[str]().union(*holders.values())
+
+    def to_registry(self) -> None:
+        """Push the images that a host cannot pull."""
+        (architecture, hosts), *others = self._hosts().items()
+        if others:
+            raise MetalError(
+                f"the image {self.build.images[0]} is for a registry, and its hosts have several architectures",
+                next_step=f"set `platform: linux/{architecture}` in its services; or remove the registry from `image`, "
+                "so that each host gets the image for its own architecture",
+            )
+        host = _answering(hosts, on_engines(self.ctx, hosts, lambda _host, _ssh, api: None))[0]
+        missing = [image for image in self.build.images if self._pull(host, image)]
+        if not missing:
+            return
+        with self._built(architecture, host) as builder:
+            for image in missing:
+                self._push(builder, image)
+        for image in missing:
+            if refusal := self._pull(host, image):
+                raise refusal
+
+    def _push(self, builder: Builder, image: str) -> None:
+        try:
+            builder.push(image, self._login(image))
+        except DockerFailed as error:
+            registry = image.partition("/")[0]
+            error.next_step = f"check that {builder.place} reaches {registry}, and run `docker login {registry}` here"
+            raise
+
+    def _pull(self, host: str, image: str) -> EngineRefused | None:
+        with DockerApi(connect(self.ctx, host)) as api:
+            try:
+                deadline = self.ctx.run.deadline(self.ctx.fleet.deadlines.packages)
+                api.pull_image(image, self._login(image), deadline=deadline)
+            except EngineRefused as error:
+                error.next_step = pull_advice(image, error.seen or "", host)
+                return error
+        return None
+
+    def _login(self, image: str) -> tuple[str, str] | None:
+        profile = self.ctx.fleet.registries.get(image.partition("/")[0])
+        return self.ctx.credentials.registry(profile) if profile else None
+
+    def _hosts(self) -> dict[str, list[str]]:
+        """Return the hosts by architecture, as soon as the swarm has one for the services."""
+        deploys = [self.services[name].get("deploy", {}) for name in self.build.services]
+        placements = [deploy.get("placement", {}).get("constraints", ()) for deploy in deploys]
+
+        def probe() -> dict[str, list[str]] | Pending:
+            with any_manager(self.ctx, self.cluster)() as manager:
+                nodes = ready_nodes(self.ctx, self.cluster, manager)
+            return hosts_by_architecture(placements, nodes) or Pending(", ".join({node.arch for node in nodes}))
+
+        return wait_until(
+            f"a node has the architecture of {', '.join(self.build.services)} in stack {self.source.name}",
+            probe,
+            deadline=self.ctx.run.deadline(self.ctx.fleet.deadlines.swarm),
+            next_step="correct `platform` of the service, or add a host with that architecture",
+        )
+
+    @contextmanager
+    def _built(self, architecture: str, host: str) -> Iterator[Builder]:
+        """Build on this machine or on the host, and yield the builder that has the image."""
+        secrets = {name: text.decode(errors="replace").strip() for name, text in self.build.recipe.secrets.items()}
+        mask = replace(self.source, secrets={**self.source.secrets, **secrets}).masked
+        builder = Builder(self.ctx.run.deadline(self.ctx.fleet.deadlines.job), mask)
+        with ExitStack() as tunnel:
+            if self.source.builder == "cluster" or not (self.source.builder or builder.answers()):
+                builder = tunnel.enter_context(builder.on(connect(self.ctx, host)))
+            try:
+                builder.build(self.build, architecture)
+            except DockerFailed as error:
+                cures = (cure for sign, cure in _CURES.items() if sign in (error.seen or ""))
+                error.next_step = next(cures, "correct the Dockerfile or the code, and run `pulumi up` again")
+                raise
+            yield builder
+
+
+def _answering(hosts: Sequence[str], silent: Mapping[str, MetalError]) -> list[str]:
+    if len(silent) == len(set(hosts)):
+        raise silent[hosts[0]]
+    return [host for host in hosts if host not in silent]

@@ -1,0 +1,158 @@
+"""With `build: true`, an image's tag changes with the inputs of its build, and with nothing else."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from metalswarm.compose.changes import StacksUpdate
+from metalswarm.compose.prepare import Prepared
+from tests.unit.compose.projects import SECRET, SEED, prepare, refusals, services
+
+pytestmark = pytest.mark.usefixtures("compose_bin")
+
+
+def web(keys: str) -> dict[str, str]:
+    return {"compose.yaml": f"services:\n  web: {{{keys}}}\n"}
+
+
+FILES = {"Dockerfile": "FROM a AS base\nFROM base\nCOPY . .\n", "app.py": "1\n", ".dockerignore": "*.log\n"}
+
+
+def built(root: Path, files: Mapping[str, str] | None = None, **settings: Any) -> Prepared:
+    return prepare(root, {**FILES, **web("build: ."), **(files or {})}, compose=True, build=True, **settings)
+
+
+def image(prepared: Prepared) -> str:
+    return str(services(prepared)["web"]["image"])
+
+
+@pytest.fixture(scope="module")
+def first(compose_bin: Path, tmp_path_factory: pytest.TempPathFactory) -> Prepared:
+    return built(tmp_path_factory.mktemp("first"))
+
+
+def test_the_tag_is_the_same_in_every_release(first: Prepared) -> None:
+    assert image(first) == "shop-web:835e5eedc77e"
+
+
+@pytest.mark.parametrize(
+    "edit",
+    [
+        {"app.py": "2\n"},
+        {"lib/new.log": ""},
+        web("build: {args: {A: b}}"),
+        web("build: {target: base}"),
+        web("build: {dockerfile_inline: FROM b}"),
+        web("build: {additional_contexts: {more: ../more}}") | {"../more/a": ""},
+        {"Dockerfile.dockerignore": "app.py\nDockerfile.*"},
+    ],
+)
+def test_each_input_changes_the_tag(tmp_path: Path, first: Prepared, edit: dict[str, str]) -> None:
+    assert image(built(tmp_path, edit)) != image(first)
+
+
+def test_other_edits_keep_the_tag(tmp_path: Path, first: Prepared) -> None:
+    edits = web("build: {cache_from: [a]}, scale: 3") | {"debug.log": "", ".git/HEAD": ""}
+    later = built(tmp_path, edits)
+    assert image(later) == image(first)
+    assert "built" not in " ".join(StacksUpdate(first.plan(SEED), later.plan(SEED)).additions())
+
+
+def test_the_preview_names_the_build(tmp_path: Path, first: Prepared) -> None:
+    later = built(tmp_path, {"app.py": "2\n"}, builder="cluster")
+    update = StacksUpdate(first.plan(SEED), later.plan(SEED))
+    assert [*update.additions()] == [
+        f"image {image(later)} is built on a host and sent to the hosts, unless it is there already"
+    ]
+
+
+def test_a_clone_with_other_modes_and_line_ends_builds_the_same_files(tmp_path: Path) -> None:
+    def git(*arguments: str) -> None:
+        user = ["-c", "user.name=test", "-c", "user.email=test@example.net"]
+        subprocess.run(["git", *user, *arguments], cwd=tmp_path / "a", check=True, capture_output=True)
+
+    plain = image(built(tmp_path / "a", {"dos.txt": "1\r\n"}))
+    (tmp_path / "a/shop/app.py").chmod(0o700)
+    executable = image(built(tmp_path / "a"))
+    assert executable != plain
+    git("init")
+    git("add", "shop")
+    git("commit", "-m", "first")
+    git("clone", "-c", "core.autocrlf=true", ".", "../b")
+    git("-C", "../b", "config", "core.fileMode", "false")
+    for file in (tmp_path / "b/shop").iterdir():
+        file.chmod(0o777)
+    assert (tmp_path / "b/shop/app.py").read_bytes() == b"1\r\n"
+
+    clone = prepare(tmp_path / "b", {}, compose=True, build=True)
+    assert image(clone) == executable
+    clone.sources[0].builds[0].recipe.context.copy_to(tmp_path / "copy")
+    copied = {file.name: (file.read_bytes(), file.stat().st_mode & 0o777) for file in (tmp_path / "copy").iterdir()}
+    assert (copied["app.py"], copied["dos.txt"]) == ((b"1\n", 0o755), (b"1\r\n", 0o644))
+
+    notes = built(tmp_path / "a", {".gitignore": "dist\n*.log", "dist/a.js": "", "a.log": ""}).notes
+    assert any("the build gets dist, which git ignores" in note for note in notes)
+
+
+def test_an_edit_after_the_preview_does_not_get_the_previewed_tag(tmp_path: Path) -> None:
+    (build,) = built(tmp_path).sources[0].builds
+    (tmp_path / "shop/app.py").write_text("2\n")
+    with pytest.raises(OSError, match="have changed during this run"):
+        build.recipe.context.copy_to(tmp_path / "copy")
+
+
+def test_the_secrets_of_the_project_never_reach_a_build(tmp_path: Path) -> None:
+    private = dict.fromkeys(["../.metalswarm/backups/a", "../Pulumi.prod.yaml", "../.envrc"], "")
+    files = web("build: {context: .., dockerfile: shop/Dockerfile}") | private | {"../.dockerignore": "!**"}
+    (build,) = built(tmp_path, files).sources[0].builds
+    assert "shop/app.py" in build.recipe.context.files
+    assert not {f"../{path}" for path in build.recipe.context.files} & private.keys()
+
+
+def test_services_with_the_same_inputs_share_a_build(tmp_path: Path, first: Prepared) -> None:
+    text = """services:
+      web: {build: ., image: "app:dev"}
+      worker: {image: "app:dev"}
+      report: {build: .}
+      api: {build: ., image: "registry.example.net:5000/api"}
+      db: {image: "app:1"}"""
+    prepared, tag = built(tmp_path, {"compose.yaml": text}), image(first).partition(":")[2]
+    assert {build.has_registry: build.services for build in prepared.sources[0].builds} == {
+        True: {"api": f"registry.example.net:5000/api:{tag}"},
+        False: {"report": f"shop-report:{tag}", "web": f"app:{tag}", "worker": f"app:{tag}"},
+    }
+    assert services(prepared)["db"]["image"] == "app:1"
+
+
+def test_a_secret_of_a_build_is_neither_in_the_tag_nor_in_the_swarm(tmp_path: Path, first: Prepared) -> None:
+    text = "services: {web: {build: {secrets: [token]}}}\nsecrets: {token: {external: true}}"
+    prepared = built(tmp_path, {"compose.yaml": text}, secrets={"token": "db"})
+    assert prepared.sources[0].builds[0].recipe.secrets == {"token": SECRET.encode()}
+    assert image(prepared) == image(first)
+    assert not prepared.normal["shop"].get("secrets")
+
+
+@pytest.mark.parametrize(
+    ("build", "settings", "refusal"),
+    [
+        ("./nowhere", {}, "line 2: services.web.build.context: .*nowhere is no directory"),
+        ("'https://example.net/a.git'", {}, "context: is not on this machine"),
+        ("{dockerfile: Other}", {}, "dockerfile: Other cannot be read"),
+        ("{target: prod}", {}, "prod is no stage of the Dockerfile; allowed: base"),
+        ("{privileged: true}", {}, "privileged: is not supported"),
+        ("{args: {A: $WORD}}", {"secrets": {"WORD": "db"}}, "A has a secret of the stack"),
+        (".", {"compose": False}, "shop.build: .*together with `compose: true`"),
+        (".", {"build": False, "builder": "local"}, "shop.builder: has no effect"),
+        (".", {"builder": "n1"}, "shop.builder.*n1.*local"),
+    ],
+)
+def test_bad_values_are_refused(tmp_path: Path, build: str, settings: dict[str, Any], refusal: str) -> None:
+    (problem,) = refusals(tmp_path, FILES | web(f"build: {build}"), **{"compose": True, "build": True, **settings})
+    assert re.search(refusal, problem)
+    assert SECRET not in problem
