@@ -135,6 +135,8 @@ class DockerHostArgs(TypedDict, total=False):
 
 class DockerStackArgs(TypedDict, total=False):
     adapt: Input[bool | None]
+    build: Input[bool]
+    builder: Input[Literal["local", "cluster"] | None]
     compose: Input[bool | None]
     environment: Input[Mapping[str, str | int]]
     files: Required[Input[str | Sequence[str]]]
