@@ -19,6 +19,7 @@ from metalswarm.advice import by_bmc, on_host
 from metalswarm.context import Context
 from metalswarm.errors import SILENT, Cancelled, HostError, HostFault, MetalError
 from metalswarm.host.reboot import read_boot_id
+from metalswarm.host.script import HostScript
 from metalswarm.host.script_trace import failed_command, traced, without_trace
 from metalswarm.settings.access import Access
 from metalswarm.ssh.session import Ssh
@@ -41,7 +42,6 @@ _PROPERTIES = "LoadState,ActiveState,SubState,Result,ExecMainStatus,Description,
 # A memory file system: neither the script nor its input reaches a disk.
 _FOLDER = "/run/metalswarm"
 _TAIL = 15
-# The command that failed may have printed much after its own line.
 _OUTPUT_LINES = 20_000
 _STOP_SECONDS = 60.0
 # Extra time for systemd to stop the unit at its deadline.
@@ -59,13 +59,7 @@ pid=$(systemctl show --property=MainPID --value -- "$1")
 exec systemctl show --no-pager --property={_PROPERTIES} -- "$1"
 """
 
-# Shows the last $2 lines of output of invocation $1 of unit $3. Lines that journald reads after the unit's end have no
-# invocation ID, so each start also gets an identifier of its own. Jobs of earlier releases have none.
-_OUTPUT = """
-own=$(systemctl show --property=SyslogIdentifier --value -- "$3")
-journalctl --sync
-exec journalctl --no-pager --output=cat --lines="$2" _SYSTEMD_INVOCATION_ID="$1" + SYSLOG_IDENTIFIER="${own:-$1}"
-"""
+_OUTPUT = HostScript.load(__package__, "job_output.sh")
 
 
 @dataclass(frozen=True)
@@ -256,6 +250,9 @@ def _start(ssh: Ssh, job: Job) -> None:
             *([f"--property=RuntimeMaxSec={job.deadline:.0f}"] if job.stoppable else []),
             f"--property=TimeoutStopSec={_STOP_SECONDS / 2:.0f}",
             f"--property=SyslogIdentifier=metalswarm-{secrets.token_hex(6)}",
+            # Above its rate limit, journald drops the trace and the last lines. 0 would select the host's limit.
+            "--property=LogRateLimitIntervalSec=1s",
+            "--property=LogRateLimitBurst=1000000",
             "--property=WorkingDirectory=/",
             "/bin/sh",
             "-e",
@@ -286,7 +283,7 @@ def _await_end(ctx: Context, ssh: Ssh, job: Job) -> None:
                 return Pending(f"the host does not answer: {error.seen or error.what}")
             raise
         if seen.state is JobState.FAILED:
-            output = ssh.script(_OUTPUT, seen.invocation, str(_OUTPUT_LINES), job.unit, check=False).stdout
+            output = _OUTPUT.call(ssh, seen.invocation, str(_OUTPUT_LINES), job.unit, stdin=job.script).stdout
             # Without its unit, the next run starts the job again.
             _stop(ssh, job)
             raise _failure(host, job, seen, output)

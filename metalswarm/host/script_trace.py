@@ -32,8 +32,10 @@ def failed_command(script: str, output: str) -> str:
     :param output: everything that the script printed.
     """
     lines = _lines(script)
-    read = [line.rstrip() for line in output.splitlines() if line.rstrip() in lines]
-    last = len(lines) - 1 - lines[::-1].index(read[-1]) if read else 0
+    last, printed = _follow_trace(lines, output)
+    if last is None and printed and len(lines) > 1:
+        return "an unknown line of the script; the start of its output is lost"
+    last = last or 0
     command = [line.strip() for line in lines[_first(lines, last) : last + 1]]
     shown = command[0] if len(command) == 1 else f"{command[0]} ... {command[-1]}"
     return shown if len(shown) <= _LONGEST else f"{shown[:_LONGEST]}..."
@@ -44,7 +46,26 @@ def without_trace(script: str, output: str) -> list[str]:
     lines = _lines(script)
     if len(lines) < 2:
         return output.splitlines()
-    return [line for line in output.splitlines() if line.strip() and line.rstrip() not in lines]
+    _, printed = _follow_trace(lines, output)
+    return printed
+
+
+def _follow_trace(lines: list[str], output: str) -> tuple[int | None, list[str]]:
+    """Return the index of the last line that the shell has read, and the lines that commands printed.
+
+    The shell reads each line once, in order. After output without a final newline, its trace continues that line.
+    """
+    read, printed = 0, []
+    for line in map(str.rstrip, output.splitlines()):
+        if read < len(lines) and line.endswith(lines[read]):
+            printed.append(line.removesuffix(lines[read]).rstrip())
+            read += 1
+        elif line not in lines:
+            printed.append(line)
+        elif line in lines[read:] and line.strip() not in _OPENED:
+            # The trace has a gap. A word like `done` is no sign of one, because commands print it too.
+            read = lines.index(line, read) + 1
+    return (read - 1 if read else None), [line for line in printed if line]
 
 
 def _lines(script: str) -> list[str]:

@@ -256,6 +256,15 @@ def test_a_job_that_fails_shows_its_last_lines_and_begins_anew(ctx: Context, acc
     assert "DIMM" not in str(caught.value)
 
 
+def test_a_job_that_floods_the_journal_names_the_command_that_failed(ctx, access):
+    """By default, journald keeps at most 60,000 lines in 30 s."""
+    failing = "seq 21000; echo $((6 * 7)) errors; false"
+    with pytest.raises(HostError) as caught:
+        run_job(ctx, access, Job("flood", f"seq 61000\nprintf unfinished\n{failing}\necho never", 120))
+    assert f"tried: {failing}\n" in str(caught.value)
+    assert "21000\n    42 errors" in str(caught.value)
+
+
 def test_a_job_that_fails_before_a_busy_journal_reads_its_lines_shows_them(ctx, access, ssh):
     signal = "systemctl kill systemd-journald --signal"
     ended = "until systemctl --quiet is-failed metalswarm-quick; do sleep 0.1; done"

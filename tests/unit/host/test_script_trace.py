@@ -21,6 +21,11 @@ HERE = "grep -q missing <<'END'\nsome text\nEND"
         (f"cd /\n\n{LOOP}\necho never", "for each in 1 2; do ... done", ["1", "2"]),
         (f"true\n{HERE}\necho never", "grep -q missing <<'END' ... END", []),
         ("check() {\n  echo broken\n  return 3\n}\ncheck disk\necho never", "check disk", ["broken"]),
+        ("printf 'checking... '\ntest -e /no/license\necho never", "test -e /no/license", ["checking..."]),
+        ("printf one\nprintf two >&2\nfalse\necho never", "false", ["one", "two"]),
+        (f"printf 0\n{LOOP}\nwhile false; do\n  :\ndone", "for each in 1 2; do ... done", ["0", "1", "2"]),
+        (f"echo not done; false\n{LOOP}", "echo not done; false", ["not done"]),
+        ("exec 3>&2 2>/dev/null\nexec 2>&3\nfalse\necho never", "false", []),
         ("seq 3000\nseq 3001 4000; false", "seq 3001 4000; false", [str(each) for each in range(1, 4001)]),
     ],
 )
@@ -35,3 +40,7 @@ def test_the_command_that_failed_is_named(shell: list[str], script: str, command
 
 def test_a_script_that_hides_its_output_shows_its_first_line() -> None:
     assert failed_command("exec 2>/dev/null\nfalse", "") == "exec 2>/dev/null"
+
+
+def test_no_command_is_blamed_if_the_journal_has_lost_the_trace() -> None:
+    assert failed_command("true\nseq 9; false", "8\n9\n").startswith("an unknown line")
