@@ -10,6 +10,7 @@ from metalswarm.consul.kv import escaped
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.pki.secrets import ClusterSecrets
 from metalswarm.settings.access import with_port
+from metalswarm.ssh.script_files import fill_script, read_script
 
 __all__ = [
     "CHECK_SECONDS",
@@ -130,33 +131,18 @@ def render_entry_script(spec: MemberSpec) -> str:
     """
     gossip = f"{paths.SWARM_GOSSIP_PORT:04X}"
     session, line = json.dumps(session_body()), with_port(spec.address, paths.ENGINE_PORT)
-    return f"""\
-#!/bin/sh
-# Restores this host's entry in the swarm's node list in Consul.
-set -eu
-api=https://localhost:{paths.HTTPS_PORT}/v1
-key={node_key(spec)}
-call() {{
-  curl --silent --show-error --max-time 8 --cacert {paths.TLS_FOLDER}/ca.pem --header @{paths.TOKEN_HEADER} "$@"
-}}
-
-# Consul removes a service after a long failure. Register it again when the swarm port is open.
-if [ "$(call --output /dev/null --write-out '%{{http_code}}' "$api/agent/service/{paths.SWARM_SERVICE}")" = 404 ] &&
-   grep -qi ':{gossip} [0-9A-F]*:0000 0A ' /proc/net/tcp /proc/net/tcp6; then
-  call --fail --request PUT --data @{paths.SERVICE_BODY} "$api/agent/service/register"
-fi
-
-case $(call "$api/kv/$key") in
-*'"Session":"'*) exit 0 ;;
-esac
-session=$(call --request PUT --data '{session}' "$api/session/create" | sed -n 's/.*"ID":"\\([0-9a-f-]*\\)".*/\\1/p')
-[ -n "$session" ] || {{ echo "Consul created no session" >&2; exit 1; }}
-if [ "$(call --request PUT --data '{line}' "$api/kv/$key?acquire=$session")" != true ]; then
-  call --output /dev/null --request PUT "$api/session/destroy/$session"
-  echo "Consul refused the entry" >&2
-  exit 1
-fi
-"""
+    return fill_script(
+        read_script(__package__, "node_entry.sh"),
+        https_port=paths.HTTPS_PORT,
+        key=node_key(spec),
+        tls_folder=paths.TLS_FOLDER,
+        token_header=paths.TOKEN_HEADER,
+        service=paths.SWARM_SERVICE,
+        service_body=paths.SERVICE_BODY,
+        gossip_port_hex=gossip,
+        session=session,
+        entry=line,
+    )
 
 
 def render_entry_unit() -> str:

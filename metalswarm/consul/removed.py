@@ -12,6 +12,7 @@ from metalswarm.consul import spec as paths
 from metalswarm.consul.api import UNKNOWN_TOKEN
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.settings.access import with_port
+from metalswarm.ssh.script_files import fill_script, read_script
 
 __all__ = ["CHECK_SCRIPT", "CHECK_UNIT", "render_check_script", "render_check_unit"]
 
@@ -22,19 +23,14 @@ CHECK_SCRIPT = f"{paths.OWN_FOLDER}/check-member"
 def render_check_script(spec: MemberSpec) -> str:
     """Return the script that cancels the agent's start. Only Consul's leader answers a consistent read."""
     servers = [with_port(one, paths.HTTPS_PORT) for name, one in sorted(spec.servers.items()) if name != spec.host]
-    return f"""\
-#!/bin/sh
-for server in {shlex.join(servers)}; do
-  case $(curl --silent --show-error --globoff --noproxy '*' --max-time 2 --cacert {paths.TLS_FOLDER}/ca.pem \\
-    --header @{paths.TOKEN_HEADER} "https://$server/v1/acl/token/self?consistent") in
-  *'"AccessorID"'*) exit 0 ;;
-  *'{UNKNOWN_TOKEN}'*)
-    echo "Consul is not started: $server reports that this host was removed from its cluster"
-    exec systemctl stop --no-block {paths.UNIT} ;;
-  esac
-done
-echo "no other Consul server has answered; starting the agent"
-"""
+    return fill_script(
+        read_script(__package__, "check_member.sh"),
+        servers=shlex.join(servers),
+        tls_folder=paths.TLS_FOLDER,
+        token_header=paths.TOKEN_HEADER,
+        unknown_token=UNKNOWN_TOKEN,
+        unit=paths.UNIT,
+    )
 
 
 def render_check_unit() -> str:

@@ -14,31 +14,12 @@ from metalswarm.compose.deployment import Deployment
 from metalswarm.compose.document import write_document
 from metalswarm.compose.normal_form import config_command, read_config
 from metalswarm.compose.source import Source
+from metalswarm.host.script import HostScript
 from metalswarm.ssh.session import Ssh
 
 __all__ = ["Answer", "client_settings", "deploy_on", "framed", "normalise_on", "versioned_document"]
 
-# Standard input: for each file a line with its size and path, then its content; at the end an empty line. Arguments:
-# the working folder below the private one, then the command. /dev/shm is memory, and only root can read the folder.
-# The files `environment` and `client/config.json` hold secrets, so they are no arguments.
-# The first line of the output is the folder.
-_RUN = """
-umask 077
-folder=$(mktemp -d /dev/shm/metalswarm.XXXXXXXX)
-trap 'rm -rf -- "$folder"' EXIT
-trap 'exit 143' HUP INT TERM
-while IFS=' ' read -r size path && [ -n "$size" ]; do
-  mkdir -p -- "$(dirname -- "$folder/$path")"
-  head -c "$size" >"$folder/$path"
-  [ "$(stat -c %s -- "$folder/$path")" -eq "$size" ] || { echo "files arrived incomplete" >&2; exit 97; }
-done
-mkdir -p -- "$folder/$1"
-cd -- "$folder/$1"
-shift
-echo "$folder"
-env -i PATH="$PATH" METALSWARM_RUN="${METALSWARM_RUN-}" DOCKER_CONFIG="$folder/client" \
-  sh -c 'set -a; . "$0"; set +a; exec "$@"' "$folder/environment" "$@"
-"""
+_RUN = HostScript.load(__package__, "run_with_files.sh")
 # `docker stack deploy` has the flag since version 26, and newer ones may wait for the services without it.
 _DEPLOY = """
 name=$1; shift
@@ -122,6 +103,6 @@ def framed(files: Mapping[str, bytes]) -> bytes:
 
 
 def _run(ssh: Ssh, files: Mapping[str, bytes], folder: str, command: Sequence[str]) -> Answer:
-    done = ssh.script(_RUN, folder, *command, stdin=framed(files), timeout=_SECONDS, check=False)
+    done = _RUN.call(ssh, folder, *command, stdin=framed(files), timeout=_SECONDS)
     made, _, output = done.stdout.partition("\n")
     return Answer(done.rc, output, done.stderr.strip(), made)

@@ -9,7 +9,8 @@ from urllib.parse import urlsplit
 
 from metalswarm.advice import disk_full
 from metalswarm.errors import HostError, HostFault
-from metalswarm.host.download import CANNOT_RUN, PROBE, SECONDS, CannotRun, checked_digest, download, without_secrets
+from metalswarm.host.download import CANNOT_RUN, SECONDS, CannotRun, checked_digest, download, without_secrets
+from metalswarm.host.script import HostScript
 from metalswarm.ssh.session import Ssh
 
 __all__ = [
@@ -50,35 +51,7 @@ chown 0:0 -- "$1"
 chmod -- "$2" "$1"
 """
 
-# Arguments: archive, its kind, destination, mode (octal), stamp, the archive's digest, probe. Paths in the archive are
-# never used; the content goes to a temporary file. The stamp is written last, so an interrupted run is repeated.
-_INSTALL = f"""
-archive=$1 kind=$2 destination=$3 mode=$4 stamp=$5 digest=$6 probe=$7
-list() {{ case $kind in zip) unzip -Z1 "$archive" ;; *) tar -tzf "$archive" ;; esac; }}
-unpack() {{ case $kind in zip) unzip -p "$archive" "$1" ;; *) tar -xzOf "$archive" -- "$1" ;; esac; }}
-folder=$(dirname -- "$destination")
-mkdir -p -- "$folder"
-tmp=$(mktemp -- "$folder/.metalswarm.XXXXXXXX")
-trap 'rm -f -- "$tmp" "$stamp.new" "$archive"' EXIT
-trap 'exit 143' HUP INT TERM
-names=$(list) || exit {_BROKEN}
-found=$(printf '%s\\n' "$names" | awk -F/ -v name="${{destination##*/}}" '$NF == name')
-if [ -z "$found" ] || [ "$(printf '%s\\n' "$found" | wc -l)" -ne 1 ]; then
-  printf 'its members are %s\\n' "$(printf '%s\\n' "$names" | head -n 10 | tr '\\n' ' ')" >&2
-  exit {_BROKEN}
-fi
-unpack "$found" >"$tmp" || exit {_BROKEN}
-[ -s "$tmp" ] || exit {_BROKEN}
-chown 0:0 -- "$tmp"
-chmod -- "$mode" "$tmp"
-{PROBE}
-sync -- "$tmp"
-member=$(sha256sum <"$tmp" | cut -d' ' -f1)
-mv -fT -- "$tmp" "$destination"
-if command -v restorecon >/dev/null 2>&1; then restorecon -- "$destination" || true; fi
-printf 'destination %s\\narchive %s\\nmember %s\\n' "$destination" "$digest" "$member" >"$stamp.new"
-mv -fT -- "$stamp.new" "$stamp"
-"""
+_INSTALL = HostScript.load(__package__, "unpack.sh")
 
 
 class ArchiveKind(StrEnum):
@@ -184,18 +157,7 @@ def install_member(
             next_step=f"install {' and '.join(lacking)} there. `metalswarm ssh {ssh.access.host}` opens a shell",
         )
     download(ssh, url, digest, archive, 0o600, timeout=timeout, what=f"the archive of {destination}")
-    done = ssh.script(
-        _INSTALL,
-        archive,
-        str(kind),
-        destination,
-        f"{mode:o}",
-        stamp,
-        digest,
-        probe,
-        timeout=_UNPACK_SECONDS,
-        check=False,
-    )
+    done = _INSTALL.call(ssh, archive, kind, destination, f"{mode:o}", stamp, digest, probe, timeout=_UNPACK_SECONDS)
     if done.rc == CANNOT_RUN:
         raise CannotRun(destination, url, done.stderr, host=ssh.access.host)
     if done.rc:

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from metalswarm.advice import on_host
 from metalswarm.errors import HostError, HostFault
+from metalswarm.host.script import HostScript
 from metalswarm.ssh.session import Ssh
 
 __all__ = ["DataFolder", "record_data", "refuse_lost_data"]
@@ -27,33 +28,22 @@ class DataFolder:
     used: str
 
 
+@dataclass(frozen=True)
+class _Loss:
+    """Result of lost_data.sh.
+
+    :ivar fstab: mount point in /etc/fstab that is not mounted.
+    :ivar unit: mount unit that is not active.
+    """
+
+    lost: bool = False
+    fstab: str = ""
+    unit: str = ""
+
+
 _MARK = ".metalswarm"
 
-# Services start with an empty folder too, so the folder may have new data. All of it is then newer than the record. A
-# restored copy may be newer too, but has the mark.
-_LOST = r"""
-folder=$(readlink -m -- "$1") used=$2 record=$3
-[ ! -e "$folder/$4" ] || exit 0
-path=$folder missing=
-while [ "$path" != / ]; do
-  if ! mountpoint -q -- "$path"; then
-    unit=$(systemd-escape --path --suffix=mount -- "$path")
-    if awk -v path="$path" '$1 !~ /^#/ && $2 == path { found = 1 } END { exit !found }' /etc/fstab 2>/dev/null; then
-      missing="fstab $path"
-    elif [ "$(systemctl show --property=LoadState --value -- "$unit")" = loaded ]; then
-      missing="unit $unit"
-    fi
-    [ -z "$missing" ] || break
-  fi
-  path=$(dirname -- "$path")
-done
-if [ -e "$record" ]; then
-  [ -z "$(find "$folder" -mindepth 1 -maxdepth 2 ! -newer "$record" -print -quit 2>/dev/null)" ] || exit 0
-else
-  [ -e "$used" ] && [ -n "$missing" ] && [ -z "$(ls -A -- "$folder" 2>/dev/null)" ] || exit 0
-fi
-echo "lost ${missing:-none}"
-"""
+_LOST = HostScript.load(__package__, "lost_data.sh")
 
 _RECORD = r"""
 [ -e "$1/$3" ] || touch -- "$1/$3"
@@ -69,17 +59,19 @@ def refuse_lost_data(ssh: Ssh, data: DataFolder) -> None:
 
     :raises HostError: NOT_READY with the folder, and the mount that is missing if one is configured.
     """
-    answer = ssh.script(_LOST, data.path, data.used, data.record, _MARK).stdout.strip()
-    if not answer:
+    loss = _LOST.ask(ssh, _Loss, data.path, data.used, data.record, _MARK)
+    if not loss.lost:
         return
-    _, kind, name = f"{answer} ".split(" ", 2)
-    name, cause = name.strip(), ""
-    host = ssh.access.host
-    restore = f"mount its disk or restore the directory, then run {on_host(host, f'systemctl restart {data.unit}')}"
-    if kind != "none":
-        cause = f", because {name} is not {'mounted' if kind == 'fstab' else 'active'}"
-        mount = "mount" if kind == "fstab" else "systemctl start"
-        restore = f"run {on_host(host, f'{mount} {shlex.quote(name)} && systemctl restart {data.unit}')}"
+    host, restart = ssh.access.host, f"systemctl restart {data.unit}"
+    if loss.fstab:
+        cause = f", because {loss.fstab} is not mounted"
+        restore = f"run {on_host(host, f'mount {shlex.quote(loss.fstab)} && {restart}')}"
+    elif loss.unit:
+        cause = f", because {loss.unit} is not active"
+        restore = f"run {on_host(host, f'systemctl start {shlex.quote(loss.unit)} && {restart}')}"
+    else:
+        cause = ""
+        restore = f"mount its disk or restore the directory, then run {on_host(host, restart)}"
     folder = shlex.quote(data.path)
     raise HostError(
         f"the data of the last update is gone from {data.path}{cause}",

@@ -7,9 +7,10 @@ from urllib.parse import urlsplit
 
 from metalswarm.advice import on_host
 from metalswarm.errors import HostError, HostFault
+from metalswarm.host.script import HostScript
 from metalswarm.ssh.session import Ssh
 
-__all__ = ["CANNOT_RUN", "PROBE", "SECONDS", "CannotRun", "checked_digest", "curl_line", "download", "without_secrets"]
+__all__ = ["CANNOT_RUN", "SECONDS", "CannotRun", "checked_digest", "curl_line", "download", "without_secrets"]
 
 
 SECONDS = 600.0
@@ -19,37 +20,7 @@ _CURL_FAILED = 47
 CANNOT_RUN = 49
 _HEX = re.compile(r"[0-9a-f]{64}")
 
-PROBE = f'[ -z "$probe" ] || "$tmp" "$probe" </dev/null >&2 || exit {CANNOT_RUN}'
-"""Line of a script that tries the new program `$tmp` with the argument `$probe`, if there is one."""
-
-# Arguments: digest, destination, mode (octal), seconds, probe. The URL is passed on standard input, also to curl: it
-# may hold a login, and every user can read argument lists.
-_FETCH = f"""
-digest=$1 destination=$2 mode=$3 seconds=$4 probe=$5
-IFS= read -r line
-has() {{ [ -f "$1" ] && [ ! -L "$1" ] && [ "$(sha256sum <"$1" | cut -d' ' -f1)" = "$2" ]; }}
-if has "$destination" "$digest"; then
-  [ "$(stat -c '%a %u:%g' -- "$destination")" != "$mode 0:0" ] || exit {_UNCHANGED}
-  chown 0:0 -- "$destination"
-  chmod -- "$mode" "$destination"
-  exit 0
-fi
-folder=$(dirname -- "$destination")
-mkdir -p -- "$folder"
-tmp=$(mktemp -- "$folder/.metalswarm.XXXXXXXX")
-trap 'rm -f -- "$tmp"' EXIT
-trap 'exit 143' HUP INT TERM
-printf '%s\\n' "$line" |
-  curl --fail --silent --show-error --location --proto '=http,https' --retry 3 --retry-connrefused \\
-    --connect-timeout 15 --max-time "$seconds" --output "$tmp" --config - || exit {_CURL_FAILED}
-if ! has "$tmp" "$digest"; then sha256sum <"$tmp" | cut -d' ' -f1; exit {_DIGEST_DIFFERS}; fi
-chown 0:0 -- "$tmp"
-chmod -- "$mode" "$tmp"
-{PROBE}
-sync -- "$tmp"
-mv -fT -- "$tmp" "$destination"
-if command -v restorecon >/dev/null 2>&1; then restorecon -- "$destination" || true; fi
-"""
+_FETCH = HostScript.load(__package__, "download.sh")
 
 
 class CannotRun(HostError):
@@ -89,8 +60,8 @@ def download(
     :raises HostError: COMMAND: failed download or wrong digest.
     """
     digest = checked_digest(sha256)
-    done = ssh.script(
-        _FETCH,
+    done = _FETCH.call(
+        ssh,
         digest,
         destination,
         format(mode, "o"),
@@ -98,7 +69,6 @@ def download(
         probe,
         stdin=curl_line(url),
         timeout=timeout + 30,
-        check=False,
     )
     if done.rc == 0:
         return True

@@ -11,6 +11,7 @@ from metalswarm.host.facts import Facts, Release, read_release
 from metalswarm.host.packages import Packages, attempt, choose, unstoppable
 from metalswarm.host.rpm_version import older_version, version_key
 from metalswarm.ssh.process import Completed
+from metalswarm.ssh.script_files import read_script
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Deadline
 
@@ -28,25 +29,7 @@ __all__ = [
 ]
 
 
-# The policy file keeps services from starting during an installation, with the package's configuration instead of
-# ours. Only our own policy file is ever removed. A killed run leaves it behind, and the next run removes it. `flock`
-# separates our own runs: the first to end would remove the file of the second.
-_QUIETLY = """
-export DEBIAN_FRONTEND=noninteractive NEEDRESTART_MODE=l
-exec 9>/run/metalswarm-packages.lock
-flock -w 600 9
-policy=/usr/sbin/policy-rc.d
-if [ ! -e "$policy" ] || grep -q metalswarm "$policy"; then
-  printf '#!/bin/sh\\n# metalswarm: while packages are installed\\nexit 101\\n' >"$policy"
-  chmod 0755 "$policy"
-  trap 'rm -f "$policy"' EXIT
-  trap 'exit 143' HUP INT TERM
-fi
-get() {
-  apt-get -y -q -o DPkg::Lock::Timeout=120 \\
-    -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold "$@" 9>&-
-}
-"""
+_QUIETLY = read_script(__package__, "apt.sh")
 
 # Arguments: package, version, option, and a package that may exist in no source. It gets the same version if it can.
 _ALSO = """
@@ -199,23 +182,7 @@ _LOCK_LINE = re.compile(
     r"(\.([*]|noarch|x86_64|aarch64|ppc64le|s390x))?"
 )
 
-# dnf and yum accept the same commands. RPM packages do not start services when installed. With exit_on_lock a tool
-# that finds a lock ends at once and names the holder; otherwise it waits silently.
-_TOOL = """
-tool=$(command -v dnf || command -v yum) || { echo "neither dnf nor yum is here" >&2; exit 1; }
-# $without: options that disable repositories.
-pm() { "$tool" -q -y --setopt=exit_on_lock=True ${without-} "$@"; }
-# Runs pm; its output, or nothing when its failure says $1.
-unless() {
-  expected=$1
-  shift
-  said=$(pm "$@" 2>&1) || case "$said" in
-    *"$expected"*) return 0 ;;
-    *) printf '%s\\n' "$said" >&2; return 1 ;;
-  esac
-  printf '%s\\n' "$said"
-}
-"""
+_TOOL = read_script(__package__, "dnf.sh")
 
 # Names the first repository whose lists cannot be read, in the words of dnf 4, dnf 5 and yum.
 _FAILING = re.compile(r"(?:for repo(?:sitory)? ['\"]|repomd\.xml from |valid baseurl for repo: )([\w.:-]+)")

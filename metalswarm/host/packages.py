@@ -11,6 +11,7 @@ from typing import ClassVar
 
 from metalswarm.advice import first_boot_late, lock_held
 from metalswarm.errors import HostError, HostFault
+from metalswarm.host.script import HostScript
 from metalswarm.ssh.process import Completed
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Deadline, Pending, wait_until
@@ -59,32 +60,12 @@ def unstoppable(script: str) -> str:
     return _UNSTOPPABLE.format(script=shlex.quote(script))
 
 
-# Arguments: lock files. Prints `pid path command line` for each process that holds one of them. dnf and yum write their
-# pid into a file and hold no kernel lock on it. For other files, a holder has the file open with a lock on that
-# descriptor. Inode numbers in /proc/locks are ambiguous across file systems, and differ from `stat` on an overlay.
-_SCRIPT = """
-holder() { printf '%s %s %s\\n' "$1" "$2" "$(tr '\\0' ' ' <"/proc/$1/cmdline" 2>/dev/null | head -c 200)"; }
-folders=$(grep -v -- '->' /proc/locks | while read -r _ _ _ _ pid _; do
-  if [ "$pid" -gt 0 ] 2>/dev/null; then echo "/proc/$pid/fd"; fi
-done | sort -u)
-for path; do
-  [ -e "$path" ] || continue
-  case "$path" in *.pid)
-    pid=$(head -c 20 -- "$path" | tr -cd 0-9)
-    if [ -n "$pid" ] && [ -e "/proc/$pid/stat" ]; then holder "$pid" "$path"; fi
-    continue
-  esac
-  [ -n "$folders" ] || continue
-  find $folders -lname "$(readlink -f -- "$path")" 2>/dev/null | while IFS=/ read -r _ _ pid _ fd; do
-    if grep -q '^lock:' "/proc/$pid/fdinfo/$fd" 2>/dev/null; then holder "$pid" "$path"; fi
-  done
-done
-"""
+_LOCK_HOLDERS = HostScript.load(__package__, "lock_holders.sh")
 
 
 def lock_holder(ssh: Ssh, paths: Sequence[str]) -> str | None:
     """Return the first process that holds one of `paths`, as "pid 123 (apt-get upgrade) holds /path". None if free."""
-    return parse_holder(ssh.script(_SCRIPT, *paths).stdout)
+    return parse_holder(_LOCK_HOLDERS.run(ssh, *paths))
 
 
 def parse_holder(text: str) -> str | None:

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from metalswarm.advice import on_host
 from metalswarm.errors import HostError, HostFault, MetalError
 from metalswarm.host.failure import find_failure, refuse_damaged
+from metalswarm.host.script import HostScript
 from metalswarm.ssh.session import File, Ssh
 from metalswarm.wait import Deadline, Pending, wait_until
 
@@ -132,21 +133,7 @@ def ensure_units(
     return bool(changed)
 
 
-# Arguments: folder, names of stopped units. Prints the units that existed.
-_REMOVE = """
-folder=$1 removed=
-shift
-for unit; do
-  [ -e "$folder/$unit" ] || continue
-  systemctl disable --quiet --no-reload -- "$unit" || true
-  rm -f -- "$folder/$unit"
-  removed="$removed $unit"
-done
-[ -n "$removed" ] || exit 0
-systemctl daemon-reload
-systemctl reset-failed -- $removed 2>/dev/null || true
-echo "$removed"
-"""
+_REMOVE = HostScript.load(__package__, "remove_units.sh")
 
 
 def remove_unit(ssh: Ssh, *names: str, deadline: Deadline) -> bool:
@@ -157,7 +144,7 @@ def remove_unit(ssh: Ssh, *names: str, deadline: Deadline) -> bool:
     for name, seen in units.items():
         if seen.active not in ("inactive", "failed"):
             stop(ssh, name, deadline=deadline, disable=False)
-    return bool(ssh.script(_REMOVE, UNIT_FOLDER, *names).stdout)
+    return bool(_REMOVE.run(ssh, UNIT_FOLDER, *names))
 
 
 def ensure_active(ssh: Ssh, name: str, *, deadline: Deadline, restarted: bool = False, data: str = "") -> bool:

@@ -26,6 +26,7 @@ from metalswarm.netboot.server.dnsmasq import find_address, known_hosts
 from metalswarm.netboot.task import ARMED_SECONDS, Event, InstallTask
 from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.installation import BootSpec, Dhcp, System
+from metalswarm.ssh.script_files import read_script
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Pending, Run, wait_until
 
@@ -62,19 +63,7 @@ RestartSec=2
 WantedBy=multi-user.target
 """
 
-_PYTHON = """
-command -v apt-get >/dev/null || { echo no apt; exit; }
-if ! command -v python3 >/dev/null; then
-    export DEBIAN_FRONTEND=noninteractive
-    for _ in $(seq 100); do
-        # Its option for the lock does not cover the lists.
-        said=$(apt-get -qq update 2>&1) && break
-        case $said in *"not get lock"*) sleep 3 ;; *) echo "$said" >&2; exit 1 ;; esac
-    done
-    apt-get -qq -oDPkg::Lock::Timeout=300 install --yes --no-install-recommends python3 >&2
-fi
-python3 -c 'import sys; sys.exit(sys.version_info < (3, 11))' || python3 --version
-"""
+_PYTHON = read_script(__package__, "install_python.sh")
 _PYTHON_SECONDS = 400.0
 
 # Standard input: the file. Argument: its path.
@@ -85,21 +74,7 @@ chmod 644 "$1.new"
 mv "$1.new" "$1"
 """
 
-# One file for all machines: with a folder of files, dnsmasq 2.90 crashes when one is removed.
-_TELL_DNSMASQ = """
-exec 9>lock
-flock 9
-# dnsmasq lends no address that a line names, and no machine has these identifiers.
-cat machines/* 2>/dev/null | awk -F, '
-    { print; lent[$NF] }
-    END { while ((getline address <"reserved") > 0) if (!(address in lent)) print "id:metalswarm-" address "," address }
-' >known.new
-if cmp -s known.new known; then rm known.new; exit; fi
-mv known.new known
-# One that does not run reads the file when it starts. Another program may have its number by now.
-pid=$(cat dnsmasq.pid 2>/dev/null) || exit 0
-[ "$(cat "/proc/$pid/comm" 2>/dev/null)" != dnsmasq ] || kill -HUP "$pid"
-"""
+_TELL_DNSMASQ = read_script(__package__, "tell_dnsmasq.sh")
 
 # Standard input: the task. Arguments: folder of the service, host, lines for dnsmasq, first line of the log, MACs and
 # address of the machine. An earlier name of the machine would win, for dnsmasq and for the service.

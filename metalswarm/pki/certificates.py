@@ -15,6 +15,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 from metalswarm.advice import on_host
 from metalswarm.errors import HostError, HostFault, PlanRefused
 from metalswarm.host.package_managers import packages_of
+from metalswarm.host.script import HostScript
 from metalswarm.pki.authority import Authority, Usage
 from metalswarm.pki.secrets import derive_ec_key, derive_serial
 from metalswarm.settings.seeds import Seeds, seed_of
@@ -148,27 +149,7 @@ printf '\\0'
 cat -- "$1/ca.pem" 2>/dev/null || true
 """
 
-# Arguments: folder, owner, whether to make a key and a request. Prints the request. The key gets its final name when
-# complete. A killed run leaves a file that the next run overwrites.
-_PREPARE = """
-key=$1/key.pem owner=$2
-mkdir -p -m 0750 -- "$1"
-if [ "$3" = yes ]; then
-  (
-    umask 077
-    openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out "$key.new"
-    mv -f -- "$key.new" "$key"
-  )
-fi
-own() { [ "$(stat -c '%a %U:%G' -- "$1")" = "$2 $owner" ] || { chown "$owner" "$1"; chmod "$2" "$1"; }; }
-own "$1" 750
-own "$key" 600
-[ "$4" = yes ] || exit 0
-dir=$(mktemp -d)
-trap 'rm -rf "$dir"' EXIT
-printf '[req]\\nprompt=no\\ndistinguished_name=dn\\n[dn]\\nCN=request\\n' > "$dir/config"
-openssl req -new -config "$dir/config" -key "$key"
-"""
+_PREPARE = HostScript.load(__package__, "prepare_key.sh")
 
 
 @dataclass(frozen=True)
@@ -243,7 +224,7 @@ def ensure_host_certificate(
     pem, wanted = held or "", trusted or authority.certificate
     if changed:
         options = ("yes" if public is None else "", "yes" if reason is not None else "")
-        request = ssh.script(_PREPARE, directory, owner, *options).stdout
+        request = _PREPARE.run(ssh, directory, owner, *options)
         if reason is not None:
             pem = authority.sign(
                 request, names=spec.names, addresses=spec.addresses, usages=spec.usages, days=days, now=now

@@ -4,54 +4,15 @@ from __future__ import annotations
 
 from metalswarm.advice import on_host
 from metalswarm.errors import HostError, HostFault
+from metalswarm.ssh.script_files import read_script
 from metalswarm.ssh.server_end import peer_port
 from metalswarm.ssh.session import Ssh
 
 __all__ = ["KEY_FILES", "LOCK", "NoKeyFile", "find_key_file"]
 
-LOCK = "(umask 077; : >>/run/metalswarm-keys.lock); exec 9</run/metalswarm-keys.lock; flock 9"
-"""Shell line that each script runs before it changes authorized keys. The lock is held until the script ends."""
-
-KEY_FILES = r"""
-home_of() { getent passwd "$1" | cut -d : -f 6; }
-append_key() (
-  case $2 in "$(home_of "$1")"/*) owner=$1 mode=u=rwX ;; *) owner=root mode=u=rwX,go=rX ;; esac
-  [ -d "${2%/*}" ] || install -d -m "$mode" -o "$owner" "${2%/*}"
-  [ -e "$2" ] || install -m "$mode" -o "$owner" /dev/null "$2"
-  [ -z "$(tail -c 1 "$2")" ] || echo >>"$2"
-  printf '%s\n' "$3" >>"$2"
-)
-key_files() (
-  settings=$(PATH=$PATH:/usr/sbin sshd -T -C "user=$1${2:+,$2}") || exit
-  printf '%s\n' "$settings" | sed -n 's/^authorizedkeysfile //Ip' | tr ' ' '\n' |
-    u=$1 U=$(id -u "$1") h=$(home_of "$1") awk '
-      BEGIN { token["%"] = "%"; token["h"] = ENVIRON["h"]; token["u"] = ENVIRON["u"]; token["U"] = ENVIRON["U"] }
-      $0 != "none" {
-        for (path = ""; at = index($0, "%"); $0 = substr($0, at + 2))
-          path = path substr($0, 1, at - 1) token[substr($0, at + 1, 1)]
-        print ((path $0) ~ /^\// ? "" : token["h"] "/") path $0
-      }'
-)
-"""
-"""Shell functions. `key_files USER [CONNECTION]` prints the paths; CONNECTION has the format of `sshd -C`.
-
-`append_key USER FILE LINES` also creates the file. sshd reads it as the user, who must not become the owner of anything
-outside the home directory.
-"""
-
-# Prints for each file whether it is `present`, `absent` or `read-only`, and its path.
-_FIND = f"""
-# find the authorized keys file
-{KEY_FILES}
-files=$(key_files "$@")
-[ -z "$files" ] || printf '%s\\n' "$files" | while IFS= read -r file; do
-  state=present folder=$(dirname "$(readlink -m "$file")")
-  while [ ! -e "$folder" ]; do folder=$(dirname "$folder"); done
-  if [ ! -e "$file" ]; then state=absent; elif [ ! -f "$file" ] || [ ! -w "$file" ]; then state=read-only; fi
-  [ -w "$folder" ] || state=read-only
-  printf '%s %s\\n' "$state" "$file"
-done
-"""
+LOCK = read_script(__package__, "lock_keys.sh")
+KEY_FILES = read_script(__package__, "key_files.sh")
+_FIND = read_script(__package__, "find_key_file.sh")
 
 
 class NoKeyFile(HostError):

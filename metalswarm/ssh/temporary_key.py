@@ -11,8 +11,9 @@ from functools import cached_property
 
 from metalswarm.advice import on_host
 from metalswarm.errors import HostError, HostFault
-from metalswarm.ssh.key_file import KEY_FILES, LOCK, find_key_file
+from metalswarm.ssh.key_file import find_key_file
 from metalswarm.ssh.process import Completed
+from metalswarm.ssh.script_files import fill_script, read_script
 from metalswarm.ssh.server_end import peer_port
 from metalswarm.ssh.session import Ssh
 
@@ -22,16 +23,9 @@ __all__ = ["REMOVE_KEY", "TemporaryKey"]
 _STARTED = "metalswarm: script started"
 _NOT_STARTED = "metalswarm: script not started"
 _UNREACHABLE = "ssh: connect to host"
-# `ufw limit` rejects the sixth connection within this time. It counts rejected ones too, so polling prolongs the ban.
-_LIMIT_SECONDS = 30
 _LOGINS = "/run/metalswarm-logins"
 
-_COMMON = f"""\
-{LOCK}
-{KEY_FILES}
-umask 077
-folder_of() {{ echo "/run/$1" | tr ' ' /; }}
-enter() {{ mkdir -p "$(folder_of "$1")"; cd "$(folder_of "$1")"; touch -d "+$2 seconds" key-expires; }}"""
+_COMMON = read_script(__package__, "temporary_key.sh")
 
 # Arguments: name, seconds until it expires, host key of the source. Standard input: the client.
 _CREATE = f"""
@@ -56,26 +50,13 @@ append_key "$3" "$4" "$(printf 'restrict,expiry-time="%s",command="%ssh %s/serve
   "$(date -r key-expires +%Y%m%d%H%M%S)" "$5" "$PWD" "$6")"
 """
 
-# Arguments: address of the source, options of ssh. A pipe hides the status of its first command.
-_CLIENT = f"""
-cd "${{0%/*}}" || exit
-address=$1; shift
-limited() {{
-  grep -q '^{_UNREACHABLE}' log &&
-    [ -n "$(find {_LOGINS} -name "$address" -newermt '{_LIMIT_SECONDS} seconds ago')" ]
-}}
-rm -f failed
-until : >log; ssh -F /dev/null -E log -T -i key "$@" -- "$address" serve; do
-  limited || {{ cat log >&2; : >failed; break; }}
-  sleep {_LIMIT_SECONDS + 1}
-done | {{
-  while IFS= read -r line; do
-    case $line in *'{_STARTED}') touch "{_LOGINS}/$address"; exec cat ;; esac
-  done
-  echo '{_NOT_STARTED}' >&2
-  exit 1
-}} && [ ! -e failed ]
-"""
+_CLIENT = fill_script(
+    read_script(__package__, "key_client.sh"),
+    started=_STARTED,
+    not_started=_NOT_STARTED,
+    unreachable=_UNREACHABLE,
+    logins=_LOGINS,
+)
 
 _OPTIONS = (
     "BatchMode=yes",
@@ -87,26 +68,7 @@ _OPTIONS = (
     "UserKnownHostsFile=known_hosts",
 )
 
-# A reboot deletes `key-file`, and earlier releases always used the home directory. A broken configuration of sshd must
-# not fail this script, because services wait for it, and a key without its script can do nothing.
-REMOVE_KEY = f"""
-# remove a temporary key
-{_COMMON}
-files=$(key_files "$2" || :; echo "$(home_of "$2")/.ssh/authorized_keys")
-expired=$(find /run/metalswarm-*/*/key-expires ! -newermt now -printf '%h\\n' 2>/dev/null || :)
-for folder in "$(folder_of "$1")" $expired; do
-  [ ! -S "$folder/control" ] || ssh -F /dev/null -S "$folder/control" -O exit source || :
-  [ ! -e "$folder/key-file" ] || files=$(printf '%s\\n' "$files"; cat "$folder/key-file")
-  rm -rf "$folder"
-done
-ours='^restrict,expiry-time=.* '
-printf '%s\\n' "$files" | while IFS= read -r file; do
-  [ -f "$file" ] || continue
-  sed -En "s/$ours(metalswarm-[a-z]+( [0-9a-f]+)?)\\$/\\\\1/p" "$file" | while read -r name; do
-    [ -e "$(folder_of "$name")/serve" ] || {{ sed -i --follow-symlinks "/$ours$name\\$/d" "$file"; sync "$file"; }}
-  done
-done
-"""
+REMOVE_KEY = read_script(__package__, "remove_key.sh")
 """Script for both hosts. It closes the connection, and removes the key and those that killed runs have left.
 
 Arguments: name of the key, SSH user.
@@ -140,7 +102,7 @@ class TemporaryKey:
         options = [*_OPTIONS, f"User={access.user}", f"Port={self.port}", f"ConnectTimeout={20 if keep_open else 10}"]
         if keep_open:
             options += ["ControlMaster=auto", f"ControlPath={self._folder}/control", f"ControlPersist={lifetime}"]
-        client = shlex.join(["set", "--", access.address, *(f"-o{option}" for option in options)]) + _CLIENT
+        client = shlex.join(["set", "--", access.address, *(f"-o{option}" for option in options)]) + f"\n{_CLIENT}"
         key = self._target.script(_CREATE, self._name, lifetime, self._source.host_key, stdin=client).stdout.strip()
         serve = f"echo '{_STARTED}' >&2; echo '{_STARTED}'\n{script}\n"
         prefix = "" if access.user == "root" else "sudo -n "

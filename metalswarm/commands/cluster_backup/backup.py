@@ -33,6 +33,7 @@ from metalswarm.errors import SILENT, Cancelled, ClusterError, HostError, MetalE
 from metalswarm.pki.secrets import derive
 from metalswarm.settings.seeds import Seeds, all_seeds
 from metalswarm.settings.spec import Fleet
+from metalswarm.ssh.script_files import read_script
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.nodes import rewrite
@@ -130,24 +131,7 @@ def check_snapshot(content: bytes, *, host: str) -> None:
 
 _SECONDS = 300.0
 
-# Docker Engine is stopped by a signal while the files are copied, so that they are consistent. Containers keep running.
-# Even if the connection breaks, the engine continues after 8 s. Raft elects a new leader only after 10 s.
-_COPY = """
-folder=$1
-pid=$(systemctl show --property=MainPID --value docker.service)
-[ "$pid" -gt 1 ]
-rm -rf /var/lib/metalswarm-copy.*
-work=$(mktemp -d /var/lib/metalswarm-copy.XXXXXX)
-( sleep 8; kill -CONT "$pid"; kill -TERM $$ ) >/dev/null 2>&1 &
-guard=$!
-trap 'kill -CONT "$pid" || :; kill "$guard" 2>/dev/null || :; rm -rf "$work"' EXIT
-trap 'echo "not copied within 8 s, or interrupted" >&2; exit 1' HUP INT TERM
-kill -STOP "$pid"
-cp -a "$folder" "$work/swarm"
-kill -CONT "$pid"
-kill "$guard" 2>/dev/null || :
-tar -C "$work" -czf - swarm
-"""
+_COPY = read_script(__package__, "copy_raft.sh")
 
 # The old state is replaced only after the new one is complete.
 _PUT = """

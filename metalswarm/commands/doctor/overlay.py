@@ -9,6 +9,7 @@ from metalswarm.advice import on_host, restart_docker
 from metalswarm.context import Context
 from metalswarm.host.firewall import Filter, find_peer, member_addresses, needed_ports, observe_filter, open_advice
 from metalswarm.host.plan import Shortfall
+from metalswarm.host.script import HostScript
 from metalswarm.settings.spec import ClusterSpec
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Pending, wait_until
@@ -36,23 +37,7 @@ known=$(for space in /var/run/docker/netns/[0-9]*-*; do nsenter --net="$space" b
 case $known in *" dst $1 "* | '') ;; *) echo yes ;; esac
 """
 
-# Arguments: namespace, address, and payload sizes. Prints the sizes that arrive, up to the first one that does not. The
-# other end refuses each datagram, which proves its arrival without a program there.
-_SEND = """
-send='
-  exec 3<>"/dev/udp/$0/9"
-  for attempt in 1 2 3 4 5 6 7 8; do
-    said=$({ dd if=/dev/zero bs="$1" count=1 status=none >&3 && read -r -t 1 -n 1 -u 3; } 2>&1)
-    case $said in *refused*) exit 0 ;; esac
-  done
-  exit 1'
-sandbox=$1 address=$2
-shift 2
-for size; do
-  nsenter --net="$sandbox" bash -c "$send" "$address" "$size" || exit 0
-  echo "$size"
-done
-"""
+_SEND = HostScript.load(__package__, "send_datagrams.sh")
 
 
 @dataclass(frozen=True)
@@ -95,7 +80,7 @@ def check_overlay(ctx: Context, ssh: Ssh) -> Shortfall | None:
             f"{source.host} and {target.host} do not know each other in the overlay; Swarm's gossip does not work",
             restart_docker(target.host),
         )
-    arrived = peer.script(_SEND, _SANDBOX, target.address, *sizes).stdout.split()
+    arrived = _SEND.run(peer, _SANDBOX, target.address, *sizes).split()
     members = () if arrived else member_addresses(ctx, cluster.id)
     return judge_overlay(cluster, source, target, members, small=sizes[0] in arrived, full=sizes[1] in arrived)
 

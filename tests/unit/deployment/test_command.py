@@ -18,7 +18,7 @@ SEED = b"s" * 32
 
 
 def run(files: dict[str, bytes], *command: str) -> subprocess.CompletedProcess[bytes]:
-    line = ["sh", "-euc", _RUN, "sh", "project", *command]
+    line = ["sh", "-euc", _RUN.text, "sh", "project", *command]
     return subprocess.run(line, input=framed(files), capture_output=True, timeout=20, check=False)
 
 
@@ -36,7 +36,7 @@ def test_files_are_private_and_gone_at_any_end(end: str) -> None:
 def test_a_lost_connection_deploys_nothing() -> None:
     cut = framed({"environment": b"", "project/stack.json": b"x" * 100})[:-50]
     done = subprocess.run(
-        ["sh", "-euc", _RUN, "sh", "project", "echo", "ran"], input=cut, capture_output=True, check=False
+        ["sh", "-euc", _RUN.text, "sh", "project", "echo", "ran"], input=cut, capture_output=True, check=False
     )
     assert done.returncode == 97
     assert b"ran" not in done.stdout
