@@ -12,6 +12,7 @@ from metalswarm.advice import on_host
 from metalswarm.context import Context
 from metalswarm.errors import HostError, SettingsError
 from metalswarm.host.plan import Shortfall
+from metalswarm.host.script import HostScript, parse_result
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.feature_ports import VRRP, FeaturePort, feature_ports
 from metalswarm.settings.layout import addresses_of
@@ -87,30 +88,18 @@ class Filter:
     addresses: Collection[str] = ()
 
 
-# Arguments: address of the host, interface of the swarm. An nft chain of iptables is in the table `ip filter`.
-_OBSERVE = """
-address=$1
-if [ -n "$2" ]; then address=$(ip -o addr show dev "$2" scope global | awk '{sub("/.*", "", $4); print $4; exit}'); fi
-echo "address $address"
-ss -Hlntu | awk '{port = $5; sub(".*:", "", port); sub(":[^:]*$", "", $5); print "listens", port "/" $1, $5}'
-name=$(ip -o addr show | awk -v a="$address" '{sub("/.*", "", $4)} $4 == a {print $2; exit}')
-ip -o addr show scope global | awk '{sub("/.*", "", $4); print "has", $4}'
-if nft list chain inet metalswarm admit >/dev/null 2>&1; then echo managed; fi
-# The first chain for incoming packets whose line has the word $1.
-chain() {
-  nft list chains 2>/dev/null | awk -v word="$1" '
-    $1 == "table" {table = $2 " " $3}
-    $1 == "chain" {chain = $2}
-    /hook input/ && index($0, word) && table !~ /^ip6? filter$/ && table !~ / firewalld$/ {print table, chain; exit}'
-}
-if firewall-cmd --state >/dev/null 2>&1; then
-  echo "filter firewalld $(firewall-cmd --get-zone-of-interface="$name" 2>/dev/null || firewall-cmd --get-default-zone)"
-elif ufw status 2>/dev/null | grep -q '^Status: active'; then echo 'filter ufw'
-elif [ -n "$(chain 'policy drop')" ]; then echo "filter nft $(chain 'policy drop')"
-elif iptables -S INPUT 2>/dev/null | grep -Eq -e '-P INPUT DROP|-j (DROP|REJECT)'; then echo 'filter iptables'
-elif [ -n "$(chain hook)" ]; then echo "filter nft $(chain hook)"
-fi
-"""
+@dataclass(frozen=True)
+class _FilterReport:
+    """Result of observe_filter.sh."""
+
+    address: str = ""
+    listens: tuple[str, ...] = ()
+    has: tuple[str, ...] = ()
+    managed: bool = False
+    filter: str = ""
+
+
+_OBSERVE = HostScript.load(__package__, "observe_filter.sh")
 _ANY = ("*", "0.0.0.0", "::")  # noqa: S104
 
 
@@ -119,22 +108,17 @@ def observe_filter(ssh: Ssh, interface: str = "") -> Filter:
 
     :param interface: of the swarm; empty for the one with the host's address.
     """
-    kind = where = address = ""
-    managed, sockets, addresses = False, [], []
-    for line in ssh.script(_OBSERVE, ssh.access.address, interface, check=False).stdout.splitlines():
-        key, first, *rest = [*line.split(maxsplit=2), "", ""]
-        if key == "filter":
-            kind, where = first, rest[0]
-        elif key == "address":
-            address = first
-        elif key == "managed":
-            managed = True
-        elif key == "has":
-            addresses.append(first)
-        else:
-            sockets.append((first, rest[0].partition("%")[0].strip("[]")))
-    listening = {port for port, bound in sockets if bound in (*_ANY, address)}
-    return Filter(kind, where, address, listening, managed, sockets, addresses)
+    report = parse_result(_FilterReport, _OBSERVE.call(ssh, ssh.access.address, interface).stdout)
+    kind, _, where = report.filter.partition(" ")
+    sockets = [_socket(listener) for listener in report.listens]
+    listening = {port for port, bound in sockets if bound in (*_ANY, report.address)}
+    return Filter(kind, where, report.address, listening, report.managed, sockets, list(report.has))
+
+
+def _socket(listener: str) -> tuple[str, str]:
+    """Split a line like `53/udp [fe80::1]%eth0` into the port and the plain address."""
+    port, _, address = listener.partition(" ")
+    return port, address.partition("%")[0].strip("[]")
 
 
 class Answer(StrEnum):
@@ -149,36 +133,7 @@ class Answer(StrEnum):
 
 _FIRST_SECONDS, _SECOND_SECONDS = 4, 16
 
-# Arguments: seconds, then `protocol/address/port`. A closed port without a firewall refuses at once. UDP does so in an
-# ICMP message, and Linux sends only one of these a second after the first ones. Only a read without any answer is
-# repeated.
-_PROBE = """
-seconds=$1
-shift
-probe='
-  IFS=/ read -r protocol address port <<<"$0"
-  exec 3<>"/dev/$protocol/$address/$port" || exit 1
-  [ "$protocol" = udp ] || exit 0
-  while true; do
-    printf x >&3 || exit 1
-    read -r -t 1 -n 1 -u 3 && exit 0
-    [ $? -gt 128 ] || exit 1
-  done'
-for target; do
-  (
-    said=$(timeout "$seconds" bash -c "$probe" "$target" 2>&1) && rc=0 || rc=$?
-    case "$rc $said" in
-      0*) answer=open ;;
-      *refused*) answer=refused ;;
-      *"No route"* | *"ermission denied"* | *"not permitted"*) answer=rejected ;;
-      124*) answer=silent ;;
-      *) answer=unknown ;;
-    esac
-    echo "${target##*/}/${target%%/*} $answer"
-  ) &
-done
-wait
-"""
+_PROBE = HostScript.load(__package__, "probe_ports.sh")
 
 
 def blocked(answers: Mapping[str, Answer], seen: Filter) -> tuple[str, ...]:
@@ -343,7 +298,7 @@ def blocked_by_peer(
 
 def _probe(peer: Ssh, address: str, ports: Sequence[str], seconds: int) -> dict[str, Answer]:
     targets = ["{1}/{address}/{0}".format(*port.split("/"), address=address) for port in ports]
-    lines = peer.script(_PROBE, str(seconds), *targets, timeout=seconds + 30).stdout.splitlines()
+    lines = _PROBE.run(peer, str(seconds), *targets, timeout=seconds + 30).splitlines()
     said = dict(line.split() for line in lines)
     return {port: Answer(said.get(port, Answer.UNKNOWN)) for port in ports}
 
