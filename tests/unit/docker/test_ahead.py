@@ -29,8 +29,8 @@ _RESULTS = {
 
 
 class _WithoutRoot(Machine):
-    def script(self, text, *arguments, check=True):
-        return super().script(f"chown() {{ :; }}\n{text}", *arguments, check=check)
+    def script(self, text, *arguments, **options):
+        return super().script(f"chown() {{ :; }}\n{text}", *arguments, **options)
 
 
 @pytest.fixture
