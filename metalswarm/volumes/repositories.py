@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
+from typing import NamedTuple
 
 from metalswarm.advice import on_host
 from metalswarm.context import Context
@@ -59,15 +60,25 @@ def list_repositories(ctx: Context, askers: Mapping[str, Sequence[str]], reach: 
     )
 
 
-def read_attempts(ctx: Context, host: str) -> dict[str, tuple[int, str]]:
+class Attempt(NamedTuple):
+    """A host's last attempt to back up a volume.
+
+    :ivar since: time from which the host has to back it up; 0 if no backup is pending.
+    """
+
+    since: int = 0
+    error: str = ""
+
+
+def read_attempts(ctx: Context, host: str) -> dict[str, Attempt]:
     return parse_attempts(BACKUP.run(connect(ctx, host), "attempts", what="cannot read its volume backups"))
 
 
-def parse_attempts(text: str) -> dict[str, tuple[int, str]]:
-    """Return for each volume since when the host has to back it up, and the error of the last attempt."""
+def parse_attempts(text: str) -> dict[str, Attempt]:
+    """Parse the output of `backup.sh attempts`, which hosts of earlier releases print too."""
     # An error may have other line breaks, such as the carriage returns of a progress bar.
     lines = (re.sub(r"\s", " ", line) for line in text.split("\n") if line)
-    return {name: (int(since), error.strip()) for name, since, error in (line.split(" ", 2) for line in lines)}
+    return {name: Attempt(int(since), error.strip()) for name, since, error in (line.split(" ", 2) for line in lines)}
 
 
 def back_up(ctx: Context, host: str, volumes: Collection[str]) -> None:

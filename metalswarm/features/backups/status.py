@@ -18,7 +18,7 @@ from metalswarm.volumes.copies import off_limits
 from metalswarm.volumes.coverage import Gap, needs_backup
 from metalswarm.volumes.gaps import observe_gaps
 from metalswarm.volumes.observe import observe as observe_swarm
-from metalswarm.volumes.repositories import read_attempts, read_catalog
+from metalswarm.volumes.repositories import Attempt, read_attempts, read_catalog
 from metalswarm.volumes.snapshots import Catalog
 from metalswarm.volumes.status import BackupStatus, VolumeStatus
 
@@ -91,15 +91,15 @@ def observe(ctx: Context, view: ClusterView) -> ClusterBackups | None:
         return None
     due = [one for one in volumes if one.home and needs_backup(one.name, one.services, wanted.excluded)]
 
-    def ask(host: str) -> dict[str, tuple[int, str]]:
+    def ask(host: str) -> dict[str, Attempt]:
         try:
             return {} if off_limits(ctx, host) else read_attempts(ctx, host)
         except HostError as error:
-            return {one.name: (0, error.brief) for one in due}
+            return {one.name: Attempt(error=error.brief) for one in due}
 
     attempts, catalog = in_parallel(ask, sorted({one.home for one in due})), read_catalog(ctx, cluster.id)
     found = {
-        one.name: compare_backups(one, catalog, wanted.seconds, time(), *attempts[one.home].get(one.name, (0, "")))
+        one.name: compare_backups(one, catalog, wanted.seconds, time(), *attempts[one.home].get(one.name, Attempt()))
         for one in due
     }
     return ClusterBackups(cluster.name, found, tuple(_faults(ctx, cluster, catalog)), _gaps(ctx, cluster))

@@ -6,7 +6,6 @@ import json
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from importlib.resources import files
 from ipaddress import ip_address, ip_interface
 from typing import Any
 
@@ -29,6 +28,7 @@ from metalswarm.host.network_plan import (
 )
 from metalswarm.settings.access import Access
 from metalswarm.settings.layout import BOND, NetworkSpec
+from metalswarm.ssh.script_files import read_script
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Pending, wait_until
 
@@ -133,7 +133,7 @@ def change_network(ctx: Context, access: Access, change: NetworkChange) -> None:
         raise
     ssh = ctx.ssh.connect(access, deadline=ctx.run.deadline(limits.ssh))
     routed, uplink = _routed(ctx, ssh, peers), answering(ssh, change.old)
-    ssh.write(_TRIAL, files(__package__).joinpath("trial.sh").read_text(), mode=0o600)
+    ssh.write(_TRIAL, read_script(__package__, "trial.sh"), mode=0o600)
     ctx.run.progress(f"{host}: changing its network; it rolls back after {limits.network:.0f} s unless confirmed")
     ctx.run.record(Action(Verb.CHANGE_NETWORK, host))
     deadline = ctx.run.deadline(limits.network)
