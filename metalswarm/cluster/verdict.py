@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
-__all__ = ["Check", "Keep", "Refuse", "Wait"]
+__all__ = ["Check", "Difference", "Keep", "Refuse", "Wait", "describe_differences"]
 
 
 @dataclass(frozen=True)
@@ -48,3 +49,30 @@ class Check:
     def to_dict(self) -> dict[str, Any]:
         values = {"state": self.state, "good": self.good, "detail": self.detail}
         return values | ({"next_step": self.next_step} if self.next_step else {})
+
+
+@dataclass(frozen=True)
+class Difference:
+    """One way in which a host differs from its configuration.
+
+    :ivar wanted: None if `seen` says it all, like "its timer is missing".
+    """
+
+    subject: str
+    seen: str
+    wanted: str | None = None
+
+    def __str__(self) -> str:
+        if self.wanted is None:
+            return f"{self.subject}: {self.seen}"
+        return f"{self.subject}: {self.seen}; wanted: {self.wanted}"
+
+    def as_done(self) -> str:
+        """Describe the change that has removed this difference."""
+        if self.wanted:
+            return f"{self.subject}: {self.wanted} (before: {self.seen})"
+        return f"{self.subject} (before: {self.seen})"
+
+
+def describe_differences(differences: Iterable[Difference]) -> str:
+    return "; ".join(map(str, differences))

@@ -19,6 +19,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar
 
 from metalswarm.actions import Line
+from metalswarm.cluster.verdict import Difference
 from metalswarm.settings.access import Access
 from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.spec import Fleet
@@ -43,7 +44,7 @@ class Plan:
     :ivar next_step: for `status`, if an update alone cannot cure the differences.
     """
 
-    differences: tuple[str, ...] = ()
+    differences: tuple[Difference, ...] = ()
     tidies: bool = False
     after_hooks: str = ""
     trial: bool = False

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from importlib import import_module
 from typing import Any
 
+from metalswarm.cluster.verdict import Difference, describe_differences
 from metalswarm.context import Context
 from metalswarm.errors import SILENT, BmcError, HostError, PlanRefused
 from metalswarm.features import NAMES
@@ -43,7 +44,7 @@ def observe_features(ctx: Context, access: Access, changes: Changes) -> Findings
         name = change.feature.name
         try:
             if change.new is not None and (plan := _plan(_HOSTS[name](ctx, access, change))).differences:
-                found.drifted[name] = "; ".join(plan.differences)
+                found.drifted[name] = describe_differences(plan.differences)
                 found.next_step = found.next_step or plan.next_step
         except (BmcError, HostError, PlanRefused) as error:
             found.unread[name] = error.brief
@@ -64,9 +65,9 @@ def change_features(ctx: Context, access: Access, changes: Changes, warn: Callab
                 step.apply()
                 step.verify()
             if step.change.old == step.change.new and not step.change.outdated:
-                ctx.run.progress(f"{access.host}: corrected {'; '.join(plan.differences)}")
+                ctx.run.progress(f"{access.host}: corrected {describe_differences(plan.differences)}")
             else:
-                ctx.run.progress(f"{access.host}: changed {'; '.join(map(_as_done, plan.differences))}")
+                ctx.run.progress(f"{access.host}: changed {'; '.join(map(Difference.as_done, plan.differences))}")
         for line in step.warnings:
             warn(f"{access.host}: {line}")
     return [(step, plan) for step, plan in planned if step.change.feature.drains]
@@ -85,15 +86,6 @@ def remove_features(ctx: Context, access: Access, changes: Changes, warn: Callab
         ctx.run.progress(f"{access.host}: not removed: {names} ({error.brief})")
         return
     change_features(ctx, access, changes, warn)
-
-
-def _as_done(difference: str) -> str:
-    """Reword `subject: seen` or `subject: seen; wanted: value` for a difference that no longer exists."""
-    subject, _, state = difference.partition(": ")
-    before, _, wanted = state.partition("; wanted: ")
-    if wanted:
-        return f"{subject}: {wanted} (before: {before})"
-    return f"{subject} (before: {before})" if before else difference
 
 
 def _plan(step: OnHost[Any, Any]) -> Plan:

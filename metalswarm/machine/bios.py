@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from difflib import get_close_matches
 
 from metalswarm.bmc.interface import Bios, BiosValue, Bmc, HasBios
+from metalswarm.cluster.verdict import Difference
 from metalswarm.context import Context
 from metalswarm.errors import PlanRefused
 from metalswarm.machine.identity import refuse_other_machine
@@ -57,17 +58,17 @@ def stage_bios(
             bios.stage(typed)
         elif changed and not bios.writable:
             raise PlanRefused(
-                f"its BMC takes no changes of BIOS settings: {', '.join(differing(wanted, current))}",
+                f"its BMC takes no changes of BIOS settings: {', '.join(map(str, differing(wanted, current)))}",
                 host=bmc.host,
                 next_step="change them in the server's BIOS setup, or update the BMC's firmware",
             )
         return changed
 
 
-def differing(wanted: Mapping[str, BiosValue], current: Mapping[str, BiosValue]) -> tuple[str, ...]:
-    """Return a line for each wanted value that is not current. 1, 1.0 and "1" are the same value."""
+def differing(wanted: Mapping[str, BiosValue], current: Mapping[str, BiosValue]) -> tuple[Difference, ...]:
+    """Return each wanted value that is not current. 1, 1.0 and "1" are the same value."""
     return tuple(
-        f"{name}: {_text(current.get(name, 'not set'))}; wanted: {_text(value)}"
+        Difference(name, _text(current.get(name, "not set")), _text(value))
         for name, value in wanted.items()
         if name not in current or _text(current[name]) != _text(value)
     )

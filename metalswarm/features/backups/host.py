@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from contextlib import ExitStack
+from functools import partial
 
+from metalswarm.cluster.verdict import Difference
 from metalswarm.context import Context
 from metalswarm.errors import HostError
 from metalswarm.features.backups.guard import guard_host, guard_update
@@ -29,21 +31,23 @@ from metalswarm.volumes.repositories import BACKUP, read_log
 _UNVERIFIED = f"{FOLDER}/unverified"
 
 
-class Host(OnHost[BackupRole, Sequence[str]]):
-    def observe(self) -> Sequence[str]:
+class Host(OnHost[BackupRole, Sequence[Difference]]):
+    def observe(self) -> Sequence[Difference]:
+        differs = partial(Difference, "volume backups")
         if self.spec is None:
-            return ["installed; wanted: none"] if self.change.expected and self.ssh.read(SCRIPT) else []
+            return [differs("installed", "none")] if self.change.expected and self.ssh.read(SCRIPT) else []
         files = files_of(self.ctx, self.spec, self.host)
         unverified, *contents = self.ssh.read_all(_UNVERIFIED, *(file.path for file in files))
         if not any(contents):
-            return ["none; wanted: installed"]
+            return [differs("none", "installed")]
         other = [file.path for file, has in zip(files, contents, strict=True) if has != str(file.content).encode()]
         if other:
-            return [f"other content in {', '.join(other)}"]
+            return [differs(f"other content in {', '.join(other)}")]
         if unverified is not None:
-            return ["their setup has not finished"]
+            return [differs("their setup has not finished")]
         what = "cannot read its volume backups"
-        return BACKUP.run(self.ssh, "observe", what=what, next_step=read_log(self.host)).splitlines()
+        faults = BACKUP.run(self.ssh, "observe", what=what, next_step=read_log(self.host)).splitlines()
+        return [differs(fault) for fault in faults]
 
     def prepare(self) -> None:
         """Open a URL while the timer still has its working settings."""

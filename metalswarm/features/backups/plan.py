@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 
 from metalswarm.actions import Line
+from metalswarm.cluster.verdict import Difference
 from metalswarm.features.backups.history_plan import consent_to_drop
 from metalswarm.features.backups.scripts import REVISION
 from metalswarm.features.contract import Feature, Plan
@@ -12,7 +13,7 @@ from metalswarm.settings.spec import Fleet
 from metalswarm.settings.volume_backups import BackupRole
 
 
-class Backups(Feature[BackupRole, Sequence[str]]):
+class Backups(Feature[BackupRole, Sequence[Difference]]):
     """A host reports its own differences, because its files are compared with secrets."""
 
     name = "backups"
@@ -37,8 +38,8 @@ class Backups(Feature[BackupRole, Sequence[str]]):
             parts.append("the backups get a new password")
         return Line("; ".join(parts))
 
-    def plan(self, spec: BackupRole | None, seen: Sequence[str]) -> Plan:
-        return Plan(tuple(f"volume backups: {line}" for line in seen))
+    def plan(self, spec: BackupRole | None, seen: Sequence[Difference]) -> Plan:
+        return Plan(tuple(seen))
 
     def refusals(self, old: Fleet, new: Fleet, erased: Collection[str]) -> Iterator[str]:
         """Refuse installations that would erase all backups of a cluster."""

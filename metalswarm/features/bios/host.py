@@ -10,6 +10,7 @@ import json
 
 from metalswarm.actions import Action, Verb
 from metalswarm.advice import on_host
+from metalswarm.cluster.verdict import Difference, describe_differences
 from metalswarm.context import Context
 from metalswarm.errors import BmcError, HostError, HostFault, PlanRefused
 from metalswarm.features.bios.plan import Seen, Values
@@ -35,7 +36,7 @@ class Host(OnHost[Values, Seen]):
 
     def prepare(self) -> None:
         if self._read_note() == (self.spec, True):
-            raise _not_applied(self.host, "; ".join(self._differing()))
+            raise _not_applied(self.host, describe_differences(self._differing()))
         stage_bios(self.ctx, _bmc(self.ctx, self.host), self.spec or {}, write=False)
 
     def apply(self) -> str:
@@ -54,7 +55,7 @@ class Host(OnHost[Values, Seen]):
         # Some BMCs show the new values only a while after the reboot.
         wait_until(
             "the BIOS has the new settings",
-            lambda: Pending("; ".join(lines)) if (lines := self._differing()) else True,
+            lambda: Pending(describe_differences(left)) if (left := self._differing()) else True,
             deadline=self.ctx.run.deadline(self.ctx.fleet.deadlines.power),
             fail=lambda _, seen: _not_applied(self.host, seen),
             interval=5.0,
@@ -63,7 +64,7 @@ class Host(OnHost[Values, Seen]):
         )
         self.ssh.remove(_NOTE)
 
-    def _differing(self) -> tuple[str, ...]:
+    def _differing(self) -> tuple[Difference, ...]:
         return differing(self.spec, read_bios(self.ctx, _bmc(self.ctx, self.host), self.spec)) if self.spec else ()
 
     def _read_note(self) -> tuple[Values, bool]:

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from metalswarm.actions import Action, Line, Verb
+from metalswarm.cluster.verdict import Difference
 from metalswarm.features.contract import Feature, Plan
 from metalswarm.settings.spec import Fleet
 
@@ -17,11 +18,11 @@ Values = Mapping[str, Any]
 class Seen:
     """A host's BIOS.
 
-    :ivar differing: a line for each wanted value that is not current.
+    :ivar differing: each wanted value that is not current.
     :ivar staged: the values that an unfinished update has made pending.
     """
 
-    differing: tuple[str, ...]
+    differing: tuple[Difference, ...]
     staged: Values
 
 
@@ -40,9 +41,8 @@ class Bios(Feature[Values, Seen]):
 
     def plan(self, spec: Values | None, seen: Seen) -> Plan:
         still_due = seen.staged == spec and seen.differing
-        return Plan(
-            tuple(f"BIOS setting {line}" for line in seen.differing), tidies=bool(seen.staged and not still_due)
-        )
+        differences = (replace(setting, subject=f"BIOS setting {setting.subject}") for setting in seen.differing)
+        return Plan(tuple(differences), tidies=bool(seen.staged and not still_due))
 
 
 FEATURE = Bios()

@@ -9,6 +9,7 @@ from dataclasses import replace
 
 from metalswarm.actions import Line
 from metalswarm.advice import on_host
+from metalswarm.cluster.verdict import Difference
 from metalswarm.compose.changes import StacksUpdate
 from metalswarm.features.contract import Feature, Plan
 from metalswarm.features.firewall.files import FILES_DIGEST, Installed, Survey
@@ -66,16 +67,16 @@ class Firewall(Feature[FirewallSpec, Installed]):
 
     def plan(self, spec: FirewallSpec | None, seen: Installed) -> Plan:
         if spec is None:
-            return Plan(("firewall: installed; wanted: none",) if seen.installed else ())
+            return Plan((Difference("firewall", "installed", "none"),) if seen.installed else ())
         if not seen.rules:
-            return Plan(("firewall: none; wanted: installed",), trial=True)
+            return Plan((Difference("firewall", "none", "installed"),), trial=True)
         rules = [*seen.fault]
         if seen.rules != hashlib.sha256(render_rules(spec).encode()).hexdigest():
             rules.append("its rules differ from the configuration")
         if seen.files != FILES_DIGEST:
             rules.append("its script or units differ from those of this release")
         members = [] if digest(seen.member) == spec.peers else ["its members differ from the cluster's hosts"]
-        return Plan(tuple(f"firewall: {line}" for line in (*rules, *members)), trial=bool(rules))
+        return Plan(tuple(Difference("firewall", line) for line in (*rules, *members)), trial=bool(rules))
 
 
 def _written_rules(fleet: Fleet, cluster: str) -> set[tuple[object, ...]]:

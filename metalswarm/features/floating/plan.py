@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
+from functools import partial
 
 from metalswarm.actions import Line
+from metalswarm.cluster.verdict import Difference
 from metalswarm.compose.changes import StacksUpdate
 from metalswarm.features.contract import Feature, Plan
 from metalswarm.features.floating.answers import Candidate, Survey
@@ -44,7 +46,7 @@ class Floating(Feature[FloatingSpec, Candidate]):
                         yield Line(f"{name}: {closed} may fail for a few seconds while service {service} is updated")
 
     def plan(self, spec: FloatingSpec | None, seen: Candidate) -> Plan:
-        differences = tuple(f"floating address: {line}" for line in _differences(spec, seen))
+        differences = tuple(_differences(spec, seen))
         return Plan(differences, next_step=advise_on_rival(seen) if seen.has_rival else "")
 
 
@@ -55,18 +57,19 @@ def advise_on_rival(holder: Candidate) -> str:
     )
 
 
-def _differences(spec: FloatingSpec | None, host: Candidate) -> Iterator[str]:
+def _differences(spec: FloatingSpec | None, host: Candidate) -> Iterator[Difference]:
+    differs = partial(Difference, "floating address")
     if spec is None:
         if host.installed:
-            yield "installed; wanted: none"
+            yield differs("installed", "none")
     elif host.address != spec.address:
-        yield f"{host.address or 'none'}; wanted: {spec.address}"
+        yield differs(host.address or "none", spec.address)
     else:
-        yield from host.fault
+        yield from map(differs, host.fault)
         if host.files != digest(spec):
-            yield "its files differ from the configuration"
+            yield differs("its files differ from the configuration")
         if host.has_rival:
-            yield "a second machine holds it"
+            yield differs("a second machine holds it")
 
 
 def objection(address: str, survey: Survey, *, ours: bool) -> tuple[str, str] | None:

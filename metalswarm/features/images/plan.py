@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from metalswarm.actions import Line
+from metalswarm.cluster.verdict import Difference
 from metalswarm.features.contract import Feature, Plan
 from metalswarm.features.images.files import SCRIPT, SERVICE, TIMER
 from metalswarm.host.script import revision_of
@@ -46,9 +47,9 @@ class Images(Feature[int, Seen]):
 
     def plan(self, spec: int | None, seen: Seen) -> Plan:
         if spec is None:
-            return Plan(("image removal: its timer exists; wanted: none",) if seen.present else ())
+            return Plan((Difference("image removal", "its timer exists", "none"),) if seen.present else ())
         state = "is stopped or has other files" if seen.present else "is missing"
-        return Plan(() if seen.intact else (f"image removal: its timer {state}",))
+        return Plan(() if seen.intact else (Difference("image removal", f"its timer {state}"),))
 
 
 FEATURE = Images()

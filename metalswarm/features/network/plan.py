@@ -9,6 +9,7 @@ from ipaddress import ip_interface
 from typing import Any
 
 from metalswarm.actions import Action, Line, Verb
+from metalswarm.cluster.verdict import Difference
 from metalswarm.features.contract import Feature, Plan
 from metalswarm.host.hardware import Nic
 from metalswarm.host.network_plan import configured_cards, is_same, kept_cards, network_document
@@ -62,7 +63,7 @@ class Network(Feature[NetworkSpec, Seen]):
     def plan(self, spec: NetworkSpec | None, seen: Seen) -> Plan:
         if spec is None or (seen.document and is_same(seen.with_same_cards(spec), seen.document)):
             return Plan()
-        return Plan((f"network: {FILE} differs; wanted: {spec}",))
+        return Plan((Difference("network", f"{FILE} differs", str(spec)),))
 
 
 FEATURE = Network()

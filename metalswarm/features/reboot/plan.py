@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from metalswarm.actions import Action, Line, Verb
+from metalswarm.cluster.verdict import Difference
 from metalswarm.features.contract import Feature, Plan
 from metalswarm.settings.spec import Fleet
 
@@ -45,7 +46,7 @@ class Reboot(Feature[str, Seen]):
 
     def plan(self, spec: str | None, seen: Seen) -> Plan:
         if not seen.rebooted:
-            return Plan((f"reboot: {spec} is not finished",))
+            return Plan((Difference("reboot", f"{spec} is not finished"),))
         # A hook that was corrected after a failed health check needs the reboot again.
         return Plan(tidies=not seen.noted, after_hooks="" if seen.proven else f"its reboot label is {spec}")
 

@@ -9,6 +9,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 
 from metalswarm.actions import Line
+from metalswarm.cluster.verdict import Difference
 from metalswarm.features.contract import Feature, Plan
 
 Keys = Mapping[str, str]
@@ -144,12 +145,12 @@ class SshKeys(Feature[Keys, Authorized]):
     def plan(self, spec: Keys | None, seen: Authorized) -> Plan:
         if spec is None:
             return Plan()
-        lines = [f"SSH key {name}: missing" for name in seen.missing(spec)]
+        lines = [Difference(f"SSH key {name}", "missing") for name in seen.missing(spec)]
         lines += [
-            f"SSH key {name}: authorized, but no longer in `ssh_keys` ({seen.paths_of(id_)})"
+            Difference(f"SSH key {name}", f"authorized, but no longer in `ssh_keys` ({seen.paths_of(id_)})")
             for id_, name in seen.revoked(spec).items()
         ]
-        lines += [f"SSH key {name}: differs in `cert-authority`" for name in seen.other_kind(spec)]
+        lines += [Difference(f"SSH key {name}", "differs in `cert-authority`") for name in seen.other_kind(spec)]
         return Plan(tuple(lines), tidies=not lines and bool(by_id(spec).keys() - seen.recorded.keys()))
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from metalswarm.actions import Line
+from metalswarm.cluster.verdict import Difference
 from metalswarm.features.contract import Feature, Plan
 from metalswarm.settings.spec import Fleet
 
@@ -26,7 +27,7 @@ class Timezone(Feature[Values, Values]):
 
     def plan(self, spec: Values | None, seen: Values) -> Plan:
         wanted = (spec or {}).items()
-        return Plan(tuple(f"{name}: {seen[name]}; wanted: {value}" for name, value in wanted if seen[name] != value))
+        return Plan(tuple(Difference(name, seen[name], value) for name, value in wanted if seen[name] != value))
 
 
 FEATURE = Timezone()

@@ -9,6 +9,7 @@ from typing import Any
 
 from metalswarm.actions import Action, Line, Verb
 from metalswarm.cluster.hooks import fingerprint
+from metalswarm.cluster.verdict import Difference
 from metalswarm.features.contract import Feature, Plan
 from metalswarm.settings.codec import decode
 from metalswarm.settings.spec import Fleet, HookSpec
@@ -53,14 +54,15 @@ class Tuning(Feature[HookSpec, Seen]):
 
     def plan(self, spec: HookSpec | None, seen: Seen) -> Plan:
         if seen.ran != (fingerprint(spec) if spec else ""):
-            return Plan(("tuning: the kernel settings are not those of the configuration",))
+            return Plan((Difference("tuning", "the kernel settings are not those of the configuration"),))
         values, files = (kernel_values(spec), lasting_files(spec)) if spec else ({}, {})
         found = [
-            f"{_name(path)}: {seen.values[path]}; wanted: {value}"
+            Difference(_name(path), seen.values[path], value)
             for path, value in values.items()
             if seen.values[path] not in ("", " ".join(value.split()), seen.accepted.get(path))
         ]
-        return Plan((*found, *(f"tuning: {path} differs" for path, text in files.items() if seen.files[path] != text)))
+        found += [Difference("tuning", f"{path} differs") for path, text in files.items() if seen.files[path] != text]
+        return Plan(tuple(found))
 
 
 def kernel_values(hook: HookSpec) -> dict[str, str]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from metalswarm.actions import Action, Line, Verb
+from metalswarm.cluster.verdict import Difference
 from metalswarm.features.contract import Feature, Plan
 from metalswarm.settings.spec import Fleet
 
@@ -34,7 +35,7 @@ class Upgrade(Feature[str, Seen]):
 
     def plan(self, spec: str | None, seen: Seen) -> Plan:
         if spec and not seen.finished:
-            return Plan((f"upgrade: {spec} is not finished",))
+            return Plan((Difference("upgrade", f"{spec} is not finished"),))
         return Plan(tidies=seen.begun)
 
 

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from enum import StrEnum
 from typing import Any
 
+from metalswarm.cluster.verdict import Difference
 from metalswarm.features.contract import Feature, Plan
 from metalswarm.features.watchdog.files import SCRIPT, SERVICE
 from metalswarm.host.script import revision_of
@@ -38,7 +39,7 @@ class Watchdog(Feature[bool, State]):
 
     def plan(self, spec: bool | None, seen: State) -> Plan:
         wanted = State.RUNNING if spec else State.MISSING
-        return Plan(() if seen is wanted else (f"watchdog: its service {seen}",))
+        return Plan(() if seen is wanted else (Difference("watchdog", f"its service {seen}"),))
 
 
 FEATURE = Watchdog()

@@ -14,6 +14,7 @@ from lab.machine.bios import Bios
 from lab.redfish.behaviour import Etag
 from lab.redfish.http import Reply, refusal
 from lab.redfish.resources import SystemSpec, documents
+from metalswarm.cluster.verdict import Difference
 from metalswarm.context import Context
 from metalswarm.errors import BmcError, BmcFault, HostError, HostFault, PlanRefused
 from metalswarm.machine.bios import differing, read_bios, stage_bios
@@ -56,7 +57,7 @@ def test_a_value_is_written_once_and_is_current_after_a_boot(ctx, redfish, at, b
     assert stage_bios(ctx, bmc, wanted) == ("LogicalProc",)
     written = responder.asked("PATCH")
     assert bios.pending() == OFF
-    assert differing(wanted, read_bios(ctx, bmc, wanted)) == ("LogicalProc: Enabled; wanted: Disabled",)
+    assert differing(wanted, read_bios(ctx, bmc, wanted)) == (Difference("LogicalProc", "Enabled", "Disabled"),)
     assert stage_bios(ctx, bmc, wanted) == ("LogicalProc",)
     bios.boot()
     assert (read_bios(ctx, bmc, wanted), stage_bios(ctx, bmc, wanted)) == (wanted, ())
@@ -83,7 +84,7 @@ def test_only_differing_values_are_sent_in_the_types_of_the_bios(ctx, redfish, a
     ],
 )
 def test_numbers_equal_their_text(wanted, current, lines):
-    assert differing(wanted, current) == lines
+    assert tuple(map(str, differing(wanted, current))) == lines
 
 
 def test_a_pending_change_away_from_the_wanted_value_is_taken_back_without_a_boot(ctx, redfish, at, bios):

@@ -14,6 +14,7 @@ Config, LEVELS = str, ("stack", "cluster", "pool")
 """,
     "plan": """
 from metalswarm.actions import Line
+from metalswarm.cluster.verdict import Difference
 from metalswarm.features.contract import Feature, Plan
 
 class Motd(Feature):
@@ -23,7 +24,7 @@ class Motd(Feature):
         return Line(f"the greeting becomes {new}")
 
     def plan(self, spec, seen):
-        return Plan(() if spec == seen else (f"motd: {seen}; wanted: {spec}",))
+        return Plan(() if spec == seen else (Difference("motd", str(seen), str(spec)),))
 
 FEATURE = Motd()
 """,

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import pytest
 
-from metalswarm.features.host import _as_done
+from metalswarm.cluster.verdict import Difference
 
 
 @pytest.mark.parametrize(
     ("difference", "line"),
     [
-        ("volume backups: none; wanted: installed", "volume backups: installed (before: none)"),
-        ("watchdog: its service is missing", "watchdog (before: its service is missing)"),
-        ("SSH keys", "SSH keys"),
+        (Difference("volume backups", "none", "installed"), "volume backups: installed (before: none)"),
+        (Difference("watchdog", "its service is missing"), "watchdog (before: its service is missing)"),
+        (Difference("SSH key a: b", "missing"), "SSH key a: b (before: missing)"),
     ],
 )
-def test_a_change_that_is_done_does_not_read_like_a_fault(difference: str, line: str) -> None:
-    assert _as_done(difference) == line
+def test_a_change_that_is_done_does_not_read_like_a_fault(difference: Difference, line: str) -> None:
+    assert difference.as_done() == line
