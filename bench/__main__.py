@@ -10,9 +10,10 @@ from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 
 from bench.figures import Figure, markdown, memory_gib, put_section, say
+from bench.scale import empty_stack
 from lab.api import Lab
 from lab.spec import LabSpec
-from tests.engine.project import CHECKOUT, Project
+from tests.engine.project import CHECKOUT
 from tests.lab.stack import LabStack, fleet_document
 from tools.pulumi import pulumi
 
@@ -25,8 +26,6 @@ SPEC = LabSpec(
     bmc_base=IPv4Address("127.0.6.0"),
     directory=CHECKOUT / ".metalswarm" / "bench",
 )
-
-EMPTY = "import pulumi\n"
 
 TEXT = """## First update and preview
 
@@ -90,8 +89,7 @@ def _preview(lab: Lab, engine: Path, folder: Path) -> Figure:
     lab.up()
     stack = LabStack(folder / "dev", engine, lab)
     stack.up().expect()
-    empty = Project(folder / "empty", engine, name="empty").create(EMPTY)
-    empty.up().expect()
+    empty = empty_stack(folder / "empty", engine)
     ours: list[float] = []
     theirs: list[float] = []
     for turn in range(PREVIEWS + 1):

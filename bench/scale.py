@@ -78,6 +78,13 @@ def main() -> int:
     return 0 if all(figure.met for figure in figures) else 1
 
 
+def empty_stack(folder: Path, engine: Path) -> Project:
+    """Create and apply a stack whose program only imports Pulumi's SDK."""
+    project = Project(folder, engine, name="empty").create("import pulumi\n")
+    project.up().expect()
+    return project
+
+
 def light_stack(folder: Path, engine: Path, hosts: int) -> Project:
     """Create a stack of so many hosts that nobody contacts. Nothing is applied yet."""
     project = Project(folder, engine, "metalswarm").create((CHECKOUT / "__main__.py").read_text())

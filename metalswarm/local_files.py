@@ -20,9 +20,7 @@ __all__ = [
     "check_folder",
     "create_files",
     "draft_of",
-    "identity_of",
     "is_locked",
-    "is_running",
     "left_behind",
     "needed",
     "reason",
@@ -53,23 +51,6 @@ def is_locked(path: Path) -> bool:
     except (FileNotFoundError, NotADirectoryError):
         pass
     return False
-
-
-def identity_of(pid: int) -> str:
-    """Return ID and start time of a process, which no other process has; empty if it has ended."""
-    import psutil
-
-    try:
-        process = psutil.Process(pid)
-        return "" if process.status() == psutil.STATUS_ZOMBIE else f"{pid} {process.create_time()}"
-    except psutil.Error:
-        return ""
-
-
-def is_running(identity: str) -> bool:
-    """Return True if the process with this result of :func:`identity_of` runs on this machine."""
-    pid = identity.partition(" ")[0]
-    return pid.isdecimal() and identity_of(int(pid)) == identity
 
 
 def needed(folder: Path, *, files: bool = True) -> str:

@@ -130,12 +130,13 @@ class FleetPlanProvider(HostResource):
         check_stacks(ctx, old.fleet.clusters, Path.cwd())
         _look_again(ctx, before, old.fleet, new.fleet)
         _refuse_held_rotation(ctx, old.fleet)
+        reinstalled = reinstalled_hosts(old, new)
         for cluster in sorted(old.fleet.clusters.keys() & ctx.fleet.clusters.keys()):
             ClusterVolumes(ctx, cluster, Path.cwd(), process.warn).check(
-                old.fleet.clusters[cluster].hosts, reinstalled_hosts(old, new), old.stacks.get(cluster, ())
+                old.fleet.clusters[cluster].hosts, reinstalled, old.stacks.get(cluster, ())
             )
         for feature in used_features(ctx.fleet.hosts.values()).values():
-            feature.before_update(ctx, old.fleet, reinstalled_hosts(old, new))
+            feature.before_update(ctx, old.fleet, reinstalled)
         fence_evicted(ctx, old.fleet)
         for line in back_up_at_risk(ctx, old, new, root=Path.cwd()):
             process.warn(line)

@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import Any
 
 from bench.ansible.steps import MANAGERS, Cluster, Step
+from bench.scale import empty_stack
 from lab.api import Lab
-from tests.engine.project import Project
 from tests.lab.stack import LabStack, fleet_document
 from tools.pulumi import pulumi
 
@@ -18,8 +18,7 @@ __all__ = ["Ours", "measure_start"]
 
 def measure_start(folder: Path) -> list[float]:
     """Measure a few updates without changes of a program that only imports Pulumi's SDK."""
-    empty = Project(folder, pulumi(), name="empty").create("import pulumi\n")
-    empty.up().expect()
+    empty = empty_stack(folder, pulumi())
     return [empty.up().expect().seconds for _ in range(3)]
 
 

@@ -21,6 +21,7 @@ from metalswarm.consul.secrets import (
     has_stale_keyring,
     holder,
     reload_agent,
+    remove_token,
     remove_tokens,
     remove_user_tokens,
     rotate_gossip,
@@ -359,7 +360,7 @@ def retire_management(ctx: Context, spec: MemberSpec, api: ConsulApi) -> tuple[s
             left.append(host)
     if not left:
         for accessor in old:
-            api.delete(f"acl/token/{accessor}")
+            remove_token(api, accessor)
     return tuple(left)
 
 

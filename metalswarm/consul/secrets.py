@@ -35,6 +35,7 @@ __all__ = [
     "is_stale",
     "read_keyring",
     "reload_agent",
+    "remove_token",
     "remove_tokens",
     "remove_user_tokens",
     "rotate_gossip",
@@ -113,10 +114,10 @@ def remove_user_tokens(api: ConsulApi, tokens: Iterable[dict[str, Any]], stack: 
     """
     for token in tokens:
         if token.get("ExpirationTime") and str(token.get("Description")).endswith(f" of {stack}"):
-            _remove_token(api, token["AccessorID"])
+            remove_token(api, token["AccessorID"])
 
 
-def _remove_token(api: ConsulApi, accessor: str) -> None:
+def remove_token(api: ConsulApi, accessor: str) -> None:
     try:
         api.delete(f"acl/token/{accessor}")
     except ConsulRefused:
@@ -161,7 +162,7 @@ def remove_tokens(api: ConsulApi, spec: MemberSpec, secrets: ClusterSecrets) -> 
     """Delete the host's tokens and policy. Succeeds if they do not exist."""
     for accessor in (secrets.agent_accessor(spec.host), secrets.swarm_accessor(spec.host)):
         if _token(api, accessor) is not None:
-            api.delete(f"acl/token/{accessor}")
+            remove_token(api, accessor)
     policy = api.get(f"acl/policy/name/{_policy_name(spec, secrets)}")
     if policy is not None:
         api.delete(f"acl/policy/{policy['ID']}")

@@ -370,7 +370,7 @@ class DockerApi:
                 "the Docker Engine does not answer over its socket",
                 host=self.host,
                 tried=[f"{method} {path}"],
-                seen=str(failure or state or self._cause()) or f"{type(error).__name__}: {error}",
+                seen=str(failure or state or _cause(self._client)) or f"{type(error).__name__}: {error}",
                 next_step=(failure and failure.cure)
                 or ("run `pulumi up --refresh`, which starts it" if failure or state else restart_docker(self.host)),
             ) from error
@@ -388,11 +388,6 @@ class DockerApi:
             return "" if unit.up or unit.load == "not-found" else f"{UNIT}: {unit}"
         return ""
 
-    def _cause(self) -> str:
-        """Return the reason why the connection failed, if known."""
-        failure = (self._client.failure if self._client else None) or ""
-        return "Docker is not installed yet" if "status 127" in failure else failure
-
 
 def _message(answer: httpx.Response) -> str:
     try:
@@ -400,6 +395,12 @@ def _message(answer: httpx.Response) -> str:
     except ValueError:
         return answer.text.strip()[:500]
     return str(found.get("message", found) if isinstance(found, dict) else found)[:500]
+
+
+def _cause(client: TunnelClient) -> str:
+    """Return the reason why the connection failed, if known."""
+    failure = client.failure or ""
+    return "Docker is not installed yet" if "status 127" in failure else failure
 
 
 def read_data_folder(api: DockerApi) -> DataFolder:

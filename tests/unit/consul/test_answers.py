@@ -13,6 +13,17 @@ from metalswarm.swarm.record import ConsulRecord
 from metalswarm.wait import Run
 
 
+class Catalog:
+    def __init__(self, answers, health):
+        self._answers, self._health = answers, health
+
+    def get(self, path, **params):
+        return self._answers.get(path)
+
+    def autopilot(self):
+        return self._health
+
+
 def server(name, *, healthy=True, voter=True, serf="alive", leader=False, stored=100):
     return {
         "Name": name,
@@ -146,14 +157,7 @@ def test_catalogue_tells_a_node_that_is_registered_from_one_that_takes_part():
         "catalog/nodes": [{"Node": f"n{number}", "Address": f"10.0.0.{number}"} for number in (1, 2, 3)],
     }
 
-    class Api:
-        def get(self, path, **params):
-            return answers.get(path)
-
-        def autopilot(self):
-            return {"Servers": [server("n1", leader=True)]}
-
-    seen = read_catalog(Api(), quick_run())
+    seen = read_catalog(Catalog(answers, {"Servers": [server("n1", leader=True)]}), quick_run())
     n1, n2 = seen["n1"], seen["n2"]
     assert (n1.alive, n1.voter, n1.leader, n1.registered, n1.swarm_passing, n1.listed) == (
         True,
@@ -176,13 +180,6 @@ def test_a_node_whose_service_is_back_before_its_gossip_check_is_not_healthy_yet
         "catalog/nodes": [{"Node": "n1", "Address": "10.0.0.1"}],
     }
 
-    class Api:
-        def get(self, path, **params):
-            return answers.get(path)
-
-        def autopilot(self):
-            return {}
-
-    assert node_checks(Api(), "n1") == {"swarm-gossip": "critical"}
-    n1 = read_catalog(Api(), quick_run())["n1"]
+    assert node_checks(Catalog(answers, {}), "n1") == {"swarm-gossip": "critical"}
+    n1 = read_catalog(Catalog(answers, {}), quick_run())["n1"]
     assert (n1.registered, n1.alive, n1.swarm_passing) == (True, False, False)
