@@ -42,10 +42,13 @@ class Host(OnHost):
 }
 RUN = """
 import sys, pytest
+from metalswarm.settings import feature_names
+
+feature_names.NAMES += ("motd",)
+
 from metalswarm import features
 
 features.__path__.append(sys.argv[1])
-features.NAMES += ("motd",)
 
 IN_POOL = {"clusters": {"blue": {"motd": "no"}}, "pools": {"core": {"motd": "howdy"}}}
 EDITS = {"hello": {"motd": "hello"}, "howdy": IN_POOL}
