@@ -135,31 +135,33 @@ class _Walk:
 
     def steps(self) -> Iterator[Step]:
         before, after = self.before, self.new.members
-        waits = {name for name, member in after.items() if member.held and self._changes(name)}
-        joins = [name for name in after if name not in before and name not in waits]
-        both = [name for name in after if name in before and name not in waits]
-        again = [name for name in both if after[name].generation > before[name].generation]
-        there = [name for name in both if name not in again]
-        leaves = [name for name in before if name not in after]
+        waiting = {name for name, member in after.items() if member.held and self._changes(name)}
+        joiners = after.keys() - before.keys() - waiting
+        leavers = before.keys() - after.keys()
+        staying = (after.keys() & before.keys()) - waiting
+        reinstalled = {name for name in staying if after[name].generation > before[name].generation}
+        promoted = set(filter(self._gained, staying - reinstalled))
+        demoted = set(filter(self._lost, staying - reinstalled))
+        old_voters = set(filter(self._votes_before, before))
+        new_voters = set(filter(self._votes_after, after))
 
-        fresh = [name for name in again if not self._votes_before(name)]
         # A promotion takes seconds, a join waits for an installation.
-        yield from self._one_by_one(Kind.RISE, [name for name in there if self._gained(name)])
-        yield from self._one_by_one(Kind.JOIN, [name for name in joins if self._votes_after(name)])
-        yield from self._one_by_one(Kind.REINSTALL, [name for name in fresh if self._votes_after(name)])
-        yield from self._together(Kind.JOIN, [name for name in joins if not self._votes_after(name)])
+        yield from self._one_by_one(Kind.RISE, promoted)
+        yield from self._one_by_one(Kind.JOIN, joiners & new_voters)
+        yield from self._one_by_one(Kind.REINSTALL, (reinstalled - old_voters) & new_voters)
+        yield from self._together(Kind.JOIN, joiners - new_voters)
 
-        voters = [name for name in leaves if self._votes_before(name)]
-        yield from self._one_by_one(Kind.LEAVE, [name for name in voters if before[name].down])
-        falls = [name for name in there if self._lost(name)]
-        yield from self._one_by_one(Kind.FALL, [name for name in falls if self._down(name)])
-        yield from self._one_by_one(Kind.REINSTALL, [name for name in again if self._votes_before(name)])
-        yield from self._one_by_one(Kind.FALL, [name for name in falls if not self._down(name)])
-        yield from self._one_by_one(Kind.LEAVE, [name for name in voters if not before[name].down])
+        # Only now, because a host that has gained a vote runs.
+        failed = set(filter(self._down, before))
+        yield from self._one_by_one(Kind.LEAVE, leavers & old_voters & failed)
+        yield from self._one_by_one(Kind.FALL, demoted & failed)
+        yield from self._one_by_one(Kind.REINSTALL, reinstalled & old_voters)
+        yield from self._one_by_one(Kind.FALL, demoted - failed)
+        yield from self._one_by_one(Kind.LEAVE, (leavers & old_voters) - failed)
 
-        yield from self._together(Kind.REINSTALL, [name for name in fresh if not self._votes_after(name)])
-        yield from self._together(Kind.LEAVE, [name for name in leaves if not self._votes_before(name)])
-        yield from self._together(Kind.WAIT, waits)
+        yield from self._together(Kind.REINSTALL, reinstalled - old_voters - new_voters)
+        yield from self._together(Kind.LEAVE, leavers - old_voters)
+        yield from self._together(Kind.WAIT, waiting)
 
     def _one_by_one(self, kind: Kind, names: Collection[str]) -> Iterator[Step]:
         # Removing a failed voter costs no working vote, so failed voters are removed first and added last.

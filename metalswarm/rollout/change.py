@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 from fnmatch import fnmatchcase
@@ -96,35 +96,59 @@ def disruptions(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection
     :param old: outputs of the resource.
     :param keys: its disruptive inputs and drifted outputs that change.
     """
-    found = []
-    installed = str(old.get("engine_version"))
-    # An engine that does not have its own version either is the one from before a killed update.
-    if "version" in keys and all(fnmatchcase(installed, each["version"]) for each in (old, new)):
-        keys = {*keys} - {"version"}  # the installed engine stays
-    engine = [f"{key}: {old.get(key) or 'none'} to {new[key]}" for key in ("package", "version") if key in keys]
+    lines = (_engine_restart(old, new, keys), _consul_restart(old, new, keys), _rejoin(old, new))
+    return tuple(line for line in lines if line)
+
+
+def _engine_restart(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection[str]) -> Line | None:
+    reasons = [*_edits_of_engine(old, new, keys), *(text for key, text in _ENGINE if key in keys)]
+    if "engine_version" in old and _new_address(old, new) and not new.get("keep"):
+        reasons.append("certificate for its new address")
+    if "reconfigured" in keys:
+        reasons.append("unless an unfinished update has left it as wanted")
+    if not reasons:
+        return None
+    line = Line(f"Docker Engine restarts ({'; '.join(reasons)})", [Action(Verb.RESTART_ENGINE)])
+    return line.doubting(line.will) if "reconfigured" in keys else line
+
+
+def _edits_of_engine(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection[str]) -> Iterator[str]:
+    if "package" in keys:
+        yield f"package: {old.get('package') or 'none'} to {new['package']}"
+    if "version" in keys and not _installed_version_stays(old, new):
+        yield f"version: {old.get('version') or 'none'} to {new['version']}"
     if "daemon" in keys:
         before, after = old.get("daemon") or {}, new["daemon"]
         changed = sorted(key for key in {*before, *after} if before.get(key) != after.get(key))
-        engine.append(f"daemon.json: {', '.join(changed)}")
-    engine += [text for key, text in _ENGINE if key in keys]
-    if "engine_version" in old and _new_address(old, new) and not new.get("keep"):
-        engine.append("certificate for its new address")
-    if "reconfigured" in keys:
-        engine.append("unless an unfinished update has left it as wanted")
-    if engine:
-        line = Line(f"Docker Engine restarts ({'; '.join(engine)})", [Action(Verb.RESTART_ENGINE)])
-        found.append(line.doubting(line.will if "reconfigured" in keys else ()))
-    consul = ["new address"] if "access" in keys and "artifact" in old and _new_address(old, new) else []
+        yield f"daemon.json: {', '.join(changed)}"
+
+
+def _installed_version_stays(old: Mapping[str, Any], new: Mapping[str, Any]) -> bool:
+    installed = str(old.get("engine_version"))
+    # An engine that does not have its own version either is the one from before a killed update.
+    return fnmatchcase(installed, old["version"]) and fnmatchcase(installed, new["version"])
+
+
+def _consul_restart(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection[str]) -> Line | None:
+    reasons = []
+    if "access" in keys and "artifact" in old and _new_address(old, new):
+        reasons.append("new address")
     if "artifact" in keys:
-        versions = dict.fromkeys(str((one.get("artifact") or {}).get("version", "none")) for one in (old, new))
-        consul.append(" to ".join(versions))
-    if consul:
-        found.append(Line(f"the Consul agent restarts ({'; '.join(consul)})", [Action(Verb.RESTART_CONSUL)]))
-    if why := joins_again(old, new):
-        but = ", unless the quorum needs it" if new["role"] == "manager" else ""
-        text, again = f"the {new['role']} leaves its swarm and joins again{but} ({why})", (Verb.LEAVE, Verb.JOIN)
-        found.append(Line(text, may=map(Action, again)) if "unless" in text else Line(text, map(Action, again)))
-    return tuple(found)
+        versions = dict.fromkeys(str((props.get("artifact") or {}).get("version", "none")) for props in (old, new))
+        reasons.append(" to ".join(versions))
+    if not reasons:
+        return None
+    return Line(f"the Consul agent restarts ({'; '.join(reasons)})", [Action(Verb.RESTART_CONSUL)])
+
+
+def _rejoin(old: Mapping[str, Any], new: Mapping[str, Any]) -> Line | None:
+    why = joins_again(old, new)
+    if not why:
+        return None
+    exception = ", unless the quorum needs it" if new["role"] == "manager" else ""
+    text = f"the {new['role']} leaves its swarm and joins again{exception} ({why})"
+    line = Line(text, [Action(Verb.LEAVE), Action(Verb.JOIN)])
+    return line.doubting(line.will) if "unless" in text else line
 
 
 def explained(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection[str]) -> tuple[str, ...]:

@@ -12,7 +12,7 @@ from metalswarm.machine.plan import DiskLoss, disk_loss
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.rollout.change import Change, Installed, Operation
 from metalswarm.settings.installation import InstallSpec
-from metalswarm.settings.spec import Fleet, OnLeave
+from metalswarm.settings.spec import Fleet, HostSpec, OnLeave
 
 __all__ = [
     "Erased",
@@ -137,47 +137,72 @@ def describe_disks(
 
     :param killed: hosts whose installation a killed update may have begun or finished.
     """
-    again, first, repeated, returned = erased
-    replaced = {change.host for change in changes if change.replaced}
-    erasing = {change.host for change in changes if change.disks is DiskLoss.FIRST} | replaced
-    installs = {change.host: change.install for change in changes if change.install}
-    for install, hosts in _by_install(again, installs):
+    wanted = {change.host: change.install for change in changes if change.install}
+    begun = {name: installed[name].install for name in erased.repeated}
+    yield from _reinstalls(erased.again, wanted, killed)
+    yield from _first_installs(erased.first, wanted)
+    yield from _repeated_installs(erased.repeated, begun)
+    yield from _spared_disks({name: wanted.get(name) for name in (*erased.again, *erased.first)} | begun)
+    for name in sorted(unfinished_hosts(changes, installed).difference(erased.repeated)):
+        yield _abandoned_install(name, installed[name].begun, new.hosts[name].generation)
+    yield from _unknown_servers(erased, changes)
+    yield from _recognised_systems(changes)
+
+
+def _reinstalls(
+    names: Collection[str], installs: Mapping[str, InstallSpec | None], killed: Collection[str]
+) -> Iterator[Line]:
+    for install, hosts in _by_install(names, installs):
         what = f" with {install}; all data there" if install else ", all data"
         if certain := [host for host in hosts if host not in killed]:
             yield _line(certain, f"WILL BE REINSTALLED{what} is lost", will=[Verb.INSTALL], may=_POWER)
         if begun := [host for host in hosts if host in killed]:
             text = f"WILL BE REINSTALLED{what} is lost, unless the killed update has done so"
             yield _line(begun, text, may=[Verb.INSTALL, *_POWER])
-    for install, hosts in _by_install(first, installs):
+
+
+def _first_installs(names: Collection[str], installs: Mapping[str, InstallSpec | None]) -> Iterator[Line]:
+    for install, hosts in _by_install(names, installs):
         what = f" with {install}; all data there is lost" if install else ", the disks are erased"
         # Neither the state nor the host records know such a system after their loss, or after a killed update.
         text = f"WILL BE INSTALLED{what}, unless a system of this stack is already running"
         yield _line(hosts, text, may=[Verb.INSTALL, *_POWER])
-    present = {name: each.install for name, each in installed.items()}
-    for install, hosts in _by_install(repeated, present):
+
+
+def _repeated_installs(names: Collection[str], installs: Mapping[str, InstallSpec | None]) -> Iterator[Line]:
+    for install, hosts in _by_install(names, installs):
         what = f" with {install}; all data there is lost" if install else ""
         unless = "unless the system from the last attempt answers now"
         yield _line(hosts, f"WILL BE INSTALLED again{what}, {unless}", may=[Verb.INSTALL, *_POWER])
-    written = {name: installs.get(name) for name in (*again, *first)} | {name: present[name] for name in repeated}
-    if spared := [name for name, install in written.items() if install and install.spares_disks]:
+
+
+def _spared_disks(installs: Mapping[str, InstallSpec | None]) -> Iterator[Line]:
+    if spared := [name for name, install in installs.items() if install and install.spares_disks]:
         what = "UUIDs and labels that clash with the new system are changed; their data stays"
         yield _line(spared, f"on the other disks, {what}")
-    for name in sorted(unfinished_hosts(changes, installed).difference(repeated)):
-        last, wanted = installed[name].begun, new.hosts[name].generation
-        yield _line(
-            [name],
-            f"the installation of generation {last} did not finish, and is not repeated with generation: {wanted}",
-            may=_POWER,
-        )
-    if returned:
+
+
+def _abandoned_install(host: str, begun: int, wanted: int) -> Line:
+    text = f"the installation of generation {begun} did not finish, and is not repeated with generation: {wanted}"
+    return _line([host], text, may=_POWER)
+
+
+def _unknown_servers(erased: Erased, changes: Collection[Change]) -> Iterator[Line]:
+    """Describe new and replaced servers, whose disks no record knows."""
+    replaced = {change.host for change in changes if change.replaced}
+    arriving = {change.host for change in changes if change.disks is DiskLoss.FIRST} | replaced
+    if erased.returned:
         only = "if a lower generation of this stack is on the disk"
         text = f"WILL BE REINSTALLED {only}; other data is not erased without `blank: true`"
-        yield _line(returned, text, may=[Verb.INSTALL, *_POWER])
-    if unknown := erasing.difference(first, again, returned):
+        yield _line(erased.returned, text, may=[Verb.INSTALL, *_POWER])
+    if unknown := arriving.difference(erased.first, erased.again, erased.returned):
         text = "boots from disk so that its system can be identified; nothing is erased without `blank: true`"
         yield _line(unknown, text, may=[Verb.POWER_ON])
     if replaced:
         yield _line(replaced, "replaced; the old server is switched off, if its BMC answers", may=_POWER)
+
+
+def _recognised_systems(changes: Collection[Change]) -> Iterator[Line]:
     stays: dict[int, list[str]] = {}
     for change in changes:
         if change.stays:
@@ -192,33 +217,54 @@ def describe_kept_systems(
     """Say that an edited generation or system changes nothing, because a system is installed already."""
     unfinished = unfinished_hosts(changes, installed)
     reinstalled = {change.host for change in changes if change.disks is not DiskLoss.NONE}
-    kept: dict[tuple[int, int], list[str]] = {}
-    other: dict[tuple[str, str], list[str]] = {}
-    idle: dict[str, list[str]] = {}
-    relaid: list[str] = []
+    systems = [(host, installed.get(name, Installed())) for name, host in sorted(new.hosts.items())]
+    finished = [(host, system) for host, system in systems if host.name not in unfinished]
+    staying = [(host, system) for host, system in finished if host.name not in reinstalled]
+    yield from _added_without_generation(old, new)
+    yield from _generation_too_low(old, finished)
+    yield from _system_needs_reinstall(staying)
+    yield from _storage_needs_reinstall(staying)
+
+
+def _added_without_generation(old: Fleet, new: Fleet) -> Iterator[str]:
+    by_system: dict[str, list[str]] = {}
     for name, host in sorted(new.hosts.items()):
-        was, seen = old.hosts.get(name), installed.get(name, Installed())
-        has, system = seen.generation, host.install.system if host.install else ""
-        if seen.system and system not in ("", seen.system) and name not in unfinished | reinstalled:
-            other.setdefault((seen.system, system), []).append(name)
-        storage = str(host.install.storage or "") if host.install else seen.storage
-        if has and storage != seen.storage and name not in unfinished | reinstalled:
-            relaid.append(name)
-        if was and was.generation != host.generation <= has and name not in unfinished:
-            kept.setdefault((host.generation, has), []).append(name)
-        if was is None and system and not host.generation:
-            idle.setdefault(system, []).append(name)
-    for system, hosts in sorted(idle.items()):
+        if name not in old.hosts and host.install and host.install.system and not host.generation:
+            by_system.setdefault(host.install.system, []).append(name)
+    for system, hosts in sorted(by_system.items()):
         yield f"{names_in_short(hosts)}: nothing is installed; `generation: 1` would install {system}"
-    for (wanted, has), hosts in kept.items():
+
+
+def _generation_too_low(old: Fleet, systems: Iterable[tuple[HostSpec, Installed]]) -> Iterator[str]:
+    by_generations: dict[tuple[int, int], list[str]] = {}
+    for host, installed in systems:
+        is_edited = host.name in old.hosts and old.hosts[host.name].generation != host.generation
+        if is_edited and host.generation <= installed.generation:
+            by_generations.setdefault((host.generation, installed.generation), []).append(host.name)
+    for (wanted, present), hosts in by_generations.items():
         yield (
-            f"{names_in_short(hosts)}: not reinstalled by generation: {wanted}, because generation {has} is "
-            f"installed; use {has + 1} to reinstall"
+            f"{names_in_short(hosts)}: not reinstalled by generation: {wanted}, because generation {present} is "
+            f"installed; use {present + 1} to reinstall"
         )
-    for (system, wanted_system), hosts in other.items():
-        yield f"{names_in_short(hosts)}: {system} stays; increase `generation` to install {wanted_system}"
-    if relaid:
-        yield f"{names_in_short(relaid)}: the disks stay as they are; increase `generation` to apply `storage`"
+
+
+def _system_needs_reinstall(systems: Iterable[tuple[HostSpec, Installed]]) -> Iterator[str]:
+    by_systems: dict[tuple[str, str], list[str]] = {}
+    for host, installed in systems:
+        if installed.system and host.install and host.install.system not in ("", installed.system):
+            by_systems.setdefault((installed.system, host.install.system), []).append(host.name)
+    for (present, wanted), hosts in by_systems.items():
+        yield f"{names_in_short(hosts)}: {present} stays; increase `generation` to install {wanted}"
+
+
+def _storage_needs_reinstall(systems: Iterable[tuple[HostSpec, Installed]]) -> Iterator[str]:
+    hosts = [
+        host.name
+        for host, installed in systems
+        if installed.generation and host.install and str(host.install.storage or "") != installed.storage
+    ]
+    if hosts:
+        yield f"{names_in_short(hosts)}: the disks stay as they are; increase `generation` to apply `storage`"
 
 
 def _by_install(

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
+from typing import Any
 
 from metalswarm.cluster.rollout_state.trials import Edit, Layer
 from metalswarm.context import Context
@@ -16,7 +17,7 @@ from metalswarm.docker.api import EngineSilent
 from metalswarm.docker.engine import ensure_engine
 from metalswarm.docker.spec import RECONFIGURED, UNIT, EngineSpec
 from metalswarm.errors import ClusterError, HostError, MetalError, PlanRefused
-from metalswarm.features.contract import Step
+from metalswarm.features.contract import OnHost, Step
 from metalswarm.features.host import change_features
 from metalswarm.features.plan import Changes
 from metalswarm.host.service import observe_unit
@@ -47,35 +48,54 @@ def change_system(
     host, node = access.host, RolledNode(ctx, access.host, access, Layer.SYSTEM)
     planned = change_features(ctx, access, changes, warn)
     due = [step for step, plan in planned if plan.differences and step.change.may_drain]
-    left = {
-        step.change.feature.name: plan.differences for step, plan in planned if plan.differences and step not in due
-    }
-    for lines in left.values():
+    postponed = [(step, plan) for step, plan in planned if plan.differences and not step.change.may_drain]
+    for _, plan in postponed:
         warn(
-            f"{host}: {'; '.join(lines)}. It is not drained for this, because the preview could not announce it\n"
-            "  next: run `pulumi up` again"
+            f"{host}: {'; '.join(map(str, plan.differences))}. It is not drained for this, because the preview "
+            "could not announce it\n  next: run `pulumi up` again"
         )
-    steps: dict[str, Step] = {step.why: step for step in due}
-    edits = [Edit(Layer.SYSTEM, repr([(step.why, step.change.feature.edit(step.spec)) for step in due]))]
-
-    with_hooks = bool(moments) and Layer.HOOK not in left_out
-    with_engine = Moment.JOIN in moments and Layer.ENGINE not in left_out
-    resumed = resume_hooks(ctx, access) if with_hooks else []
-    hooks = due_hooks(ctx, access, moments) if with_hooks and (due or resumed) else []
-    if hooks:
-        steps[f"hook {', '.join(hooks)}"] = _Hooks(ctx, access, hooks, "".join(plan.after_hooks for _, plan in planned))
-        edits += edits_of(ctx.fleet, host, Layer.HOOK)
-    if with_engine and (why := (engine := _Engine(ctx, access)).due(hooks, drained=bool(due))):
-        steps[why] = engine
-        edits += edits_of(ctx.fleet, host, Layer.ENGINE, why)
-
-    if steps:
-        with roll(node, ", ".join(steps), [*steps.values()], edits):
-            pass
-    for line in (line for step in due for line in step.warnings):
-        warn(f"{host}: {line}")
+    drain = _SharedDrain(ctx, access, due)
+    if moments and Layer.HOOK not in left_out:
+        drain.add_hooks(moments, reboot="".join(plan.after_hooks for _, plan in planned))
+    if Moment.JOIN in moments and Layer.ENGINE not in left_out:
+        drain.add_engine()
+    drain.run(node, warn)
     finish(node)
-    return [*left]
+    return [step.change.feature.name for step, _ in postponed]
+
+
+class _SharedDrain:
+    """The steps of one drain, by their reasons: features, then hooks, then Docker Engine."""
+
+    def __init__(self, ctx: Context, access: Access, features: Sequence[OnHost[Any, Any]]) -> None:
+        self._ctx, self._access, self._features = ctx, access, features
+        self._steps: dict[str, Step] = {step.why: step for step in features}
+        self._edits = [Edit(Layer.SYSTEM, repr([(step.why, step.change.feature.edit(step.spec)) for step in features]))]
+        self._hooks: Sequence[str] = []
+
+    def add_hooks(self, moments: Sequence[Moment], *, reboot: str) -> None:
+        """Add the hooks that are due, if features drain the host or an interrupted drain is resumed."""
+        ctx, access = self._ctx, self._access
+        resumed = resume_hooks(ctx, access)
+        if self._features or resumed:
+            self._hooks = due_hooks(ctx, access, moments)
+        if self._hooks:
+            self._steps[f"hook {', '.join(self._hooks)}"] = _Hooks(ctx, access, self._hooks, reboot)
+            self._edits += edits_of(ctx.fleet, access.host, Layer.HOOK)
+
+    def add_engine(self) -> None:
+        engine = _Engine(self._ctx, self._access)
+        if why := engine.due(self._hooks, drained=bool(self._features)):
+            self._steps[why] = engine
+            self._edits += edits_of(self._ctx.fleet, self._access.host, Layer.ENGINE, why)
+
+    def run(self, node: RolledNode, warn: Callable[[str], None]) -> None:
+        if self._steps:
+            with roll(node, ", ".join(self._steps), [*self._steps.values()], self._edits):
+                pass
+        for step in self._features:
+            for line in step.warnings:
+                warn(f"{self._access.host}: {line}")
 
 
 class _Hooks(Step):

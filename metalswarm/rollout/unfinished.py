@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
 
 from metalswarm.actions import Action, Line, Verb, on_hosts
 from metalswarm.cluster.diff import BEGUN
@@ -110,31 +110,49 @@ _REPAIRS: Mapping[str, tuple[str, tuple[Verb, ...]]] = {
 
 def describe_repairs(last: Fleet, now: Fleet, changes: Collection[Change], built: Built) -> Iterator[Line]:
     """Describe the repair of hosts whose last operation did not finish or was put off, or that have drifted."""
-    unfinished = {(one.kind, one.host) for one in built.killed if not ((facts := now.facts(one.host)) and facts.hold)}
-    unfinished |= {(change.resource, change.host) for change in changes if {BEGUN, "pending"} & {*change.keys}}
-    # The drain for its features runs the hooks that are due.
-    unfinished |= {("Hook", host) for kind, host in unfinished if kind == "HostReady"}
-    # It may have given the engine another daemon.json too.
-    unfinished |= {
-        ("DockerEngine", host) for kind, host in unfinished if kind == "HostReady" and _new_daemon(last, now, host)
-    }
-    drifted = {(change.resource, change.host) for change in changes if "membership" in change.drift} - unfinished
-    resumed = {(kind, host) for kind, host in unfinished if host in last.hosts and last.hosts[host].hold}
+    unfinished = _unfinished_parts(last, now, changes, built)
+    resumed = {part for part in unfinished if part.host in last.hosts and last.hosts[part.host].hold}
+    drifted = {_Part(change.resource, change.host) for change in changes if "membership" in change.drift}
     reasons = {
         "the last update did not finish": unfinished - resumed,
         "its hold ends": resumed,
-        "a membership needs repair": drifted,
+        "a membership needs repair": drifted - unfinished,
     }
-    for why, found in reasons.items():
-        groups: dict[tuple[str, ...], list[str]] = {}
-        for host in sorted({host for _, host in found}):
-            kinds = tuple(kind for kind in _REPAIRS if (kind, host) in found and _may_act(kind, host, last, now, built))
-            if kinds:
-                groups.setdefault(kinds, []).append(host)
-        for kinds, hosts in groups.items():
-            may = [Action(verb, host, "*") for host in hosts for kind in kinds for verb in _REPAIRS[kind][1]]
-            what = "; ".join(_REPAIRS[kind][0] for kind in kinds)
-            yield Line(f"{names_in_short(hosts)}: {why}, so {what}", may=may)
+    for why, parts in reasons.items():
+        yield from _repair_lines(why, {part for part in parts if _may_act(part.kind, part.host, last, now, built)})
+
+
+class _Part(NamedTuple):
+    """The resources of one type on a host."""
+
+    kind: str
+    host: str
+
+
+def _unfinished_parts(last: Fleet, now: Fleet, changes: Collection[Change], built: Built) -> set[_Part]:
+    parts = {_Part(change.resource, change.host) for change in changes if {BEGUN, "pending"} & {*change.keys}}
+    for resource in built.killed:
+        facts = now.facts(resource.host)
+        if not (facts and facts.hold):
+            parts.add(_Part(resource.kind, resource.host))
+    # The drain for a host's features runs the hooks that are due, and may give the engine another daemon.json.
+    for host in [part.host for part in parts if part.kind == "HostReady"]:
+        parts.add(_Part("Hook", host))
+        if _new_daemon(last, now, host):
+            parts.add(_Part("DockerEngine", host))
+    return parts
+
+
+def _repair_lines(why: str, parts: Collection[_Part]) -> Iterator[Line]:
+    """Yield a line for each group of hosts that need the same repairs."""
+    groups: dict[tuple[str, ...], list[str]] = {}
+    for host in sorted({part.host for part in parts}):
+        if kinds := tuple(kind for kind in _REPAIRS if _Part(kind, host) in parts):
+            groups.setdefault(kinds, []).append(host)
+    for kinds, hosts in groups.items():
+        may = [Action(verb, host, "*") for host in hosts for kind in kinds for verb in _REPAIRS[kind][1]]
+        what = "; ".join(_REPAIRS[kind][0] for kind in kinds)
+        yield Line(f"{names_in_short(hosts)}: {why}, so {what}", may=may)
 
 
 def _new_daemon(last: Fleet, now: Fleet, host: str) -> bool:

@@ -144,30 +144,61 @@ def decide_slot(
     :param is_held_up: True for a waiting host that cannot go first. Every host polls, so few of them are asked.
     """
     others = {name: one for name, one in held.items() if name != slot.host}
-    missing = sorted(neighbours.away - {slot.host})
+    return (
+        _stop_after_failed_change(slot, others, stopped)
+        or _stop_for_failed_neighbour(slot, neighbours, failed)
+        or _keep_max_unavailable(slot, others, neighbours)
+        or _keep_a_replica(others, neighbours, stopped)
+        or _keep_order(slot, held, waiting, is_held_up)
+        or Go()
+    )
+
+
+def _stop_after_failed_change(slot: Slot, others: Mapping[str, Slot], stopped: Mapping[str, str]) -> Stop | None:
     for group in slot.groups:
         for name, why in stopped.items():
-            if name != slot.host and name in held and group in held[name].groups:
+            if name in others and group in others[name].groups:
                 return Stop(name, why)
-    for name in missing:
+    return None
+
+
+def _stop_for_failed_neighbour(slot: Slot, neighbours: Neighbours, failed: Mapping[str, str]) -> Stop | None:
+    for name in sorted(neighbours.away - {slot.host}):
         if name in failed:
             return Stop(name, failed[name])
+    return None
+
+
+def _keep_max_unavailable(slot: Slot, others: Mapping[str, Slot], neighbours: Neighbours) -> Wait | None:
     for group in slot.groups:
         busy = {name for name, one in others.items() if group in one.groups}
         # To change a host that is unavailable already makes no further host unavailable.
         if group == slot.pool and slot.host not in neighbours.away:
-            busy |= set(missing)
+            busy |= neighbours.away
         if len(busy) >= group.limit:
             return Wait(f"{_describe(busy, others)}; {group.name}: at most {group.limit} at once")
+    return None
+
+
+def _keep_a_replica(
+    others: Mapping[str, Slot], neighbours: Neighbours, stopped: Mapping[str, str]
+) -> Wait | Stop | None:
     for service, hosts in neighbours.substitutes.items():
         if hosts and hosts <= others.keys():
             if failures := sorted(hosts & stopped.keys()):
                 return Stop(failures[0], stopped[failures[0]])
             return Wait(f"{_describe(hosts, others)}; no other host runs {service}")
-    for name, one in waiting.items():
-        if one.rank < slot.rank and set(one.groups) & set(slot.groups) and _could_go(one, held) and not is_held_up(one):
+    return None
+
+
+def _keep_order(
+    slot: Slot, held: Mapping[str, Slot], waiting: Mapping[str, Slot], is_held_up: Callable[[Slot], bool]
+) -> Wait | None:
+    for name, other in waiting.items():
+        is_ahead = other.rank < slot.rank and set(other.groups) & set(slot.groups)
+        if is_ahead and _could_go(other, held) and not is_held_up(other):
             return Wait(f"{name} is changed first")
-    return Go()
+    return None
 
 
 def _has_room(wave: Collection[Slot], slot: Slot) -> bool:
