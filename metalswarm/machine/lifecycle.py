@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
+from functools import partial
 
 from metalswarm.advice import unreachable_leaver
 from metalswarm.bmc.interface import BootTarget, Power
@@ -40,64 +41,114 @@ def begin_incarnation(
         first boot is repeated before waiting.
     :raises HostError: see :func:`make_ready`. OLD_SYSTEM: an install was due, but the old system answers.
     """
-    before = records.read(spec.host)
-    if chassis and (before is None or before.armed != spec.incarnation) and is_armed(ctx, chassis):
-        # A run on another workstation has begun this installation, and has not seen its end.
-        records.note_boot(spec.host, spec.incarnation, installing=True)
-        records.note_missed(spec.host, spec.incarnation)
+    if chassis:
+        before = _take_over_installation(ctx, chassis, spec, records)
+        report = _FirstBoot(ctx, chassis, spec, records, before).await_ready(access)
+    else:
         before = records.read(spec.host)
-    installing = before is not None and before.armed == spec.incarnation
-    if chassis and before:
-        dropped = installing and is_dropped(ctx, chassis)
-        if dropped:
-            # Also for the next run, if this one ends before the machine boots.
-            records.note_missed(spec.host, spec.incarnation)
-        if dropped or (before.missed == spec.incarnation and not still_installs(ctx, chassis)):
-            if boot_again(ctx, chassis, records):
-                reach_power(ctx, chassis, records)
-            elif dropped:
-                installing = False  # its new system answers
-    installed: Installed | None = None
-
-    def prove(report: ReadyResult) -> None:
-        # The boot service has reported the new host key, which the connection has checked.
-        if installed:
-            return
-        if before is not None and before.machine_id and (before.wipe or before.installed < spec.generation):
-            old = replace(report, machine_id=before.machine_id, host_key=before.host_key)
-            prove_new_incarnation(old, report, host=spec.host)
-
-    with showing_console(ctx, chassis.bmc if chassis else None):
-        try:
-            if chassis and chassis.install and installing:
-                installed = await_install(ctx, chassis)
-                access = replace(access, host_key=installed.host_key)
-            report = make_ready(ctx, access, spec, prove=prove)
-        except HostError as error:
-            if chassis and chassis.install and installing and not installed:
-                records.note_missed(spec.host, spec.incarnation)
-            elif chassis and error.fault in (*SILENT, HostFault.OLD_SYSTEM):
-                records.note_missed(spec.host, spec.incarnation)
-                _add_power_state(ctx, chassis, error, installing=installing)
-                if not spec.generation and error.next_step:
-                    error.next_step += (
-                        f". If it has no system yet, set `hosts.{spec.host}.generation: 1` in the stack file, which "
-                        "installs one and erases its disks"
-                    )
-                if installing and not installed and chassis.bmc:
-                    tell_netboot(chassis, error)
-            raise
-    if chassis and chassis.bmc and installing:
-        _settle_boot(ctx, chassis, chassis.bmc)
-    if chassis and installed:
-        end_install(ctx, chassis, access)
-        report = replace(report, identified_by=installed.identified_by, warnings=installed.warnings + report.warnings)
+        report = make_ready(ctx, access, spec, prove=partial(_prove_reinstall, spec, before))
     ctx.fencing.forget(spec.host)
     entry = Entry(
         report.generation, machine_id=report.machine_id, host_key=report.host_key, hardware=dict(report.hardware)
     )
     records.write(spec.host, entry.after(before))
     return report
+
+
+def _take_over_installation(ctx: Context, chassis: MachineSpec, spec: ReadySpec, records: HostRecords) -> Entry | None:
+    """Return the host's record, completed if another workstation has begun this installation and not seen its end."""
+    record = records.read(spec.host)
+    if (record is None or record.armed != spec.incarnation) and is_armed(ctx, chassis):
+        records.note_boot(spec.host, spec.incarnation, installing=True)
+        records.note_missed(spec.host, spec.incarnation)
+        return records.read(spec.host)
+    return record
+
+
+def _prove_reinstall(spec: ReadySpec, before: Entry | None, report: ReadyResult) -> None:
+    if before is not None and before.machine_id and (before.wipe or before.installed < spec.generation):
+        old = replace(report, machine_id=before.machine_id, host_key=before.host_key)
+        prove_new_incarnation(old, report, host=spec.host)
+
+
+@dataclass(frozen=True)
+class _FirstBoot:
+    """The boot of an incarnation that was never ready.
+
+    :ivar before: the host's record when the wait began.
+    """
+
+    ctx: Context
+    chassis: MachineSpec
+    spec: ReadySpec
+    records: HostRecords
+    before: Entry | None
+
+    def await_ready(self, access: Access) -> ReadyResult:
+        ctx, chassis = self.ctx, self.chassis
+        installing = self._repeat_missed_boot()
+        installed = None
+        with showing_console(ctx, chassis.bmc):
+            if installing and chassis.install:
+                installed = self._await_boot_service()
+                access = replace(access, host_key=installed.host_key)
+            report = self._await_system(access, installed, installing=installing)
+        if installing and chassis.bmc:
+            _settle_boot(ctx, chassis, chassis.bmc)
+        if installed:
+            end_install(ctx, chassis, access)
+            return replace(report, identified_by=installed.identified_by, warnings=installed.warnings + report.warnings)
+        return report
+
+    def _repeat_missed_boot(self) -> bool:
+        """Boot again if an earlier run has waited in vain. Return True if an installation is under way."""
+        ctx, chassis = self.ctx, self.chassis
+        if self.before is None:
+            return False
+        installing = self.before.armed == self.spec.incarnation
+        if installing and is_dropped(ctx, chassis):
+            # Also for the next run, if this one ends before the machine boots.
+            self._note_missed()
+            return self._boot_again()
+        if self.before.missed == self.spec.incarnation and not still_installs(ctx, chassis):
+            self._boot_again()
+        return installing
+
+    def _boot_again(self) -> bool:
+        """Return False if no boot is needed, because the new system answers."""
+        if not boot_again(self.ctx, self.chassis, self.records):
+            return False
+        reach_power(self.ctx, self.chassis, self.records)
+        return True
+
+    def _await_boot_service(self) -> Installed:
+        try:
+            return await_install(self.ctx, self.chassis)
+        except HostError:
+            self._note_missed()
+            raise
+
+    def _await_system(self, access: Access, installed: Installed | None, *, installing: bool) -> ReadyResult:
+        # A host key from the boot service is proof enough: the connection checks it.
+        old_system = None if installed else self.before
+        try:
+            return make_ready(self.ctx, access, self.spec, prove=partial(_prove_reinstall, self.spec, old_system))
+        except HostError as error:
+            if error.fault not in (*SILENT, HostFault.OLD_SYSTEM):
+                raise
+            self._note_missed()
+            _add_power_state(self.ctx, self.chassis, error, installing=installing)
+            if not self.spec.generation and error.next_step:
+                error.next_step += (
+                    f". If it has no system yet, set `hosts.{self.spec.host}.generation: 1` in the stack file, which "
+                    "installs one and erases its disks"
+                )
+            if installing and not installed and self.chassis.bmc:
+                tell_netboot(self.chassis, error)
+            raise
+
+    def _note_missed(self) -> None:
+        self.records.note_missed(self.spec.host, self.spec.incarnation)
 
 
 def end_incarnation(
