@@ -17,7 +17,7 @@ from metalswarm.settings.installation import BootSpec, Dhcp, InstallSpec, System
 from metalswarm.settings.layout_checks import check_layout, resolve_storage
 from metalswarm.settings.problems import Path, Problems, spell
 from metalswarm.settings.requirements import DiskSpec
-from metalswarm.settings.spec import Purpose
+from metalswarm.settings.spec import HostFacts, Purpose
 from metalswarm.settings.yaml_files import CloudConfigLoader, read_yaml
 
 if TYPE_CHECKING:
@@ -162,56 +162,75 @@ def _check_others(path: Path, boot: BootModel, earlier: Mapping[Path, BootModel]
 
 
 def _check_pool(path: Path, pool: PoolModel, intent: Intent, inventory: Inventory, problems: Problems) -> None:
-    known = {**SYSTEMS, **intent.systems}
-    services = [boot for boot in intent.boot.values() if boot]
-    installs = {
-        host: max(pool.generation, own.generation if (own := intent.hosts.get(host)) else 0) for host in pool.hosts
-    }
-    disks: dict[Path, DiskModel] = {
-        ("hosts", host): own.disk for host in pool.hosts if (own := intent.hosts.get(host)) and own.disk
-    }
+    overrides = {host: own for host in pool.hosts if (own := intent.hosts.get(host))}
+    disks: dict[Path, DiskModel] = {("hosts", host): own.disk for host, own in overrides.items() if own.disk}
+    to_install = _hosts_to_install(pool, overrides)
     if pool.system is None:
-        for key in ("disk", "wipe", "user_data"):
-            if getattr(pool, key):
-                problems.add((*path, key), "needs a system that Metalswarm installs", "system: debian-13, for example")
-        for below in disks:
-            problems.add((*below, "disk"), f"needs a system in pool {path[-1]}", "system: debian-13, for example")
-        if services and any(installs.values()):
-            problems.add((*path, "system"), "is missing, and `boot` installs this pool", ", ".join(sorted(known)))
+        _refuse_install_keys(path, pool, disks, problems)
+        if to_install and any(intent.boot.values()):
+            known = ", ".join(sorted({*SYSTEMS, *intent.systems}))
+            problems.add((*path, "system"), "is missing, and `boot` installs this pool", known)
         return
-    if pool.system not in known:
-        problems.unknown((*path, "system"), pool.system, known, "system")
-    elif pool.system not in intent.systems:
+    _check_pool_system(path, pool, pool.system, intent, problems)
+    _refuse_disk_counts({path: pool.disk, **disks}, problems)
+    for at, host in enumerate(pool.hosts):
+        if host in to_install and host in inventory.facts:
+            _check_installable((*path, "hosts", at), inventory.facts[host], intent, problems)
+
+
+def _hosts_to_install(pool: PoolModel, overrides: Mapping[str, HostIntent]) -> set[str]:
+    if pool.generation:
+        return set(pool.hosts)
+    return {host for host, own in overrides.items() if own.generation}
+
+
+def _refuse_install_keys(path: Path, pool: PoolModel, disks: Mapping[Path, DiskModel], problems: Problems) -> None:
+    for key in ("disk", "wipe", "user_data"):
+        if getattr(pool, key):
+            problems.add((*path, key), "needs a system that Metalswarm installs", "system: debian-13, for example")
+    for below in disks:
+        problems.add((*below, "disk"), f"needs a system in pool {path[-1]}", "system: debian-13, for example")
+
+
+def _check_pool_system(path: Path, pool: PoolModel, system: str, intent: Intent, problems: Problems) -> None:
+    """Check that the system is known and allowed, has the Docker package, and has a boot service."""
+    known = {**SYSTEMS, **intent.systems}
+    if system not in known:
+        problems.unknown((*path, "system"), system, known, "system")
+    elif system not in intent.systems:
         _check_release((*path, "system"), pool, intent, problems)
     package = intent.docker.package if intent.docker else None
-    if pool.system.startswith(_RPM) and package == "docker.io" and (pool.cluster or pool.purpose in _WITH_ENGINE):
-        what = f"is docker.io, which {pool.system} does not have"
+    if system.startswith(_RPM) and package == "docker.io" and (pool.cluster or pool.purpose in _WITH_ENGINE):
+        what = f"is docker.io, which {system} does not have"
         problems.add(("docker", "package"), what, "docker-ce")
     if not intent.boot:
         problems.add(
             (*path, "system"),
             "needs a boot service",
             "boot, with a host in the servers' network and the host's interface there",
-            value=pool.system,
+            value=system,
             edit="if eth0 of this workstation leads to the servers, set `boot: {host: here, interface: eth0}`",
         )
-    for below, disk in ((path, pool.disk), *disks.items()):
+
+
+def _refuse_disk_counts(disks: Mapping[Path, DiskModel | None], problems: Problems) -> None:
+    for below, disk in disks.items():
         if disk and "count" in disk.model_fields_set:
             problems.add((*below, "disk", "count"), "is always 1 here", "kind, size, model or id")
-    for at, host in enumerate(pool.hosts):
-        facts = inventory.facts.get(host)
-        if facts is None or not installs[host]:
-            continue
-        where: Path = (*path, "hosts", at)
-        if not facts.macs and facts.bmc and facts.bmc.protocol is BmcProtocol.REDFISH:
-            what = "has no `macs` in the inventory, and Redfish cannot identify it in another way"
-            problems.add(where, what, "the MAC of the card that boots", value=host)
-        if any(boot.host == host for boot in services):
-            problems.add(where, "runs the boot service and cannot install itself", "generation: 0", value=host)
-        networks = [boot.subnet for boot in services if boot.subnet] if all(intent.boot.values()) else []
-        if networks and not any(_is_in(facts.access.address, network) for network in networks):
-            what = f"has an address outside the networks of `boot`: {', '.join(networks)}"
-            problems.add(where, what, "one inside, or a boot service for its network", value=host)
+
+
+def _check_installable(where: Path, facts: HostFacts, intent: Intent, problems: Problems) -> None:
+    """Check that a boot service on another host can identify and reach this one."""
+    host, services = facts.name, [boot for boot in intent.boot.values() if boot]
+    if not facts.macs and facts.bmc and facts.bmc.protocol is BmcProtocol.REDFISH:
+        what = "has no `macs` in the inventory, and Redfish cannot identify it in another way"
+        problems.add(where, what, "the MAC of the card that boots", value=host)
+    if any(boot.host == host for boot in services):
+        problems.add(where, "runs the boot service and cannot install itself", "generation: 0", value=host)
+    networks = [boot.subnet for boot in services if boot.subnet] if all(intent.boot.values()) else []
+    if networks and not any(_is_in(facts.access.address, network) for network in networks):
+        what = f"has an address outside the networks of `boot`: {', '.join(networks)}"
+        problems.add(where, what, "one inside, or a boot service for its network", value=host)
 
 
 def _check_release(path: Path, pool: PoolModel, intent: Intent, problems: Problems) -> None:

@@ -270,48 +270,26 @@ def _resolve(
     :param all_known: False if an unreadable file may define the jump host.
     """
     before = len(problems.lines)
-    ssh, common = host.ssh, part.defaults.ssh
-    user = ssh.user or common.user or "root"
-    sudo = _first(ssh.sudo, common.sudo, user != "root")
-    if user != "root" and not sudo:
-        problems.add(
-            ("hosts", name, "ssh", "sudo"),
-            f"is false, but needed for the user {user}",
-            "true, or the user root",
-            file=part.file,
-        )
-    jump_name = ssh.jump or common.jump
-    stray = bool(jump_name) and jump_name not in jumps
-    if jump_name and stray and all_known:
-        path = ("hosts", name, "ssh", "jump") if ssh.jump else ("defaults", "ssh", "jump")
-        problems.unknown(path, jump_name, jumps, "jump host", file=part.file)
-    access = Access(
-        host=name,
-        address=host.address,
-        port=_first(ssh.port, common.port, 22),
-        user=user,
-        key=ssh.key or common.key or "default",
-        sudo=sudo,
-        host_key=host.host_key,
-        jump=jumps.get(jump_name) if jump_name else None,
-        ssh_address=ssh.address,
-    )
+    # A jump host may be missing without a problem of its own.
+    missing_jumps = []
+
+    def find_jump(jump: str, path: tuple[str, ...]) -> Jump | None:
+        if jump not in jumps:
+            missing_jumps.append(jump)
+            if all_known:
+                problems.unknown(path, jump, jumps, "jump host", file=part.file)
+        return jumps.get(jump)
+
+    access = _ssh_access(name, host, part, problems)
+    if ssh_jump := host.ssh.jump or part.defaults.ssh.jump:
+        section = ("hosts", name) if host.ssh.jump else ("defaults",)
+        access = replace(access, jump=find_jump(ssh_jump, (*section, "ssh", "jump")))
     usual = part.racks.get(host.rack or "", part.defaults.bmc)
     bmc = read_bmc(name, host, usual, root, problems, part.file)
     if bmc and (bmc_jump := host.bmc.jump or usual.jump):
-        bmc = replace(bmc, jump=jumps.get(bmc_jump))
-        stray |= bmc_jump not in jumps
-        if bmc_jump not in jumps and all_known:
-            shared = ("defaults",) if bmc_jump == part.defaults.bmc.jump else ("racks", host.rack or "")
-            place = ("hosts", name) if host.bmc.jump else shared
-            problems.unknown((*place, "bmc", "jump"), bmc_jump, jumps, "jump host", file=part.file)
-    if host.hold and host.lost:
-        problems.add(("hosts", name), "is both on hold and lost", "one of the two", file=part.file)
-    if host.fence and not host.evict:
-        problems.add(("hosts", name, "fence"), "needs an eviction", "evict: true in the same entry", file=part.file)
-    if host.evict and not host.hold:
-        problems.add(("hosts", name, "evict"), "needs a hold", "hold: <reason> in the same entry", file=part.file)
-    if len(problems.lines) > before or stray:
+        bmc = replace(bmc, jump=find_jump(bmc_jump, _path_of_bmc_jump(name, host, part, bmc_jump)))
+    _check_hold(name, host, part, problems)
+    if len(problems.lines) > before or missing_jumps:
         return None
     return HostFacts(
         name=name,
@@ -328,6 +306,46 @@ def _resolve(
         evict=host.evict,
         fence=host.fence,
     )
+
+
+def _ssh_access(name: str, host: HostModel, part: _Part, problems: Problems) -> Access:
+    ssh, common = host.ssh, part.defaults.ssh
+    user = ssh.user or common.user or "root"
+    sudo = _first(ssh.sudo, common.sudo, user != "root")
+    if user != "root" and not sudo:
+        problems.add(
+            ("hosts", name, "ssh", "sudo"),
+            f"is false, but needed for the user {user}",
+            "true, or the user root",
+            file=part.file,
+        )
+    return Access(
+        host=name,
+        address=host.address,
+        port=_first(ssh.port, common.port, 22),
+        user=user,
+        key=ssh.key or common.key or "default",
+        sudo=sudo,
+        host_key=host.host_key,
+        ssh_address=ssh.address,
+    )
+
+
+def _path_of_bmc_jump(name: str, host: HostModel, part: _Part, jump: str) -> tuple[str, ...]:
+    if host.bmc.jump:
+        return ("hosts", name, "bmc", "jump")
+    if jump == part.defaults.bmc.jump:
+        return ("defaults", "bmc", "jump")
+    return ("racks", host.rack or "", "bmc", "jump")
+
+
+def _check_hold(name: str, host: HostModel, part: _Part, problems: Problems) -> None:
+    if host.hold and host.lost:
+        problems.add(("hosts", name), "is both on hold and lost", "one of the two", file=part.file)
+    if host.fence and not host.evict:
+        problems.add(("hosts", name, "fence"), "needs an eviction", "evict: true in the same entry", file=part.file)
+    if host.evict and not host.hold:
+        problems.add(("hosts", name, "evict"), "needs a hold", "hold: <reason> in the same entry", file=part.file)
 
 
 def _refuse_repeats(inventory: Inventory, problems: Problems) -> None:

@@ -206,32 +206,78 @@ def _check_swarm(
     path: Path, pool: PoolModel, network: HostNetworkModel, cluster: ClusterModel, intent: Intent, problems: Problems
 ) -> None:
     """Check that the swarm's interface exists, carries its packets, and is outside of its ingress network."""
-    where: Path = ("clusters", pool.cluster or "", "swarm")
-    interface, parts = cluster.swarm.interface or "", list(parts_of(path, network))
-    used = next((part for part in parts if part.name == interface), None)
-    others = [other.network for other in intent.pools.values() if other and other.cluster == pool.cluster]
-    is_made = interface == BOND or any(part.name == interface for one in others if one for part in parts_of((), one))
-    if used and not used.model.subnet:
-        problems.add((*used.path, "subnet"), "is missing, and the swarm uses this interface", "its untagged network")
-    elif used and used.is_card:
-        what = f"is a single card in pool {path[1]}, which keeps the name that the system gives it"
-        problems.add((*where, "interface"), what, "that name, like eno2", value=interface)
-    elif is_made and not (used or (interface == BOND and network.bond)):
-        problems.add(path, f"has no interface {interface}, which its swarm uses", "a `bond` or VLAN of this name")
-    elif not is_made and (usual := _USUAL_NAMES.fullmatch(interface)):
-        vlans = (part for part in parts if isinstance(part.model, VlanModel) and str(part.model.id) == usual[1])
-        if used := next(vlans, None):
-            problems.add((*where, "interface"), f"is not created by pool {path[1]}", used.name, value=interface)
-    # The name of a card does not tell its link.
-    most = used.mtu if used else max([network.mtu, *(part.mtu for part in parts if part.is_card and interface)])
-    if (cluster.swarm.mtu or 1500) > most:
-        what = f"is above the MTU of pool {path[1]}"
-        problems.add((*where, "mtu"), what, f"at most {most}", value=cluster.swarm.mtu or 1500)
-    # Other networks are refused only before the swarm is created; see :func:`network_conflicts`.
-    ingress = overlays(cluster.swarm, {})["ingress"]
-    if cluster.swarm.address_pool == SwarmSpec.address_pool and "networks" not in cluster.override:
-        for part in (part for part in parts if part == used or part.model.gateway):
-            if part.model.subnet and ingress.overlaps(ip_network(part.model.subnet)):
-                what = f"overlaps the ingress network of {pool.cluster} ({ingress}), so published ports fail there"
-                allowed = f"another network or `swarm.address_pool`; to accept it: clusters.{pool.cluster}.override"
-                problems.add((*part.path, "subnet"), what, f"{allowed}: [networks]", value=part.model.subnet)
+    cluster_id, interface = pool.cluster or "", cluster.swarm.interface or ""
+    link = _SwarmLink(path, network, list(parts_of(path, network)), cluster_id, cluster, problems)
+    if interface == BOND or interface in _link_names(intent, cluster_id):
+        used = link.check_declared_interface(interface)
+    else:
+        used = link.check_foreign_name(interface)
+    link.check_mtu(used)
+    link.check_ingress(used)
+
+
+def _link_names(intent: Intent, cluster_id: str) -> set[str]:
+    """Return the links and VLANs that any pool of a cluster declares."""
+    networks = [pool.network for pool in intent.pools.values() if pool and pool.cluster == cluster_id and pool.network]
+    return {part.name for network in networks for part in parts_of((), network)}
+
+
+@dataclass(frozen=True)
+class _SwarmLink:
+    """Checks of one pool's `network`, which is at `path`, against the swarm of its cluster."""
+
+    path: Path
+    network: HostNetworkModel
+    parts: list[Part]
+    cluster_id: str
+    cluster: ClusterModel
+    problems: Problems
+
+    def check_declared_interface(self, interface: str) -> Part | None:
+        """Check an interface that some pool declares. Return the link or VLAN of this name."""
+        used = next((part for part in self.parts if part.name == interface), None)
+        if used is None:
+            if not (interface == BOND and self.network.bond):
+                what = f"has no interface {interface}, which its swarm uses"
+                self.problems.add(self.path, what, "a `bond` or VLAN of this name")
+        elif not used.model.subnet:
+            what = "is missing, and the swarm uses this interface"
+            self.problems.add((*used.path, "subnet"), what, "its untagged network")
+        elif used.is_card:
+            what = f"is a single card in pool {self.path[1]}, which keeps the name that the system gives it"
+            self._refuse("interface", interface, what, "that name, like eno2")
+        return used
+
+    def check_foreign_name(self, interface: str) -> Part | None:
+        """Refuse the name that other tools would give to one of the VLANs, and return that VLAN."""
+        usual = _USUAL_NAMES.fullmatch(interface)
+        for part in self.parts:
+            if usual and isinstance(part.model, VlanModel) and str(part.model.id) == usual[1]:
+                self._refuse("interface", interface, f"is not created by pool {self.path[1]}", part.name)
+                return part
+        return None
+
+    def check_mtu(self, used: Part | None) -> None:
+        wanted, most = self.cluster.swarm.mtu or 1500, self.network.mtu
+        if used:
+            most = used.mtu
+        elif self.cluster.swarm.interface:
+            # The name of a card does not tell its link.
+            most = max([most, *(part.mtu for part in self.parts if part.is_card)])
+        if wanted > most:
+            self._refuse("mtu", wanted, f"is above the MTU of pool {self.path[1]}", f"at most {most}")
+
+    def check_ingress(self, used: Part | None) -> None:
+        # Other networks are refused only before the swarm is created; see :func:`network_conflicts`.
+        if self.cluster.swarm.address_pool != SwarmSpec.address_pool or "networks" in self.cluster.override:
+            return
+        ingress = overlays(self.cluster.swarm, {})["ingress"]
+        for part in self.parts:
+            subnet = part.model.subnet
+            if subnet and (part == used or part.model.gateway) and ingress.overlaps(ip_network(subnet)):
+                what = f"overlaps the ingress network of {self.cluster_id} ({ingress}), so published ports fail there"
+                allowed = f"another network or `swarm.address_pool`; to accept it: clusters.{self.cluster_id}.override"
+                self.problems.add((*part.path, "subnet"), what, f"{allowed}: [networks]", value=subnet)
+
+    def _refuse(self, key: str, value: str | int, what: str, allowed: str) -> None:
+        self.problems.add(("clusters", self.cluster_id, "swarm", key), what, allowed, value=value)

@@ -149,31 +149,62 @@ def _servers_only(found: ServerList, titles: Mapping[Field, Sequence[str]], note
     # A device with a row for each card may have its role only in the first.
     devices = {name: role for name, row in zip(names, found.rows, strict=True) if name and (role := other_device(row))}
     for name, row in zip(names, found.rows, strict=True):
-        connection = _first(row, "ansible_connection") or "ssh"
-        if found.is_table and telling and not any(title in row.values for title in telling):
-            notes.add("left out, because nothing tells a server", row.place)
-        elif found.is_table and name.startswith("#"):
-            notes.add("left out, because the name begins with #", row.place)
-        elif "localhost" in row.values.get("inventory_hostname", ()) or connection.endswith("local"):
-            notes.add("left out, because it is this computer", row.place)
-        elif not _SSH.fullmatch(connection) or "ansible_network_os" in row.values:
-            notes.leave_out("Ansible does not reach it as a Linux server by SSH", row.place)
-        elif _first(row, "localhost.enabled") == "true":
-            notes.leave_out("it is this computer", name or row.place)
-        elif address := _first(row, "winrm.address"):
-            notes.leave_out("it is a Windows host with WinRM", name or address)
-        elif role := other_device(row) if role_titles(row) or not name else devices.get(name, ""):
-            notes.leave_out(f"{role} is not a server role or group", name or row.place)
-        else:
-            status = _first(row, "status", "status.value")
-            options = " ".join(_first(row, f"ansible_ssh_{part}args") for part in ("", "common_", "extra_"))
-            if _JUMP.search(options) or _first(row, "ssh.bastion.address", "ssh.options.proxyjump"):
-                notes.add(
-                    "behind a jump host, which you must add to `jumps` and `ssh.jump` in the inventory", row.place
-                )
-            if _AWAY.search(status.lower()):
-                notes.add(f"taken, although its status is {status}", name or row.place)
-            yield row
+        if found.is_table and _is_remark(row, name, telling, notes):
+            continue
+        if _is_no_ssh_host(row, name, notes) or _is_other_device(row, name, devices, notes):
+            continue
+        _note_cautions(row, name, notes)
+        yield row
+
+
+def _is_remark(row: Row, name: str, telling: Sequence[str], notes: Notes) -> bool:
+    """Return True for a sum or comment in a table. Like the next two rules, it notes the reason."""
+    if telling and not any(title in row.values for title in telling):
+        notes.add("left out, because nothing tells a server", row.place)
+    elif name.startswith("#"):
+        notes.add("left out, because the name begins with #", row.place)
+    else:
+        return False
+    return True
+
+
+def _is_no_ssh_host(row: Row, name: str, notes: Notes) -> bool:
+    connection = _first(row, "ansible_connection") or "ssh"
+    if "localhost" in row.values.get("inventory_hostname", ()) or connection.endswith("local"):
+        notes.add("left out, because it is this computer", row.place)
+    elif not _SSH.fullmatch(connection) or "ansible_network_os" in row.values:
+        notes.leave_out("Ansible does not reach it as a Linux server by SSH", row.place)
+    elif _first(row, "localhost.enabled") == "true":
+        notes.leave_out("it is this computer", name or row.place)
+    elif address := _first(row, "winrm.address"):
+        notes.leave_out("it is a Windows host with WinRM", name or address)
+    else:
+        return False
+    return True
+
+
+def _is_other_device(row: Row, name: str, devices: Mapping[str, str], notes: Notes) -> bool:
+    role = other_device(row) if role_titles(row) or not name else devices.get(name, "")
+    if role:
+        notes.leave_out(f"{role} is not a server role or group", name or row.place)
+    return bool(role)
+
+
+def _note_cautions(row: Row, name: str, notes: Notes) -> None:
+    status = _first(row, "status", "status.value")
+    options = " ".join(_first(row, f"ansible_ssh_{part}args") for part in ("", "common_", "extra_"))
+    if _JUMP.search(options) or _first(row, "ssh.bastion.address", "ssh.options.proxyjump"):
+        notes.add("behind a jump host, which you must add to `jumps` and `ssh.jump` in the inventory", row.place)
+    if _AWAY.search(status.lower()):
+        notes.add(f"taken, although its status is {status}", name or row.place)
+
+
+def _without_redfish_parts(place: BmcPlace) -> BmcPlace:
+    has_redfish_port = place.protocol is BmcProtocol.REDFISH and place.port
+    if not (place.system or place.plain_http or has_redfish_port):
+        return place
+    port = 0 if has_redfish_port else place.port
+    return replace(place, system="", plain_http=False, port=port, dropped=(*place.dropped, "those for Redfish"))
 
 
 def _first(row: Row, *titles: str) -> str:
@@ -292,31 +323,13 @@ class _Reader:
     def _with_bmc(self, server: Server) -> Server:
         text, kind = self._text(Field.BMC), self._text(Field.BMC_TYPE).lower()
         user, password = self._text(Field.BMC_USER), self._text(Field.BMC_PASSWORD)
-        if text.lower() in ("", "no", "false", "dhcp"):
-            if (kind and not text) or text.lower() == "dhcp":
-                self._notes.add("the list has no address for their BMC", self._label)
+        declared = next((protocol for pattern, protocol in _PROTOCOLS if pattern.search(kind)), None)
+        if not self._has_usable_bmc(text, kind, declared) or not (place := self._bmc_place(text, declared)):
             return server
-        protocol = next((protocol for pattern, protocol in _PROTOCOLS if pattern.search(kind)), None)
-        if kind and protocol is None:
-            self._notes.add("without a BMC, because Metalswarm does not speak its protocol", f"{self._label} ({kind})")
-            return server
-        try:
-            place = split_bmc(text)
-        except ValueError:
-            self._refuse(Field.BMC, text, "is not a URL; allowed: one such as redfish://10.9.0.11:443")
-            return server
-        if place.protocol is None and protocol is not BmcProtocol.IPMI and place.port in _WEB_PORTS:
-            place = replace(place, protocol=BmcProtocol.REDFISH)
-        # Ironic gives the system as its path.
-        place = replace(place, system=self._text(Field.BMC_SYSTEM).rstrip("/").rpartition("/")[2] or place.system)
-        titles = (self._filled(field)[0] for field in (Field.BMC, Field.BMC_PORT) if self._text(field))
-        is_redfish = place.system or any("redfish" in title.lower() for title in titles)
-        is_redfish = is_redfish or self._port(Field.BMC_PORT) in _WEB_PORTS
-        protocol = protocol or place.protocol or (BmcProtocol.REDFISH if is_redfish else None)
-        of_redfish = place.port if place.protocol is BmcProtocol.REDFISH else 0
-        if protocol is BmcProtocol.IPMI and (place.system or place.plain_http or of_redfish):
-            dropped = (*place.dropped, "those for Redfish")
-            place = replace(place, system="", plain_http=False, port=0 if of_redfish else place.port, dropped=dropped)
+        implied = self._implied_protocol(place)
+        protocol = declared or place.protocol or implied
+        if protocol is BmcProtocol.IPMI:
+            place = _without_redfish_parts(place)
         port, redfish_port = self._bmc_ports(place, protocol)
         if place.dropped:
             self._notes.add("parts of the BMC's URL that are left out", f"{self._label} ({' '.join(place.dropped)})")
@@ -333,6 +346,38 @@ class _Reader:
             system=place.system,
             plain_http=place.plain_http,
         )
+
+    def _has_usable_bmc(self, text: str, kind: str, protocol: BmcProtocol | None) -> bool:
+        if text.lower() in ("", "no", "false", "dhcp"):
+            if (kind and not text) or text.lower() == "dhcp":
+                self._notes.add("the list has no address for their BMC", self._label)
+            return False
+        if kind and protocol is None:
+            self._notes.add("without a BMC, because Metalswarm does not speak its protocol", f"{self._label} ({kind})")
+            return False
+        return True
+
+    def _bmc_place(self, text: str, protocol: BmcProtocol | None) -> BmcPlace | None:
+        try:
+            place = split_bmc(text)
+        except ValueError:
+            self._refuse(Field.BMC, text, "is not a URL; allowed: one such as redfish://10.9.0.11:443")
+            return None
+        if place.protocol is None and protocol is not BmcProtocol.IPMI and place.port in _WEB_PORTS:
+            place = replace(place, protocol=BmcProtocol.REDFISH)
+        # Ironic gives the system as its path.
+        return replace(place, system=self._text(Field.BMC_SYSTEM).rstrip("/").rpartition("/")[2] or place.system)
+
+    def _implied_protocol(self, place: BmcPlace) -> BmcProtocol | None:
+        """Return Redfish if a system's ID, the title of a column or a web port points to it."""
+        titles = (self._filled(field)[0] for field in (Field.BMC, Field.BMC_PORT) if self._text(field))
+        if (
+            place.system
+            or any("redfish" in title.lower() for title in titles)
+            or self._port(Field.BMC_PORT) in _WEB_PORTS
+        ):
+            return BmcProtocol.REDFISH
+        return None
 
     def _bmc_ports(self, place: BmcPlace, protocol: BmcProtocol | None) -> tuple[int, int]:
         """Return the values for the inventory's `port` and `redfish_port`."""

@@ -18,8 +18,9 @@ from metalswarm.commands.proposals.draft import Draft
 from metalswarm.commands.proposals.takeover import name_constraints, propose_fence
 from metalswarm.commands.status.report import NO_JUMP, FleetStatus, HostStatus
 from metalswarm.errors import InputError, PlanRefused
-from metalswarm.settings.spec import ClusterSpec, Purpose
+from metalswarm.settings.spec import ClusterSpec, HostSpec, Purpose
 from metalswarm.settings.validate import natural
+from metalswarm.volumes.status import VolumeStatus
 
 __all__ = ["Finding", "heal"]
 
@@ -53,40 +54,56 @@ def heal(
     :raises InputError: one of them is not in service.
     :raises PlanRefused: they cannot be replaced now.
     """
-    running = [host for host in found.hosts.values() if _should_answer(host)]
-    dead = [host for host in running if host.ready.state == "unreachable"]
-    unasked = [host for host in running if host.ready.state in _UNASKED]
-    obstacles = {
-        "an update is running": found.updating,
-        "a cluster has lost its quorum": found.lost,
-        "most running hosts do not answer": (len(dead) + len(unasked)) * 2 > len(running),
-    }
-    obstacle = next((reason for reason, applies in obstacles.items() if applies), "")
     draft.faulty = [name for name, host in found.hosts.items() if not host.good or name in named]
     draft.hardware = {name: host.hardware.state for name, host in found.hosts.items()}
     if named:
-        # An update has refused to strand the volumes of these.
-        gone = {name for name in named if restores and is_leaving(draft, name) and volumes_on(found, name)}
-        _check_named(draft, found, sorted({*named} - gone), obstacle)
-        findings = {
-            name: _restored(draft, found, name)
-            if name in gone
-            else _requested(draft, found, found.hosts[name], restores)
-            for name in sorted({*named}, key=natural)
-        }
-        return [_fenced(draft, found, name, finding, powered_off) for name, finding in findings.items()]
-    if obstacle:
+        return _heal_named(draft, found, set(named), restores=restores, powered_off=powered_off)
+    if _obstacle(found):
         return []
-    dead.sort(key=lambda host: natural(host.host))
-    unknown = [Finding(doubt) for host in dead if (doubt := _doubt_of_death(host))]
-    dead = [host for host in dead if not _doubt_of_death(host)]
-    dark = [
-        Finding(f"{name} is off. If `pulumi up --refresh` cannot switch it on, run `metalswarm heal {name}`")
-        for name, host in found.hosts.items()
-        if host.power.state == "off" and host.power.good is False and host.cluster
-    ]
-    replaced = [_fenced(draft, found, host.host, _replaced(draft, found, host), powered_off=False) for host in dead]
-    return [*replaced, *unknown, *dark, *_enlarged(draft, found)]
+    return [*_heal_unreachable(draft, found), *_switched_off(found), *_enlarged(draft, found)]
+
+
+def _obstacle(status: FleetStatus) -> str:
+    """Return why no host may be replaced now; empty without a reason."""
+    if status.updating:
+        return "an update is running"
+    if status.lost:
+        return "a cluster has lost its quorum"
+    running = [host for host in status.hosts.values() if _should_answer(host)]
+    silent = [host for host in running if host.ready.state in ("unreachable", *_UNASKED)]
+    return "most running hosts do not answer" if len(silent) * 2 > len(running) else ""
+
+
+def _heal_named(
+    draft: Draft, status: FleetStatus, named: set[str], *, restores: bool, powered_off: bool
+) -> list[Finding]:
+    # An update has refused to strand the volumes of these.
+    gone = {name for name in named if restores and is_leaving(draft, name) and volumes_on(status, name)}
+    _check_named(draft, status, sorted(named - gone), _obstacle(status))
+    findings = {}
+    for name in sorted(named, key=natural):
+        if name in gone:
+            findings[name] = _restored(draft, status, name)
+        else:
+            findings[name] = _requested(draft, status, status.hosts[name], restores)
+    return [_fenced(draft, status, name, finding, powered_off) for name, finding in findings.items()]
+
+
+def _heal_unreachable(draft: Draft, status: FleetStatus) -> list[Finding]:
+    unreachable = [host for host in status.hosts.values() if _should_answer(host) and host.ready.state == "unreachable"]
+    replaced, doubtful = [], []
+    for host in sorted(unreachable, key=lambda host: natural(host.host)):
+        if doubt := _doubt_of_death(host):
+            doubtful.append(Finding(doubt))
+        else:
+            replaced.append(_fenced(draft, status, host.host, _replaced(draft, status, host), powered_off=False))
+    return [*replaced, *doubtful]
+
+
+def _switched_off(status: FleetStatus) -> Iterator[Finding]:
+    for name, host in status.hosts.items():
+        if host.power.state == "off" and host.power.good is False and host.cluster:
+            yield Finding(f"{name} is off. If `pulumi up --refresh` cannot switch it on, run `metalswarm heal {name}`")
 
 
 def _doubt_of_death(host: HostStatus) -> str:
@@ -150,56 +167,108 @@ def _replaced(draft: Draft, found: FleetStatus, dead: HostStatus, restores: bool
     what = f"{name} still runs" if answers else f"{name} does not answer, power: {dead.power.state}"
     if spec is None:
         return Finding(f"{what}. It is no longer in a pool, so `pulumi up` removes it")
-    if spec.protected:
-        return Finding(f"{what}. It is protected, so it stays")
-    if dead.swarm.state == "no answer":
-        return Finding(f"{what}. No Swarm manager reports which volumes it has, so it stays")
     volumes = [] if answers else volumes_on(found, name)
-    lacking = without_backup(volumes, name)
-    if data := [one for one in lacking if not (restores and f"{name}/{one}" in draft.fleet.limits.abandon)]:
-        return Finding(
-            f"{what}. It has the only current copy of {names_in_short(data)}, so it stays. If it cannot be repaired, "
-            "set `hold: dead` and `evict: true` for it, and run `pulumi up`, which shows the choices for its data"
-        )
-    if volumes and not restores:
-        return Finding(
-            f"{what}. It has the only current copy of {names_in_short([one.name for one in volumes])}, so it stays. "
-            f"To restore the last backup on another host, and lose later writes, run `metalswarm heal {name}`"
-        )
-    hold = ("hosts", name)
-    if spec.purpose is Purpose.FREE:
-        draft.more[*hold, "hold"] = _SILENT
-        return Finding(what, (f"{name}: is on hold",))
-    cluster = draft.fleet.clusters[spec.cluster] if spec.cluster else None
-    racks = draft.manager_racks(cluster, spec) if cluster and spec.is_manager else None
-    joining = draft.grow(spec.pool, 1, racks=racks)
-    edits = draft.describe(joining, spec.pool)
-    if cluster and (spec.is_manager or spec.is_consul_server or spec.is_container_manager):
-        new = joining[0].host.name if joining else _promotable(draft, found, cluster, racks or {})
-        if new:
-            draft.replace_manager(cluster, name, new)
-            edits.append(f"{cluster.name}: {new} replaces {name} as manager")
-        elif volumes:
-            edits.append(f"{cluster.name}: has one manager fewer until {name} returns, because no host can replace it")
-        else:
-            return Finding(f"{what}. No other host can become a manager of {cluster.name}")
-    elif not (joining or volumes):
-        if answers or not (restores or _keeps_backups(draft, name)):
-            return Finding(f"{what}. No free server fits into {spec.pool}")
-        edits.append(f"{spec.pool}: has one host fewer until {name} returns, because no free server fits")
-    edits += replace_keeper(draft, name, [one.host.name for one in joining])
-    edits += restore_volumes(draft, volumes, name)
-    if answers:
-        # Eviction would neither drain it nor move its volumes.
-        leaves = (
-            f"{name}: moves to the pool {draft.release(spec)}. Set its `hold` after the update, until it is repaired"
-        )
-        return Finding(what, (*edits, leaves))
-    draft.more[*hold, "hold"] = _SILENT
-    if cluster:
-        draft.more[*hold, "evict"] = True
-    leaves = " and evicted" if cluster else ""
-    return Finding(what, (*edits, f"{name}: will be put on hold{leaves}. Remove `hosts.{name}` after its repair"))
+    try:
+        return Finding(what, _Replacement(draft, found, spec, volumes, answers, restores).propose())
+    except _HostStays as reason:
+        return Finding(f"{what}. {reason}")
+
+
+class _HostStays(Exception):
+    """The reason why a host is not replaced."""
+
+
+@dataclass(frozen=True)
+class _Replacement:
+    """The edits that take one host out of service.
+
+    :ivar volumes: those that cannot be moved, because the host is dead.
+    :ivar answers: the host still runs.
+    :ivar restores: its volumes may be restored from backups.
+    """
+
+    draft: Draft
+    status: FleetStatus
+    host: HostSpec
+    volumes: list[VolumeStatus]
+    answers: bool
+    restores: bool
+
+    def propose(self) -> tuple[str, ...]:
+        """Edit the draft, and describe the edits.
+
+        :raises _HostStays: a rule forbids the replacement.
+        """
+        draft, name = self.draft, self.host.name
+        if self.host.protected:
+            raise _HostStays("It is protected, so it stays")
+        self._refuse_data_loss()
+        if self.host.purpose is Purpose.FREE:
+            draft.more["hosts", name, "hold"] = _SILENT
+            return (f"{name}: is on hold",)
+        joining, edits = self._find_successor()
+        edits += replace_keeper(draft, name, joining)
+        edits += restore_volumes(draft, self.volumes, name)
+        return (*edits, self._take_out_of_service())
+
+    def _refuse_data_loss(self) -> None:
+        name = self.host.name
+        if self.status.hosts[name].swarm.state == "no answer":
+            raise _HostStays("No Swarm manager reports which volumes it has, so it stays")
+        abandoned = self.draft.fleet.limits.abandon if self.restores else ()
+        if unsaved := [volume for volume in without_backup(self.volumes, name) if f"{name}/{volume}" not in abandoned]:
+            raise _HostStays(
+                f"It has the only current copy of {names_in_short(unsaved)}, so it stays. If it cannot be repaired, "
+                "set `hold: dead` and `evict: true` for it, and run `pulumi up`, which shows the choices for its data"
+            )
+        if self.volumes and not self.restores:
+            volumes = names_in_short([volume.name for volume in self.volumes])
+            raise _HostStays(
+                f"It has the only current copy of {volumes}, so it stays. "
+                f"To restore the last backup on another host, and lose later writes, run `metalswarm heal {name}`"
+            )
+
+    def _find_successor(self) -> tuple[list[str], list[str]]:
+        """Return the free server that joins the pool, if one fits, and the descriptions of the edits."""
+        draft, host = self.draft, self.host
+        cluster = draft.fleet.clusters.get(host.cluster or "")
+        racks = draft.manager_racks(cluster, host) if cluster and host.is_manager else None
+        servers = draft.grow(host.pool, 1, racks=racks)
+        joining, edits = [server.host.name for server in servers], draft.describe(servers, host.pool)
+        if cluster and (host.is_manager or host.is_consul_server or host.is_container_manager):
+            edits.append(self._replace_manager(cluster, joining, racks or {}))
+        elif not (joining or self.volumes):
+            edits.append(self._shrink_pool())
+        return joining, edits
+
+    def _replace_manager(self, cluster: ClusterSpec, joining: list[str], racks: Mapping[str | None, float]) -> str:
+        name = self.host.name
+        successor = joining[0] if joining else _promotable(self.draft, self.status, cluster, racks)
+        if successor:
+            self.draft.replace_manager(cluster, name, successor)
+            return f"{cluster.name}: {successor} replaces {name} as manager"
+        if self.volumes:
+            return f"{cluster.name}: has one manager fewer until {name} returns, because no host can replace it"
+        raise _HostStays(f"No other host can become a manager of {cluster.name}")
+
+    def _shrink_pool(self) -> str:
+        name, pool = self.host.name, self.host.pool
+        if self.answers or not (self.restores or _keeps_backups(self.draft, name)):
+            raise _HostStays(f"No free server fits into {pool}")
+        return f"{pool}: has one host fewer until {name} returns, because no free server fits"
+
+    def _take_out_of_service(self) -> str:
+        name = self.host.name
+        if self.answers:
+            # Eviction would neither drain it nor move its volumes.
+            pool = self.draft.release(self.host)
+            return f"{name}: moves to the pool {pool}. Set its `hold` after the update, until it is repaired"
+        self.draft.more["hosts", name, "hold"] = _SILENT
+        fate = "put on hold"
+        if self.host.cluster:
+            self.draft.more["hosts", name, "evict"] = True
+            fate += " and evicted"
+        return f"{name}: will be {fate}. Remove `hosts.{name}` after its repair"
 
 
 def _keeps_backups(draft: Draft, host: str) -> bool:
