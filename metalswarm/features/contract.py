@@ -135,6 +135,7 @@ class FeatureChange(Generic[Spec, Seen]):
     :ivar doubt: why the host may differ from `old`; empty without a reason.
     :ivar outdated: the host has the feature in another :attr:`Feature.revision`.
     :ivar old_revision: that revision; empty for release 0.4 and earlier.
+    :ivar for_status: the feature's `status.py` runs afterwards, so the host may leave slow probes to it.
     """
 
     feature: Feature[Spec, Seen]
@@ -144,6 +145,7 @@ class FeatureChange(Generic[Spec, Seen]):
     doubt: str = ""
     outdated: bool = False
     old_revision: str = ""
+    for_status: bool = False
 
     @property
     def expected(self) -> bool:

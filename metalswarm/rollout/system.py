@@ -11,6 +11,7 @@ from dataclasses import replace
 from typing import Any
 
 from metalswarm.cluster.rollout_state.trials import Edit, Layer
+from metalswarm.cluster.verdict import describe_differences
 from metalswarm.context import Context
 from metalswarm.docker.ahead import as_prepared, may_change_ahead, prepare_restart
 from metalswarm.docker.api import EngineSilent
@@ -51,7 +52,7 @@ def change_system(
     postponed = [(step, plan) for step, plan in planned if plan.differences and not step.change.may_drain]
     for _, plan in postponed:
         warn(
-            f"{host}: {'; '.join(map(str, plan.differences))}. It is not drained for this, because the preview "
+            f"{host}: {describe_differences(plan.differences)}. It is not drained for this, because the preview "
             "could not announce it\n  next: run `pulumi up` again"
         )
     drain = _SharedDrain(ctx, access, due)

@@ -17,7 +17,9 @@ def with_features(ctx: Context, access: Access, ready: ReadyStatus, *, bmc_answe
 
     :param bmc_answers: a BMC that does not answer has a finding of its own, and is not asked again.
     """
-    changes = [change for change in configured(ctx.fleet, access.host) if change.new is not None]
+    changes = [
+        replace(change, for_status=True) for change in configured(ctx.fleet, access.host) if change.new is not None
+    ]
     found = observe_features(ctx, access, [one for one in changes if not one.feature.needs_bmc or bmc_answers()])
     lines = [*found.drifted.values(), *(f"{name} was not checked: {why}" for name, why in found.unread.items())]
     if not lines:

@@ -24,7 +24,8 @@ class Host(OnHost[FloatingSpec, Candidate]):
 
     def observe(self) -> Candidate:
         if self.spec or self.change.expected:
-            self._seen = SCRIPT.ask(self.ssh, Candidate, "observe", "rival")
+            arp_probe = () if self.change.for_status else ("rival",)
+            self._seen = SCRIPT.ask(self.ssh, Candidate, "observe", *arp_probe)
         return self._seen
 
     def prepare(self) -> None:
