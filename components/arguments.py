@@ -25,6 +25,7 @@ __all__ = [
     "LinkArgs",
     "ManagerArgs",
     "NicArgs",
+    "NotifyArgs",
     "PoolArgs",
     "ReadyArgs",
     "SshArgs",
@@ -67,6 +68,7 @@ class ClusterArgs(TypedDict, total=False):
     identity: Input[IdentityArgs]
     manager: Input[ManagerArgs]
     managers: Required[Input[Sequence[str]]]
+    notify: Input[str | NotifyArgs | None]
     override: Input[
         Sequence[Literal["address", "birth", "identity", "last", "needed", "networks", "quorum", "tolerance", "voters"]]
     ]
@@ -235,6 +237,11 @@ class NicArgs(TypedDict, total=False):
     speed: Input[int | str | Mapping[str, Any] | None]
 
 
+class NotifyArgs(TypedDict, total=False):
+    heartbeat: Input[str | None]
+    webhook: Required[Input[str]]
+
+
 class PoolArgs(TypedDict, total=False):
     availability: Input[Literal["active", "pause", "drain"]]
     bios: Input[Mapping[str, str | int | bool]]
@@ -321,6 +328,7 @@ class SwarmClusterArgs(TypedDict, total=False):
     interface: Input[str | None]
     manager: Input[ManagerArgs]
     mtu: Input[int | None]
+    notify: Input[str | NotifyArgs | None]
     override: Input[
         Sequence[Literal["address", "birth", "identity", "last", "needed", "networks", "quorum", "tolerance", "voters"]]
     ]

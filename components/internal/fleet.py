@@ -12,7 +12,7 @@ from metalswarm.compat.docker_objects import keep_released_objects
 from metalswarm.components.internal.consul_cluster import ConsulCluster
 from metalswarm.components.internal.docker_host import DockerHost
 from metalswarm.components.internal.hooks import register_hooks
-from metalswarm.components.internal.inputs import Secrets, fleet_plan_inputs, read_secrets
+from metalswarm.components.internal.inputs import Secrets, fleet_for_hosts, fleet_plan_inputs, read_secrets
 from metalswarm.components.internal.ready_host import ReadyHost
 from metalswarm.components.internal.secrecy import encrypt_inputs, stack_file_secrecy
 from metalswarm.components.internal.stackengine import StackEngine
@@ -84,6 +84,7 @@ async def build_fleet(
     secrecy = stack_file_secrecy() if secrecy is None else secrecy
     try:
         secrets = read_secrets(fleet) if secrets is None else secrets
+        for_hosts = fleet_for_hosts(fleet, secrets)
     except SettingsError as error:
         raise pulumi.RunError(for_stack(secrecy.masked(str(error)), pulumi.get_stack())) from None
     skip_dependents()
@@ -106,7 +107,7 @@ async def build_fleet(
 
     # A boot host of this stack is ready before it serves, and is released after its service.
     for name in sorted({boot.place for boot in fleet.boot} & set(fleet.hosts)):
-        built.hosts[name] = ReadyHost(fleet.hosts[name], fleet, waiting(after, Kind.DOCKER_HOST, name))
+        built.hosts[name] = ReadyHost(fleet.hosts[name], for_hosts, waiting(after, Kind.DOCKER_HOST, name))
     services = {}
     for boot in fleet.boot:
         server = built.hosts[boot.place].ready if boot.place in built.hosts else None
@@ -134,7 +135,7 @@ async def build_fleet(
         await asyncio.sleep(0)  # the engine works on the first hosts while the others are built
         if name not in built.hosts:
             needed = waiting(of_cluster(host.cluster, after_boot(host)), Kind.DOCKER_HOST, name).depends_on
-            built.hosts[name] = ReadyHost(host, fleet, pulumi.ResourceOptions(depends_on=needed))
+            built.hosts[name] = ReadyHost(host, for_hosts, pulumi.ResourceOptions(depends_on=needed))
         host_ready = built.hosts[name].ready
         if host_ready is None:
             continue

@@ -15,8 +15,10 @@ from metalswarm.cluster.quorum import abandons_data
 from metalswarm.compose.names import secret_name
 from metalswarm.compose.normal_form import has_docker, normalise_here
 from metalswarm.compose.prepare import prepare_stacks
+from metalswarm.compose.schedules import has_schedules
 from metalswarm.deployment.values import digest_logins, read_values
 from metalswarm.errors import SettingsError
+from metalswarm.features.timers.inputs import with_timers
 from metalswarm.runtime.program.emptied import hosts_registered
 from metalswarm.runtime.program.last_plans import last_plans_of
 from metalswarm.settings.codec import encode
@@ -72,14 +74,24 @@ def cluster_inputs(cluster: ClusterSpec, fleet: Fleet) -> dict[str, Any]:
     return {"owner": fleet.owner, "cluster": cluster.id}
 
 
+def _credentials(fleet: Fleet, environment: Mapping[str, str]) -> Credentials:
+    keys = [f"metalswarm:{name}" for name in secret_names(fleet) if name.startswith(("seed", "secret-", "registry-"))]
+    config = {key: str(value) for key in keys if (value := pulumi.runtime.get_config(key)) is not None}
+    return Credentials.from_config(config, environment)
+
+
+def fleet_for_hosts(fleet: Fleet, secrets: Mapping[str, Secrets]) -> Fleet:
+    """Add the host features that follow from Compose files and secrets."""
+    scheduling = [name for name, own in secrets.items() if isinstance(own, StackSecrets) and own.has_schedules]
+    return with_timers(fleet, scheduling, _credentials(fleet, os.environ))
+
+
 def read_secrets(fleet: Fleet, environment: Mapping[str, str] = os.environ) -> dict[str, Secrets]:
     """Read the secrets of each cluster's services and check its Docker stacks. Return the secrets by cluster id.
 
     :raises SettingsError: with everything that is missing or wrong.
     """
-    keys = [f"metalswarm:{name}" for name in secret_names(fleet) if name.startswith(("seed", "secret-", "registry-"))]
-    config = {key: str(value) for key in keys if (value := pulumi.runtime.get_config(key)) is not None}
-    credentials = Credentials.from_config(config, environment)
+    credentials = _credentials(fleet, environment)
     found: dict[str, Secrets] = {name: {} for name in fleet.clusters}
     failed: list[SettingsError] = []
     for name, cluster in fleet.clusters.items():
@@ -110,6 +122,7 @@ class StackSecrets(dict[str, tuple[str, str]]):
     logins: str
     plan: Mapping[str, Any]
     notes: tuple[str, ...]
+    has_schedules: bool = False
 
     @classmethod
     def read(cls, fleet: Fleet, cluster: ClusterSpec, credentials: Credentials) -> StackSecrets:
@@ -121,6 +134,7 @@ class StackSecrets(dict[str, tuple[str, str]]):
         prepared = prepare_stacks(fleet, cluster.id, Path.cwd(), values, normalise=normalise, last_plans=last_plans)
         found.stacks, found.plan = prepared.digests(seed), prepared.plan(seed)
         found.notes = (*prepared.notes, *prepared.unguarded)
+        found.has_schedules = any(map(has_schedules, prepared.sources))
         found.logins = digest_logins(fleet.registries, credentials)
         return found
 

@@ -9,8 +9,10 @@ from typing import Any
 
 from metalswarm.actions import Line, Verb, named
 from metalswarm.cluster.preview import names_in_short
+from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
 from metalswarm.compose.names import WORKLOADS
 from metalswarm.compose.safe_updates import UNGUARDED
+from metalswarm.compose.schedules import describe_schedule
 from metalswarm.compose.volumes import STAYS_WITH
 
 __all__ = ["Plans", "StacksUpdate"]
@@ -73,7 +75,10 @@ class StacksUpdate:
         for service in self._kept_services:
             stops = named([service.name], Verb.UPDATE_SERVICE, Verb.OUTAGE)
             again = named([service.name] if service.is_recreated else [], Verb.REMOVE_SERVICE)
-            if service.ends:
+            if (schedule := service.will.get(SCHEDULE_LABEL)) and (service.ends or service.interrupted):
+                text = f"service {service.name} stops, and {describe_schedule(service.name, schedule)}"
+                yield Line(text, [*stops, *again])
+            elif service.ends:
                 yield Line(f"service {service.name} stops: scaled to 0 replicas", [*stops, *again])
             elif service.interrupted:
                 yield Line(f"{service.interruption} ({service.reasons})", [*stops, *again])
@@ -90,12 +95,7 @@ class StacksUpdate:
             deploys = service.name in deployed
             if not service.ends and not service.interrupted and (line := service.describe(deploys=deploys)):
                 yield Line(line, named([service.name], Verb.UPDATE_SERVICE))
-        if added := sorted(self._new["services"].keys() - {*self._old["services"], *self._recreated.values()}):
-            jobs = [name for name in added if str(self._new["services"][name].get("deploy.mode")).endswith("-job")]
-            for kind, verb, names in (("service", "start", sorted({*added} - {*jobs})), ("job", "run", jobs)):
-                if names:
-                    text = f"{_several(kind, names)} {verb}{'' if len(names) > 1 else 's'}"
-                    yield Line(text, named(names, Verb.CREATE_SERVICE))
+        yield from self._new_services()
         yield from self._jobs(stacks)
         for name in self.changed:
             hint = "" if "services" in self.now[name] else "; install the docker command here to see the changes"
@@ -112,6 +112,18 @@ class StacksUpdate:
         for stack in self.changed:
             earlier = self.last.get(stack, {}).get("built", ())
             yield from (Line(text) for text in self.now[stack].get("built", ()) if text not in earlier)
+
+    def _new_services(self) -> Iterator[Line]:
+        services = self._new["services"]
+        added = services.keys() - {*self._old["services"], *self._recreated.values()}
+        jobs = {name for name in added if str(services[name].get("deploy.mode")).endswith("-job")}
+        scheduled = {name for name in added if SCHEDULE_LABEL in services[name]}
+        for kind, verb, names in (("service", "start", added - jobs - scheduled), ("job", "run", jobs)):
+            if names:
+                text = f"{_several(kind, sorted(names))} {verb}{'' if len(names) > 1 else 's'}"
+                yield Line(text, named(names, Verb.CREATE_SERVICE))
+        for name in sorted(scheduled):
+            yield Line(describe_schedule(name, services[name][SCHEDULE_LABEL]), named([name], Verb.CREATE_SERVICE))
 
     def _jobs(self, released: Collection[str]) -> Iterator[Line]:
         """Describe the jobs that a release waits for, and those that a repair runs."""
@@ -293,6 +305,10 @@ class _Service:
             # Swarm starts a job with each update of its service, also an equal one. Source: swarmkit, UpdateService.
             why = f" ({self.reasons})" if self.keys else ", as with each update of its stack"
             return f"job {self.name} runs again{why}" if deploys else ""
+        if SCHEDULE_LABEL in self.will and SCHEDULE_LABEL in self.keys:
+            return f"{describe_schedule(self.name, self.will[SCHEDULE_LABEL])}; changed: {self.reasons}"
+        if SCHEDULE_LABEL in self.will and self.keys:
+            return f"job {self.name} is updated for its next run ({self.reasons})"
         before, after = (side.get("deploy.replicas") for side in (self.was, self.will))
         if self._restarts and not self._idle:
             pace = "all at once" if self._batch == "0" else f"{self._batch} at a time"

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
+from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
 from metalswarm.compose.deployment import IGNORED, deployment_of
 from metalswarm.compose.digest import digest_with
 from metalswarm.compose.document import entries, read_document
@@ -116,6 +117,7 @@ class _Plan:
             "networks": sorted(networks),
             "deploy.placement.constraints": placement.get("constraints") or [],
             STAYS_WITH: (deploy.get("labels") or {}).get(STAYS_WITH),
+            SCHEDULE_LABEL: (deploy.get("labels") or {}).get(SCHEDULE_LABEL),
             "deploy.placement.preferences": [one.get("spread") for one in placement.get("preferences") or ()],
         }
         hidden = {

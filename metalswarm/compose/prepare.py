@@ -13,6 +13,7 @@ from metalswarm.compose.history import LastPlans, remembered
 from metalswarm.compose.notes import find_notes
 from metalswarm.compose.plan import plan_stack
 from metalswarm.compose.safe_updates import warn_of_unguarded, with_safe_updates
+from metalswarm.compose.schedules import with_idle_jobs
 from metalswarm.compose.source import Source
 from metalswarm.compose.stacks import read_sources
 from metalswarm.errors import SettingsError
@@ -83,6 +84,7 @@ def prepare_stacks(
         if source.unread and any(line.startswith(tuple(source.written)) for line in problems.lines):
             problems.lines.append(source.unread)
     problems.raise_if_any()
+    normal = {name: with_idle_jobs(document) for name, document in normal.items()}
     notes = []
     for source in sources:
         found = [*source.notes, *(find_notes(source, normal[source.name]) if source.name in normal else ())]

@@ -9,7 +9,9 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
 from metalswarm.cluster.preview import names_in_short
+from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
 from metalswarm.compose import translated_mounts as mounts
+from metalswarm.compose.schedules import AWAITED_JOB, is_scheduled
 from metalswarm.compose.translated import Local, Service, Translated
 from metalswarm.compose.translated_health import adapt_health_check
 from metalswarm.compose.translated_placement import place_services
@@ -284,6 +286,10 @@ def _one_shot(service: Service) -> None:
         for other in others
         if service.name in other.get("depends_on", ())
     }
+    if is_scheduled(read):
+        if _COMPLETED in awaited:
+            service.refuse(f"deploy.labels.{SCHEDULE_LABEL}", *AWAITED_JOB)
+        return
     serves = "service_healthy" in awaited or any(read.get(key) for key in ("ports", "expose", "healthcheck"))
     ends = _COMPLETED in awaited or (_restarts(read) == "none" and not serves and not awaited)
     deploy = service.keys.get("deploy", {})

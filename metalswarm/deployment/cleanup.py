@@ -18,6 +18,7 @@ from metalswarm.deployment.plan import (
 )
 from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent, EngineUnready
 from metalswarm.errors import ClusterError
+from metalswarm.swarm.scheduled import forget_removed_jobs
 from metalswarm.swarm.services import Managers, await_ended
 from metalswarm.wait import Pending, wait_until
 
@@ -54,7 +55,9 @@ def make_way(ctx: Context, cluster: str, managers: Managers, plan: StackPlan) ->
 def remove_unused(ctx: Context, cluster: str, managers: Managers, wanted: Sequence[Deployment]) -> None:
     """Remove networks, secrets and configs that no service uses any more."""
     with managers() as api:
-        left = find_leftovers(wanted, read_contents(api), ctx.fleet.owner)
+        contents = read_contents(api)
+        forget_removed_jobs(api, contents.configs, contents.services)
+    left = find_leftovers(wanted, contents, ctx.fleet.owner)
     for kind, objects in (("networks", left.networks), ("secrets", left.secrets), ("configs", left.configs)):
         for id_, name in objects.items():
             one = f"{kind.removesuffix('s')} {name}"

@@ -17,6 +17,7 @@ from metalswarm.deployment.prefetch import images_before_deployment
 from metalswarm.deployment.release import Release
 from metalswarm.deployment.verify import REMOVED, await_rollbacks, await_running_job, failed_updates, wrong_versions
 from metalswarm.swarm.record import open_record
+from metalswarm.swarm.scheduled import await_runs_of
 from metalswarm.swarm.service_state import Phase, ServiceState, is_job
 from metalswarm.swarm.services import Managers, await_services
 
@@ -79,6 +80,7 @@ class Steps:
                 continue
             self._intact.add(name)
             if rebound(entry, bound):
+                await_runs_of(self.ctx, self.cluster, [entry])
                 update_service(self.ctx, self.managers, name, lambda current: rebound(current, bound))
         self._note_digests(self._intact)
         return sorted(untouched - self._intact)
@@ -136,6 +138,7 @@ class Steps:
             return
         part = "" if stage.services == {*release.services} else f" ({', '.join(sorted(stage.services))})"
         ctx.run.progress(f"{cluster}: deploying stack {release.name}{part}")
+        await_runs_of(ctx, cluster, [entry for entry in self.before if name_of(entry) in stage.services])
         for entry in self._entries(stage.services):
             forget_hand_image(ctx, self.managers, entry, str(release.services[name_of(entry)]["image"]))
         with open_record(ctx, cluster) as record:

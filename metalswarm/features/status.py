@@ -21,11 +21,13 @@ class ClusterView:
     """The facts that `status` has about a cluster before it asks the features.
 
     :ivar fleet: the configuration. In that of the context, hosts that did not answer are on hold.
+    :ivar has_schedules: a Docker stack of the configuration has scheduled jobs in the swarm.
     """
 
     cluster: ClusterSpec
     fleet: Fleet
     volumes: tuple[VolumeStatus, ...] = ()
+    has_schedules: bool = False
 
 
 class FeatureStatus(ABC):

@@ -55,6 +55,8 @@ def secret_names(fleet: Fleet, *, contacted: bool = False) -> tuple[str, ...]:
     names |= {f"hook-{hook.stdin}" for host in hosts for hook in host.hooks.values() if hook.stdin}
     names |= {f"secret-{secret}" for each in clusters for secret in each.secrets}
     names |= {f"secret-{one.credentials}" for each in clusters if (one := each.backup.volumes) and one.credentials}
+    notifying = [host.features["notify"] for host in fleet.hosts.values() if "notify" in host.features]
+    names |= {f"secret-{notify[key]}" for notify in notifying for key in notify.keys() & {"webhook", "heartbeat"}}
     names |= {f"registry-{profile}" for profile in fleet.registries.values() if clusters}
     return (*map(seed_name, range(1, fleet.seed_number + 1)), *sorted(names))
 

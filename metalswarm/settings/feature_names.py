@@ -7,6 +7,8 @@ NAMES = (
     "backups",
     "floating",
     "watchdog",
+    "schedules",
+    "notify",
     "network",
     "upgrade",
     "bios",

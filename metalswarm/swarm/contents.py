@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from metalswarm.cluster.dissolving import SwarmContents
+from metalswarm.cluster.timer_records import is_record
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import Cancelled, MetalError
@@ -37,7 +38,8 @@ def is_empty(api: DockerApi) -> bool:
 
 
 def _read(api: DockerApi, owner: str) -> SwarmContents:
-    services, secrets, configs = api.services(), api.secrets(), api.configs()
+    services, secrets = api.services(), api.secrets()
+    configs = [config for config in api.configs() if not is_record(config)]
     volumes = {
         str(mount["Source"])
         for service in services

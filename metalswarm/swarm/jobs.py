@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
+from metalswarm.cluster.scheduled_job import scaled, schedule_of
 from metalswarm.docker.api import DockerApi, EngineRefused
 from metalswarm.swarm.listing import read_candidates, read_tasks, service_of
 from metalswarm.swarm.placement import NodeCandidate, Service, Task, fits
@@ -42,7 +43,9 @@ def can_retire(entry: _Spec, tasks: Sequence[Task], nodes: Sequence[NodeCandidat
 
 
 def as_deployed(spec: _Spec) -> _Spec:
-    """Return the spec that a service had before it was retired."""
+    """Return the spec that a service had before it was retired, or started by its schedule."""
+    if schedule_of(spec):
+        return scaled(spec, 0)
     labels = dict(spec.get("Labels") or {})
     if _TOTAL_LABEL not in labels:
         return spec

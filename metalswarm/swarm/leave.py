@@ -26,6 +26,7 @@ from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.nodes import await_down, demote, remove
 from metalswarm.swarm.plan import BirthRecord, LeaveAct, LeaveState, LeaveStep, ListedNode, LocalState, Role, plan_leave
 from metalswarm.swarm.prefetch import images_before_drain
+from metalswarm.swarm.scheduled import await_runs_on
 from metalswarm.swarm.services import end_all
 from metalswarm.swarm.spec import WITNESS_FILE, NodeSpec, SwarmRecord
 from metalswarm.swarm.state import Local, Node, View, observe_local, observe_view
@@ -282,6 +283,7 @@ class _Leaver:
                 self._await_worker(api, deadline=whole.within(limits.swarm))
             elif step.act is LeaveAct.DRAIN:
                 self._fetch_images(manager, node)
+                await_runs_on(self.ctx, self.spec.cluster, manager, node)
                 self.emptying = self.emptying or run.deadline(limits.drain)
                 take_work(self.ctx, self.spec, manager, node, deadline=self.emptying)
             elif step.act is LeaveAct.AWAIT_EMPTY:

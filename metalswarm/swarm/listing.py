@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Any
 
+from metalswarm.cluster.scheduled_job import schedule_of
 from metalswarm.docker.api import DockerApi
 from metalswarm.swarm.placement import NodeCandidate, Service, Task
 from metalswarm.swarm.spec import HOST_LABEL
@@ -40,6 +41,8 @@ def service_of(entry: Mapping[str, Any]) -> Service:
     spec = entry["Spec"]
     placement = (spec.get("TaskTemplate") or {}).get("Placement") or {}
     replicated = (spec.get("Mode") or {}).get("Replicated")
+    if schedule_of(spec):  # its run is no replica, which an update would restart or place again
+        replicated = {"Replicas": 0}
     return Service(
         id=str(entry["ID"]),
         name=str(spec["Name"]),

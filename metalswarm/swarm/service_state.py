@@ -10,6 +10,7 @@ from enum import Enum
 from typing import Any
 
 from metalswarm.cluster.preview import names_in_short
+from metalswarm.cluster.scheduled_job import schedule_of
 from metalswarm.compose.volumes import VOLUME_LABEL, bound_volumes
 from metalswarm.swarm.listing import service_of, sortable
 from metalswarm.swarm.placement import UNPLACED, NodeCandidate, Service, Task, cause_of, fits, has_exited, place_of
@@ -150,6 +151,8 @@ def examine_service(
 
     :param missing: see :func:`state_of`. An update leaves them out, because it does not wait for dead hosts.
     """
+    if schedule_of(entry["Spec"]):  # the timer judges its runs
+        return ServiceState(Phase.RUNS)
     service = service_of(entry)
     if is_job(entry):
         state = _job_state(entry, latest_run(entry, tasks), nodes)

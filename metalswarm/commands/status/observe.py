@@ -167,7 +167,8 @@ def _ask_hosts(
 
 def _with_features(ctx: Context, fleet: Fleet, cluster: ClusterSpec, answers: _ClusterAnswers) -> _ClusterAnswers:
     volumes = answers.volumes
-    features = observe_cluster_features(ctx, ClusterView(cluster, fleet, volumes))
+    has_schedules = any(service.schedule for stack in answers.stacks if stack.in_settings for service in stack.services)
+    features = observe_cluster_features(ctx, ClusterView(cluster, fleet, volumes, has_schedules))
     for feature in features:
         volumes = feature.annotate(volumes)
     return replace(answers, volumes=volumes, features=features)

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import starmap
 
 from metalswarm.bmc.interface import Health
 from metalswarm.commands.status.report import LAYERS, UNKNOWN, FleetStatus
 from metalswarm.features.backups.status import ClusterBackups
+from metalswarm.features.notify.status import NotifyStatus
+from metalswarm.features.schedules.status import ClusterJobs
 from metalswarm.settings.validate import natural
 
 __all__ = ["format_metrics"]
@@ -91,8 +94,20 @@ def format_metrics(found: FleetStatus, stack: str) -> str:
                 "Number of backup repositories that are unreachable, full or damaged.",
                 [({}, len(repositories))] if backups or repositories else [],
             ),
+            *starmap(gauge, _timer_metrics(found)),
         )
     )
+
+
+def _timer_metrics(status: FleetStatus) -> Iterator[tuple[str, str, Iterable[tuple[Mapping[str, str], int]]]]:
+    clusters = [feature for feature in status.features if isinstance(feature, ClusterJobs)]
+    jobs = [({"cluster": cluster.cluster, "service": job.service}, job) for cluster in clusters for job in cluster.jobs]
+    yield "job_good", "1 unless a scheduled run has failed or was missed.", [(own, not job.fault) for own, job in jobs]
+    successes = [(own, job.last_success) for own, job in jobs if job.last_success]
+    yield "job_last_success_timestamp_seconds", "Unix time at which a run last succeeded.", successes
+    notifiers = [feature for feature in status.features if isinstance(feature, NotifyStatus)]
+    deliveries = [({"cluster": notifier.cluster}, not notifier.faults) for notifier in notifiers]
+    yield "notify_good", "1 unless messages or heartbeats cannot be delivered.", deliveries
 
 
 def _labels(labels: Mapping[str, str]) -> str:

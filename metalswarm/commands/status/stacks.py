@@ -9,6 +9,7 @@ from typing import Any
 
 from metalswarm.advice import UP, Problem, on_host
 from metalswarm.cluster.preview import names_in_short
+from metalswarm.cluster.scheduled_job import schedule_of
 from metalswarm.cluster.verdict import Check
 from metalswarm.commands.status.last_update import DeployedService
 from metalswarm.compose.names import WORKLOADS
@@ -43,6 +44,7 @@ class ServiceStatus:
     image: str = ""
     shortage: Shortage | None = None
     restarts: int = 0
+    schedule: str = ""
 
     def problems(self) -> Iterator[Problem]:
         if self.error:
@@ -173,6 +175,7 @@ def _service(entry: Mapping[str, Any], seen: SwarmServices, deployed: Mapping[st
         by_hand="changed" if is_changed else "",
         image=str(_container(entry).get("Image") or "").partition("@")[0],
         shortage=find_shortage(entry, tasks, seen),
+        schedule=schedule_of(entry["Spec"]),
     )
 
 

@@ -196,6 +196,10 @@ class Machine:
             "features.network.host.change_network": self._change_network,
             "features.ssh_keys.host.log_in_again": lambda *_: self._does("login"),
             "settings.credentials.Credentials.ssh_login": lambda *_: SshLogin.parse(LOGIN),
+            "settings.credentials.Credentials.secret": lambda _, name: f"https://{name}.example.net/",
+            "features.timers.host.remove_unit": lambda ssh, *units, **_: self.remove(
+                *(f"/etc/systemd/system/{unit}" for unit in units)
+            ),
             "features.tuning.host.run_job": lambda ctx, access, job: self.script(job.script),
             "features.upgrade.host.download_packages": lambda *_: self._does("download"),
             "features.upgrade.host.upgrade_packages": self._upgrade,
@@ -222,6 +226,9 @@ class Machine:
             "features.floating.host.resume": None,
             "features.network.host.observe_facts": SimpleNamespace(nics=()),
             "features.network.trial.refuse_removal": None,
+            "features.timers.host.ensure_active": None,
+            "features.timers.host.install_python": None,
+            "features.timers.host.observe_unit": SimpleNamespace(up=True, enabled=True),
             "features.upgrade.host.left_over": ["docker.io was kept back"],
             "features.watchdog.host.ensure_active": None,
             "features.watchdog.host.observe_unit": SimpleNamespace(up=True, enabled=True),

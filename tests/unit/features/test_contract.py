@@ -64,6 +64,12 @@ CASES = {
         file(FLOATING[0]),
         lambda machine: machine.write(FLOATING[1], "another script"),
     ),
+    "notify": Case(
+        lambda value: {"clusters": {"blue": {"managers": ["n2"], "notify": value}}},
+        ("chat", "pager"),
+        file("/var/lib/metalswarm-notify/settings.json"),
+        lambda machine: machine.remove("/etc/systemd/system/metalswarm-notify.timer"),
+    ),
     "network": Case(
         lambda value: pool(network={"mtu": value}),
         (9000, 4000),
@@ -99,8 +105,8 @@ CASES = {
     ),
 }
 
-# The watchdog has no value to edit; see test_watchdog.py.
-CONFIGURABLE = [feature for feature in FEATURES if feature.name != "watchdog"]
+# These have no value to edit; see test_watchdog.py and test_timer_settings.py.
+CONFIGURABLE = [feature for feature in FEATURES if feature.name not in ("watchdog", "schedules")]
 pytestmark = pytest.mark.parametrize("feature", CONFIGURABLE, ids=lambda feature: feature.name)
 
 

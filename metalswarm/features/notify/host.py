@@ -1,0 +1,33 @@
+"""The timer for notifications on a host."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from dataclasses import asdict
+
+from metalswarm.cluster.timer_records import NOTIFY_RECORD
+from metalswarm.features.notify.plan import PROGRAM
+from metalswarm.features.notify.spec import NAME, NotifySpec, read_urls
+from metalswarm.features.notify.tick import SETTINGS, Settings
+from metalswarm.features.timers.host import TimerOnHost
+
+_FORGET = 'systemctl -q is-active docker.service && timeout 30 docker -H unix:///run/docker.sock config rm "$1"'
+
+
+class Host(TimerOnHost[NotifySpec]):
+    program = PROGRAM
+
+    def files(self) -> Mapping[str, str]:
+        if (spec := self.spec) is None:
+            return {**PROGRAM.sources, SETTINGS: ""}
+        settings = Settings(spec.cluster, self.host, spec.manager, *read_urls(spec, self.ctx.credentials))
+        return {**PROGRAM.sources, SETTINGS: json.dumps(asdict(settings))}
+
+    def apply(self) -> str:
+        super().apply()
+        host = self.ctx.fleet.hosts.get(self.host)
+        if self.spec is None and host and host.is_manager and NAME not in host.features:
+            # Old messages must not arrive when the key returns. Another manager may have been first.
+            self.ssh.script(_FORGET, NOTIFY_RECORD, check=False)
+        return ""

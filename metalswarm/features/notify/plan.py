@@ -1,0 +1,33 @@
+"""Decisions about the timer for notifications."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from metalswarm.actions import Line
+from metalswarm.features.notify.spec import NAME, NotifySpec
+from metalswarm.features.timers.files import TimerProgram
+from metalswarm.features.timers.plan import TimerFeature
+
+PROGRAM = TimerProgram(NAME, "Post the faults of the cluster to its webhook", ("alerts", "faults", "webhook"))
+
+
+class Notify(TimerFeature[NotifySpec]):
+    name = NAME
+    spec_type = NotifySpec
+    revision = PROGRAM.revision
+
+    def describe(self, old: NotifySpec | None, new: NotifySpec | None, *, first: bool) -> Line:
+        if new is None:
+            return Line("the timer for notifications is removed")
+        targets = f"the URL in secret {new.webhook}"
+        if new.heartbeat:
+            targets += f", and heartbeats to that in secret {new.heartbeat}"
+        if old is None:
+            return Line(f"python3 and a timer are installed, which sends notifications to {targets}")
+        if replace(old, digest=new.digest) == new:
+            targets += " (new value)"
+        return Line(f"notifications go to {targets}")
+
+
+FEATURE = Notify()

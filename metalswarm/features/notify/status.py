@@ -1,0 +1,61 @@
+"""The delivery of a cluster's notifications."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass
+from typing import Any
+
+from metalswarm.advice import Problem
+from metalswarm.context import Context
+from metalswarm.features.notify.plan import FEATURE, PROGRAM
+from metalswarm.features.notify.spec import NAME
+from metalswarm.features.notify.tick import MEMORY
+from metalswarm.features.status import ClusterView, FeatureStatus
+from metalswarm.features.timers.host import check_timers
+from metalswarm.ssh.session import Ssh
+
+
+@dataclass(frozen=True)
+class NotifyStatus(FeatureStatus):
+    """The notifications of a cluster.
+
+    :ivar webhook: name of the secret.
+    """
+
+    key = NAME
+
+    cluster: str
+    webhook: str
+    faults: tuple[Problem, ...] = ()
+
+    @property
+    def subject(self) -> str:
+        return f"the notifications of {self.cluster}"
+
+    def problems(self) -> tuple[Problem, ...]:
+        return self.faults
+
+    def lines(self) -> list[str]:
+        return [] if self.faults else [f"{self.cluster}: notifications go to the URL in secret {self.webhook}"]
+
+    def to_dict(self) -> dict[str, Any]:
+        return {"cluster": self.cluster, "good": not self.faults, "faults": [fault.what for fault in self.faults]}
+
+
+def observe(ctx: Context, view: ClusterView) -> NotifyStatus | None:
+    """Return None for a cluster without `notify`."""
+    name = view.cluster.name
+    specs = {host: FEATURE.spec(view.fleet, host) for host in view.fleet.hosts}
+    secrets = {host: spec.webhook for host, spec in specs.items() if spec and spec.cluster == name}
+    if not secrets:
+        return None
+    return NotifyStatus(name, min(secrets.values()), check_timers(ctx, secrets, PROGRAM, _check_delivery))
+
+
+def _check_delivery(ssh: Ssh) -> Problem | None:
+    host = ssh.access.host
+    if errors := json.loads(ssh.read(MEMORY) or "{}").get("errors"):
+        next_step = f"let {host} reach that server, or correct the secret that `notify` names and run `pulumi up`"
+        return Problem(f"{host}: {'; '.join(errors)}", next_step)
+    return None

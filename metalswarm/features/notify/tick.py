@@ -1,0 +1,173 @@
+"""The program that posts faults. It runs on hosts, with Python 3.9 and its standard library."""
+# ruff: noqa: T201
+
+from __future__ import annotations
+
+import json
+import os
+import time
+from collections.abc import Callable
+from dataclasses import asdict, dataclass, field, replace
+from pathlib import Path
+from typing import Any
+
+from metalswarm.cluster.timer_records import NOTIFY_RECORD, content_of, records_in
+from metalswarm.features.notify.alerts import Alerts, Fault, Faults
+from metalswarm.features.notify.faults import Swarm
+from metalswarm.features.notify.webhook import LINES_PER_POST, Undelivered, ping, post
+from metalswarm.features.timers.engine import Engine, EngineError
+
+SETTINGS = "/var/lib/metalswarm-notify/settings.json"
+MEMORY = "/var/lib/metalswarm-notify/memory.json"
+_SOCKET = "/run/docker.sock"
+DRAINED_NOTE = "/var/lib/metalswarm/drained.json"
+CERTIFICATE_FAULTS = "/var/lib/metalswarm-https/faults"
+BACKUP_STATE = "/var/lib/metalswarm-backup"
+
+_LEADERLESS_SECONDS = 90
+_HEARTBEAT_SECONDS = 55
+
+
+@dataclass(frozen=True, repr=False)
+class Settings:
+    cluster: str
+    host: str
+    manager: bool
+    webhook: str
+    heartbeat: str
+
+
+@dataclass
+class Memory:
+    """The notes of a host for its next tick, and for `status`.
+
+    :ivar alerts: about the host itself. Those about the swarm are in the swarm.
+    :ivar managers: their number when the swarm last answered.
+    :ivar docker_root: the engine's data directory.
+    :ivar heartbeat: Unix time of the last one.
+    :ivar errors: of the last tick's requests.
+    """
+
+    alerts: dict[str, Any] = field(default_factory=dict)
+    managers: int = 0
+    docker_root: str = ""
+    heartbeat: int = 0
+    errors: list[str] = field(default_factory=list)
+
+
+def main() -> None:
+    Tick(Settings(**json.loads(_read(Path(SETTINGS)))), Engine(_SOCKET), int(time.time())).run()
+
+
+class Tick:
+    def __init__(self, settings: Settings, engine: Engine, now: int) -> None:
+        self._settings, self._engine, self._now = settings, engine, now
+        self._memory = Memory(**json.loads(_read(Path(MEMORY)) or "{}"))
+        self._errors: list[str] = []
+
+    def run(self) -> None:
+        faults = {**self._ask_engine(), **self._backup_faults()}
+        self._announce(Alerts.of(self._memory.alerts), faults, self._remember)
+        for error in sorted({*self._errors} - {*self._memory.errors}):
+            print(error)
+        self._memory.errors = sorted({*self._errors})
+        self._save()
+
+    def _ask_engine(self) -> Faults:
+        """Do the leader's work. Return the fault that no leader can report: that there is none."""
+        if not self._engine.is_running():
+            return self._leaderless("Docker Engine is stopped") if self._memory.managers == 1 else {"leader": None}
+        try:
+            info = self._engine.get("/info")
+            self._memory.docker_root = info["DockerRootDir"]
+            if info["Swarm"].get("LocalNodeState") in ("locked", "error", "pending"):
+                return self._leaderless(f"its node's state is {info['Swarm']['LocalNodeState']}")
+            leads = self._settings.manager and self._engine.is_leader()
+        except EngineError as error:
+            return self._leaderless(str(error))
+        self._memory.managers = info["Swarm"].get("Managers", 0)
+        if leads:
+            self._lead()
+        return {}
+
+    def _leaderless(self, cause: str) -> Faults:
+        if not (self._settings.manager and self._memory.managers) or Path(DRAINED_NOTE).exists():
+            return {"leader": None}
+        return {"leader": Fault(f"manager {self._settings.host} reaches no leader: {cause}", _LEADERLESS_SECONDS)}
+
+    def _lead(self) -> None:
+        try:
+            self._report_swarm()
+        except EngineError as error:  # as during an election
+            print(error)
+            return
+        # A webhook that fails stops the heartbeat too, because nothing else could tell of it.
+        is_due = abs(self._now - self._memory.heartbeat) >= _HEARTBEAT_SECONDS
+        if self._settings.heartbeat and is_due and not self._errors:
+            try:
+                ping(self._settings.heartbeat)
+                self._memory.heartbeat = self._now
+            except Undelivered as error:
+                self._errors.append(f"the heartbeat was not accepted: {error}")
+
+    def _report_swarm(self) -> None:
+        get = self._engine.get
+        labels = get("/swarm")["Spec"].get("Labels") or {}
+        swarm = Swarm(get("/configs"), get("/services"), get("/tasks"), get("/nodes"), labels)
+        config = records_in(swarm.configs).get(NOTIFY_RECORD)
+
+        def store(alerts: Alerts) -> None:
+            nonlocal config
+            self._engine.write_record(NOTIFY_RECORD, config, asdict(alerts))
+            config = get(f"/configs/{NOTIFY_RECORD}")
+
+        self._announce(Alerts.of(content_of(config)), {**swarm.faults(self._now), **_certificate_faults()}, store)
+
+    def _announce(self, before: Alerts, faults: Faults, store: Callable[[Alerts], None]) -> None:
+        """Store messages before they are posted, and drop them afterwards: a crash may repeat one, but loses none."""
+        alerts = before.after(faults, self._now)
+        if alerts != before:
+            store(alerts)
+        if not (lines := alerts.unsent[:LINES_PER_POST]):
+            return
+        try:
+            post(self._settings.webhook, [f"{self._settings.cluster}: {line}" for line in lines])
+        except Undelivered as error:
+            self._errors.append(f"the webhook does not accept messages: {error}")
+            return
+        print("\n".join(f"posted: {line}" for line in lines))
+        store(replace(alerts, unsent=alerts.unsent[LINES_PER_POST:]))
+
+    def _backup_faults(self) -> Faults:
+        host, root = self._settings.host, self._memory.docker_root
+        files = {f"the daily check of the backup repository on {host}": Path(BACKUP_STATE, "check.error")}
+        for file in Path(root).glob("volumes/*/.backup/error") if root else ():
+            files[f"the backup of volume {file.parents[1].name} on {host} failed:"] = file
+        # The backup rewrites these files in place, so one look is no proof.
+        return {what: Fault(f"{what} {error}", patience=5) for what, file in files.items() if (error := _read(file))}
+
+    def _remember(self, alerts: Alerts) -> None:
+        self._memory.alerts = asdict(alerts)
+        self._save()
+
+    def _save(self) -> None:
+        text, draft = json.dumps(asdict(self._memory), sort_keys=True), Path(f"{MEMORY}.new")
+        if text != _read(Path(MEMORY)):
+            with draft.open("w", encoding="utf-8") as file:
+                file.write(text)
+                file.flush()
+                os.fsync(file.fileno())
+            draft.replace(MEMORY)
+
+
+def _certificate_faults() -> Faults:
+    lines = (line.partition(" ") for line in _read(Path(CERTIFICATE_FAULTS)).splitlines())
+    # Each manager copies the list once a minute, so that of a new leader may be behind.
+    return {f"certificate {domain}": Fault(f"certificate of {domain}: {text}", 70) for domain, _, text in lines}
+
+
+def _read(file: Path) -> str:
+    try:
+        return file.read_text(encoding="utf-8", errors="replace").strip()
+    except FileNotFoundError:
+        return ""

@@ -1,0 +1,38 @@
+"""The rules for a service with a schedule. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from metalswarm.cluster.cron import Cron
+from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
+from metalswarm.compose.checked import CheckedCluster, CheckedService
+from metalswarm.compose.schedules import AWAITED_JOB, is_scheduled
+
+_PATH = ("deploy", "labels", SCHEDULE_LABEL)
+_FORMS = 'a cron expression like "0 3 * * *", "@hourly" or "CRON_TZ=Europe/Berlin 30 6 * * mon-fri"'
+
+
+def check_services(checked: CheckedCluster) -> Iterator[str]:
+    for service in checked.services:
+        if is_scheduled(service.settings):
+            _check_job(service)
+            if (service.deploy.get("restart_policy") or {}).get("max_attempts"):
+                yield f"{service.stack.name}: {service.name} has a schedule, so a failed run is not retried"
+        elif SCHEDULE_LABEL in (service.settings.get("labels") or {}):
+            service.refuse(_PATH[1:], "is a label of the container", "the same label under `deploy.labels`")
+
+
+def _check_job(service: CheckedService) -> None:
+    schedule = str(service.deploy["labels"][SCHEDULE_LABEL])
+    try:
+        Cron.parse(schedule)
+    except ValueError as error:
+        service.refuse(_PATH, str(error), _FORMS, value=schedule)
+    one_task = "does not fit a scheduled job, which has one task"
+    if service.mode.startswith("global"):
+        service.refuse(("deploy", "mode"), one_task, "replicated or replicated-job", value=service.mode)
+    if int(service.deploy.get("replicas", 1)) > 1:
+        service.refuse(("deploy", "replicas"), one_task, "1", value=service.deploy["replicas"])
+    if service.name in service.stack.source.awaited:
+        service.refuse(_PATH, *AWAITED_JOB)

@@ -1,0 +1,111 @@
+"""The last and next runs of a cluster's scheduled jobs."""
+
+from __future__ import annotations
+
+from dataclasses import asdict, dataclass
+from typing import Any
+
+from metalswarm.advice import Problem, on_host
+from metalswarm.cluster.scheduled_job import Job
+from metalswarm.context import Context
+from metalswarm.errors import ClusterError, HostError
+from metalswarm.features.schedules.plan import PROGRAM
+from metalswarm.features.status import ClusterView, FeatureStatus
+from metalswarm.features.timers.host import check_timers, read_timer
+from metalswarm.features.timers.plan import TimerState
+from metalswarm.ssh.session import Ssh
+from metalswarm.swarm.managers import open_manager
+from metalswarm.swarm.scheduled import read_jobs
+from metalswarm.swarm.steady import read_clock
+
+
+@dataclass(frozen=True)
+class JobStatus:
+    """A scheduled job.
+
+    :ivar last_success: a Unix time; 0 without one.
+    """
+
+    service: str
+    schedule: str
+    running: bool
+    last_success: int
+    fault: str
+    summary: str
+
+    @classmethod
+    def of(cls, job: Job, now: int) -> JobStatus:
+        record = job.record
+        return cls(job.name, record.schedule, job.replicas > 0, record.succeeded, job.fault(now), _summary(job, now))
+
+
+def _summary(job: Job, now: int) -> str:
+    try:
+        cron, record = job.cron, job.record
+    except ValueError:
+        return "never runs"
+    last = f"last succeeded at {cron.spell(record.succeeded)}" if record.succeeded else "has no successful run yet"
+    if job.task and job.task["Status"]["State"] == "pending":
+        return f"{last}, and waits for a node"
+    if job.replicas:
+        return f"{last}, and is running"
+    return f"{last}, and is due at {cron.spell(cron.next_after(now))}"
+
+
+@dataclass(frozen=True)
+class ClusterJobs(FeatureStatus):
+    """The scheduled jobs of a cluster.
+
+    :ivar manager: the one that has answered.
+    :ivar faults: of the timers.
+    """
+
+    key = "schedules"
+
+    cluster: str
+    manager: str
+    jobs: tuple[JobStatus, ...]
+    faults: tuple[Problem, ...] = ()
+
+    @property
+    def subject(self) -> str:
+        return f"the scheduled jobs of {self.cluster}"
+
+    def problems(self) -> list[Problem]:
+        return [*self.faults, *(self._problem(job) for job in self.jobs if job.fault)]
+
+    def _problem(self, job: JobStatus) -> Problem:
+        again = on_host(self.manager, f"docker service scale --detach {job.service}=1")
+        return Problem(
+            f"job {job.service} in {self.cluster}: {job.fault}",
+            f"correct the cause, then run {again}, which starts a run. "
+            f"`metalswarm logs {job.service}` shows the output of the last one",
+        )
+
+    def lines(self) -> list[str]:
+        return [f"{self.cluster}: job {job.service} {job.summary}" for job in self.jobs]
+
+    def to_dict(self) -> dict[str, Any]:
+        return {"cluster": self.cluster, "jobs": [asdict(job) for job in self.jobs], "good": not self.problems()}
+
+
+def observe(ctx: Context, view: ClusterView) -> ClusterJobs | None:
+    """Return None for a cluster without scheduled jobs."""
+    cluster = view.cluster
+    if not view.has_schedules:
+        return None
+    try:
+        with open_manager(ctx, cluster.id) as (api, _):
+            jobs, now, manager = read_jobs(api), int(read_clock(api).timestamp()), api.host
+    except (ClusterError, HostError) as error:
+        what = f"the scheduled jobs of {cluster.name} were not checked: {error.brief}"
+        return ClusterJobs(cluster.name, "", (), (Problem(what, "run `metalswarm status` again"),))
+    statuses = tuple(JobStatus.of(job, now) for job in sorted(jobs, key=lambda job: job.name))
+    return ClusterJobs(cluster.name, manager, statuses, check_timers(ctx, cluster.managers, PROGRAM, _check_timer))
+
+
+def _check_timer(ssh: Ssh) -> Problem | None:
+    state = read_timer(ssh, PROGRAM, PROGRAM.sources)
+    if state is TimerState.RUNNING:
+        return None
+    return Problem(f"{ssh.access.host}: the timer for scheduled jobs {state}", "run `pulumi up --refresh`")

@@ -1,0 +1,85 @@
+"""A timer and its program on a host."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from typing import ClassVar
+
+from metalswarm.advice import Problem, on_host
+from metalswarm.context import Context
+from metalswarm.errors import HostError
+from metalswarm.features.contract import OnHost, Spec
+from metalswarm.features.timers.files import TimerProgram
+from metalswarm.features.timers.plan import TimerState
+from metalswarm.host.package_managers import packages_of
+from metalswarm.host.service import UNIT_FOLDER, ensure_active, ensure_units, observe_unit, remove_unit
+from metalswarm.parallel import in_parallel
+from metalswarm.ssh.session import File, Ssh
+from metalswarm.volumes.copies import connect, off_limits
+
+
+class TimerOnHost(OnHost[Spec, TimerState]):
+    program: ClassVar[TimerProgram]
+
+    def files(self) -> Mapping[str, str]:
+        return self.program.sources
+
+    def observe(self) -> TimerState:
+        if self.spec is None and not self.change.expected:
+            return TimerState.MISSING
+        return read_timer(self.ssh, self.program, self.files())
+
+    def prepare(self) -> None:
+        if self.spec:
+            install_python(self.ctx, self.ssh)
+
+    def apply(self) -> str:
+        ssh, program, deadline = self.ssh, self.program, self.ctx.run.deadline(self.ctx.fleet.deadlines.ready)
+        if self.spec:
+            files = [File(path, text, 0o600) for path, text in self.files().items()]
+            ensure_units(ssh, program.units, files, enabled=[f"{program.unit}.timer"])
+            ensure_active(ssh, f"{program.unit}.timer", deadline=deadline)
+        else:
+            remove_unit(ssh, *program.units, deadline=deadline)
+            ssh.run(["rm", "-rf", "--", program.folder])
+        return ""
+
+
+def install_python(ctx: Context, ssh: Ssh) -> None:
+    packages = packages_of(ssh)
+    for name in ("python3", "tzdata", "ca-certificates"):
+        packages.ensure(name, "*", ctx.run.deadline(ctx.fleet.deadlines.packages), pin=False)
+
+
+def read_timer(ssh: Ssh, program: TimerProgram, files: Mapping[str, str]) -> TimerState:
+    wanted = {**files, **{f"{UNIT_FOLDER}/{name}": text for name, text in program.units.items()}}
+    contents = ssh.read_all(*wanted)
+    if not any(contents):
+        return TimerState.MISSING
+    if contents != [text.encode() for text in wanted.values()]:
+        return TimerState.OTHER_FILES
+    timer = observe_unit(ssh, f"{program.unit}.timer")
+    return TimerState.RUNNING if timer.up and timer.enabled else TimerState.STOPPED
+
+
+def check_timers(
+    ctx: Context, hosts: Iterable[str], program: TimerProgram, check: Callable[[Ssh], Problem | None]
+) -> tuple[Problem, ...]:
+    """Return what `check` finds on each host, or else a crash of the program. Hosts on hold are not asked."""
+
+    def ask(host: str) -> Problem | None:
+        try:
+            ssh = connect(ctx, host)
+            return check(ssh) or _crash(ssh, program)
+        except HostError as error:
+            what = f"{host}: {program.unit} was not checked: {error.brief}"
+            return Problem(what, "run `metalswarm doctor`, which tests the connections")
+
+    return tuple(filter(None, in_parallel(ask, (host for host in hosts if not off_limits(ctx, host))).values()))
+
+
+def _crash(ssh: Ssh, program: TimerProgram) -> Problem | None:
+    if observe_unit(ssh, f"{program.unit}.service").active != "failed":
+        return None
+    log = on_host(ssh.access.host, f"journalctl -n 30 -u {program.unit}")
+    return Problem(f"{ssh.access.host}: {program.unit}.service has failed", f"correct the cause, which {log} shows")

@@ -1,0 +1,206 @@
+"""The program that posts faults, with a real receiver."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import asdict
+
+import pytest
+
+from metalswarm.cluster.rollout_state.disrupt import DRAINED_NOTE
+from metalswarm.compose.volumes import VOLUME_LABEL, with_volumes
+from metalswarm.features.notify import tick
+from metalswarm.features.notify.plan import PROGRAM
+from metalswarm.features.notify.tick import MEMORY, SETTINGS, Settings, Tick
+from metalswarm.features.notify.webhook import post
+from metalswarm.settings.codec import encode
+from metalswarm.volumes.backup_paths import STATE
+from metalswarm.volumes.spec import Binding
+from tests.unit.features.timer_world import world as world
+from tests.webhook import Webhook
+
+
+@pytest.fixture
+def webhook():
+    with Webhook() as webhook:
+        yield webhook
+
+
+@pytest.fixture
+def watch(world, webhook, monkeypatch):
+    """Return a function that lets time pass, and returns the new messages."""
+    settings = Settings("blue", "n1", True, webhook.url, webhook.url)
+    world.write(SETTINGS, json.dumps(asdict(settings)))
+    for name in ("MEMORY", "DRAINED_NOTE", "CERTIFICATE_FAULTS", "BACKUP_STATE"):
+        monkeypatch.setattr(tick, name, f"{world.root}{getattr(tick, name)}")
+
+    def watch(seconds=120):
+        before = len(webhook.lines)
+        for _ in range(seconds // 20):
+            Tick(settings, world.engine, world.now).run()
+            world.now += 20
+        return webhook.lines[before:]
+
+    return watch
+
+
+def set_node(world, state, availability="active"):
+    world.nodes["n2"] |= {"Status": {"State": state}, "Spec": {"Availability": availability}}
+
+
+def strand_task(world):
+    world.end_task("shutdown")
+    world.add_task("db", "pending", "", "no suitable node")
+
+
+def test_the_installed_program_reports_a_missed_job_and_never_prints_the_url(world, webhook, watch):
+    world.deploy("report", "0 3 * * *")
+    webhook.status = 500
+    output = world.run_installed(PROGRAM)
+    assert "HTTP status 500" in output
+    webhook.status = 200
+    output += world.run_installed(PROGRAM)
+    (line,) = webhook.lines
+    assert line.startswith("blue: job report: its run of 2026-01-01 03:00 UTC was missed")
+    assert Webhook.TOKEN not in output + json.dumps(world.configs)
+
+
+def test_an_outage_gives_one_message_and_its_end_another_also_with_a_new_leader(world, watch):
+    set_node(world, "down")
+    assert watch() == ["blue: node n2 is down (since 2026-01-01 00:00 UTC)"]
+    world.write(MEMORY, "")
+    set_node(world, "unknown")
+    assert not watch()
+    set_node(world, "ready")
+    assert watch() == ["blue: resolved at 2026-01-01 00:04 UTC: node n2 is down"]
+
+
+def test_only_the_leader_posts_and_beats(world, webhook, watch):
+    assert not watch()
+    assert webhook.heartbeats == 2
+    world.leads = False
+    set_node(world, "down")
+    assert not watch()
+    assert webhook.heartbeats == 2
+
+
+def test_short_interruptions_and_short_recoveries_are_silent(world, watch):
+    for lasting, brief in (("ready", "down"), ("down", "ready")):
+        set_node(world, lasting)
+        watch()
+        set_node(world, brief)
+        assert not watch(20)
+        set_node(world, lasting)
+        assert not watch()
+
+
+@pytest.mark.parametrize(("availability", "subjects"), [("drain", []), ("active", ["node n2", "service db"])])
+def test_a_reboot_is_silent_only_after_a_drain(world, watch, availability, subjects):
+    world.deploy("db", replicas=1)
+    set_node(world, "down", availability)
+    strand_task(world)
+    assert [line.partition(" is down")[0].removeprefix("blue: ") for line in watch()] == subjects
+    set_node(world, "down", "drain")
+    assert not watch(), "a drain does not end an outage"
+
+
+@pytest.mark.parametrize(
+    ("binding", "messages"),
+    [(Binding("n2", "n2", stopped=("db",)), 0), (Binding("n2", "reinstalled"), 0), (Binding("n2", "n2"), 1)],
+)
+def test_a_service_may_wait_for_a_move_or_a_reinstall(world, watch, binding, messages):
+    world.deploy("db", replicas=1, Placement={"Constraints": [*with_volumes((), ["data"])]})
+    world.labels[f"{VOLUME_LABEL}data"] = json.dumps(encode(binding))
+    strand_task(world)
+    assert len(watch()) == messages
+
+
+def test_a_slow_start_is_silent_for_ten_minutes(world, watch):
+    world.deploy("db", replicas=1)
+    world.tasks[0]["Status"]["State"] = "preparing"
+    assert not watch(600)
+    assert "service db is down" in watch()[0]
+
+
+def test_a_service_that_keeps_crashing_gives_one_message(world, webhook, watch):
+    world.deploy("web", replicas=1)
+    for _ in range(6):
+        watch(60)
+        world.end_task("failed", "task: non-zero exit (1)")
+        world.add_task("web")
+    (line,) = webhook.lines
+    assert "service web keeps restarting: task: non-zero exit (1)" in line
+    (line,) = watch(300)
+    assert "resolved" in line
+
+
+@pytest.mark.parametrize(("policy", "messages"), [({"Condition": "on-failure"}, 0), ({"Delay": 10**12}, 0), ({}, 1)])
+def test_a_service_that_is_meant_to_end_is_not_down(world, watch, policy, messages):
+    world.deploy("once", replicas=1, RestartPolicy=policy)
+    world.end_task()
+    assert len(watch()) == messages
+
+
+def test_a_failed_migration_is_over_when_a_later_one_completes(world, watch):
+    world.deploy("migrate")
+    for index, state, words in ((1, "failed", "blue: job migrate has failed"), (2, "complete", "resolved")):
+        iteration = world.services["migrate"]["JobStatus"] = {"JobIteration": {"Index": index}}
+        world.add_task("migrate", state)
+        world.tasks[-1] |= iteration
+        (line,) = watch()
+        assert words in line
+
+
+@pytest.mark.parametrize(
+    ("path", "text", "leads", "message"),
+    [
+        ("docker/volumes/data/.backup/error", "disk full\n", False, "backup of volume data on n1 failed: disk full"),
+        (f"{STATE}/check.error", "failed: damaged", False, "backup repository on n1 failed: damaged"),
+        (tick.CERTIFICATE_FAULTS, "shop.example.net refused", True, "shop.example.net: refused"),
+    ],
+)
+def test_failed_backups_and_renewals(world, watch, path, text, leads, message):
+    world.leads = leads
+    for content in (text, "\n"):
+        world.write(path, content)
+        (line,) = watch()
+        assert message in line
+        assert ("resolved" in line) == (content != text)
+
+
+@pytest.mark.parametrize("status", [302, 429, 500])
+def test_a_webhook_that_is_down_gets_the_messages_later_and_stops_the_heartbeat(world, webhook, watch, status):
+    webhook.status = status
+    for state in ("down", "ready"):
+        set_node(world, state)
+        watch()
+    assert webhook.heartbeats == 1
+    webhook.status = 200
+    assert ["resolved" in line for line in watch()] == [False, True]
+    assert webhook.heartbeats > 1
+
+
+def test_a_manager_reports_a_lost_quorum_unless_it_is_drained(world, webhook, watch):
+    watch(20)
+    world.failing, note = "GET /nodes", world.write(DRAINED_NOTE, "{}")
+    assert not watch()
+    note.unlink()
+    (line,) = watch()
+    assert "manager n1 reaches no leader" in line
+    assert webhook.heartbeats == 1
+
+
+@pytest.mark.parametrize(("managers", "messages"), [(1, 1), (3, 0)])
+def test_a_stopped_engine_is_reported_by_its_own_host_only_without_other_managers(world, watch, managers, messages):
+    world.nodes = dict([*world.nodes.items()][:managers])
+    watch(20)
+    world.write("stopped", "")
+    assert len(watch()) == messages
+
+
+def test_one_request_suits_slack_and_ntfy(world, webhook):
+    post(webhook.url.replace("//", "//ops:p%40ss@"), ["<!channel> & {{more}}"])
+    (request,) = webhook.posts
+    assert request.body == {"text": "&lt;!channel&gt; &amp; {{more}}", "message": "<!channel> & {{more}}"}
+    assert (request.headers["X-Template"], request.headers["X-Message"]) == ("yes", "{{.message}}")
+    assert request.headers["Authorization"] == "Basic b3BzOnBAc3M="

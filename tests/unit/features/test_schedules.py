@@ -1,0 +1,183 @@
+"""The program that starts scheduled jobs."""
+
+from __future__ import annotations
+
+import time
+
+import pytest
+
+from metalswarm.deployment.drift import digest_service
+from metalswarm.features.schedules.plan import PROGRAM
+from metalswarm.features.schedules.tick import tick
+from metalswarm.features.timers.engine import Engine
+from metalswarm.swarm.listing import service_of, task_of
+from metalswarm.swarm.service_state import Phase, examine_service
+from tests.unit.features.timer_world import MIDNIGHT
+from tests.unit.features.timer_world import world as world
+
+
+def at(world, *minutes):
+    for minute in minutes:
+        world.now = MIDNIGHT + int(minute * 60)
+        tick(world.engine, world.now)
+
+
+@pytest.fixture
+def running(world):
+    """The run of 00:10 is active on n2."""
+    world.deploy("report", "*/10 * * * *")
+    at(world, 0, 10)
+    assert world.runs == 1
+
+
+def test_the_installed_program_starts_a_job_only_on_a_leader_whose_engine_runs(world):
+    world.now = int(time.time()) - 60
+    world.deploy("report", "* * * * *")
+    world.leads = False
+    assert not world.run_installed(PROGRAM)
+    world.leads, stopped = True, world.write("stopped", "")
+    assert not world.run_installed(PROGRAM)
+    assert not world.runs
+    stopped.unlink()
+    assert "starts" in world.run_installed(PROGRAM)
+    assert world.runs == 1
+
+
+def test_a_job_runs_once_for_its_due_time_and_keeps_its_output(world, running):
+    world.end_task()
+    at(world, 10.2, 10.4, 19.9)
+    assert (world.runs, world.job.replicas, world.job.fault(world.now)) == (1, 0, "")
+    assert world.job.record.output == "out\nerr\n"
+    at(world, 20)
+    assert world.runs == 2
+
+
+def test_a_leader_whose_clock_is_behind_repeats_no_run(world, running):
+    world.end_task()
+    at(world, 11, 9, 10, 11)
+    assert world.runs == 1
+
+
+@pytest.mark.parametrize("request_", ["POST /configs", "POST /services"])
+def test_an_election_between_two_writes_neither_loses_nor_repeats_a_run(world, request_):
+    world.deploy("report", "*/10 * * * *")
+    for minute in (10, 12):  # at the start, and at the end
+        world.failing = request_
+        at(world, minute)
+        world.failing = None
+        at(world, minute + 0.5, minute + 1)
+        if world.tasks:
+            world.end_task()
+    assert (world.runs, world.job.replicas, world.job.fault(world.now)) == (1, 0, "")
+
+
+def test_a_former_leader_that_wakes_up_starts_no_second_run(world):
+    class Stalled(Engine):
+        def write_record(self, *arguments):
+            at(world, 10)
+            world.end_task()
+            at(world, 11)
+            super().write_record(*arguments)
+
+    world.deploy("report", "*/10 * * * *")
+    at(world, 0)
+    tick(Stalled(f"{world.root}/run/docker.sock"), MIDNIGHT + 600)
+    at(world, 12)
+    assert (world.runs, world.job.fault(world.now)) == (1, "")
+
+
+def test_a_long_run_delays_the_next_and_makes_the_job_miss_one(world, running):
+    at(world, 20, 29)
+    assert (world.runs, world.job.fault(world.now)) == (1, "")
+    at(world, 30)
+    world.end_task()
+    at(world, 31, 32)
+    assert world.runs == 2
+    assert world.job.fault(world.now).endswith("00:20 UTC was missed: the previous run had not ended on n2")
+    world.end_task()
+    at(world, 33, 34)
+    assert (world.runs, world.job.fault(world.now)) == (2, "")
+
+
+def test_a_failed_run_is_not_retried_and_a_run_by_hand_ends_the_fault(world, running):
+    world.end_task("failed", "task: non-zero exit (3)")
+    at(world, 11, 12)
+    assert world.runs == 1
+    assert world.job.fault(world.now) == "its run of 2026-01-01 00:10 UTC failed on n2: task: non-zero exit (3)"
+    world.deploy("report", "*/10 * * * *", replicas=1)
+    world.end_task()
+    at(world, 13, 14)
+    assert (world.job.replicas, world.job.fault(world.now)) == (0, "")
+
+
+def test_no_run_starts_while_the_last_may_be_active_on_a_silent_node(world, running):
+    world.nodes["n2"]["Status"]["State"] = "down"
+    world.end_task("running")
+    at(world, 11, 20, 30)
+    assert world.runs == 1
+    assert "may still be active on n2" in world.job.fault(world.now)
+    del world.nodes["n2"]
+    at(world, 31)
+    assert world.runs == 2
+
+
+def test_a_run_that_a_dead_node_never_accepted_blocks_no_other(world, running):
+    world.nodes["n2"]["Status"]["State"] = "down"
+    world.end_task("assigned")
+    at(world, 11, 20)
+    assert world.runs == 2
+
+
+@pytest.mark.parametrize(("minute", "runs"), [(239, 1), (241, 0), (10**6, 0)])
+def test_a_run_starts_up_to_an_hour_late_and_is_missed_then(world, minute, runs):
+    world.deploy("report", "0 3 * * *")
+    without_timer = world.job.fault(MIDNIGHT + minute * 60)
+    at(world, minute, minute + 0.5)
+    assert world.runs == runs
+    assert world.job.fault(world.now) == without_timer
+    assert ("2026-01-01 03:00 UTC was missed" in without_timer) == (not runs)
+
+
+def test_a_run_waits_an_hour_for_its_node(world):
+    world.deploy("report", "0 3 * * *")
+    at(world, 180)
+    world.tasks[0] |= {"NodeID": "", "Status": {"State": "pending", "Err": "no suitable node"}}
+    at(world, 239)
+    assert not world.job.fault(world.now)
+    at(world, 241)
+    assert world.job.fault(world.now).endswith("was missed: no suitable node")
+    assert not world.tasks
+
+
+def test_a_run_that_is_cut_off_is_a_fault(world, running):
+    world.deploy("report", "*/10 * * * *")
+    at(world, 11)
+    assert "was stopped" in world.job.fault(world.now)
+    assert world.runs == 1
+
+
+def test_a_new_schedule_counts_from_its_release(world):
+    world.deploy("report", "0 3 * * *")
+    at(world, 0, 70)
+    world.deploy("report", "0 1 * * *")
+    at(world, 71)
+    assert (world.runs, world.job.fault(world.now)) == (0, "")
+
+
+def test_a_schedule_that_was_broken_by_hand_holds_up_no_other_job(world):
+    world.deploy("broken", "daily")
+    world.deploy("report", "* * * * *")
+    at(world, 1)
+    assert world.runs == 1
+    assert "its schedule has" in world.job.fault(world.now)
+
+
+def test_an_update_sees_no_drift_no_replica_and_no_crash_in_a_run(world):
+    world.deploy("report", "* * * * *")
+    deployed = digest_service(world.job.service, b"seed")
+    at(world, 1)
+    world.end_task("failed", "task: non-zero exit (1)")
+    service = world.job.service
+    assert digest_service(service, b"seed") == deployed
+    assert service_of(service).replicas == 0
+    assert examine_service(service, [*map(task_of, world.tasks)], ()).phase is Phase.RUNS
