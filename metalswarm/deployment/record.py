@@ -10,7 +10,7 @@ from typing import Any
 from metalswarm.cluster.diff import BEGUN
 from metalswarm.compose.changes import Plans, StacksUpdate
 
-__all__ = ["Record", "Scope", "services_in", "stack_of"]
+__all__ = ["Record", "Scope", "plans_in", "services_in", "stack_of"]
 
 _Props = Mapping[str, Any]
 # Key in a stack's plan for the images of its unfinished release. Pulumi encrypts that output if it holds a secret.
@@ -60,7 +60,7 @@ class Record:
 
         :param killed: properties in the journal of a killed update, which the state lacks.
         """
-        plans, stacks, failed = _plans(outputs), outputs.get("stacks") or {}, bool(outputs.get(BEGUN))
+        plans, stacks, failed = plans_in(outputs), outputs.get("stacks") or {}, bool(outputs.get(BEGUN))
         # Releases up to 0.4 did not store which stacks had failed.
         unfinished = outputs.get("unfinished", stacks if failed else ())
         record = cls(
@@ -116,7 +116,7 @@ class Record:
 
     def beginning(self, inputs: _Props) -> Record:
         """Return the record of an update that has begun: each stack that it may change is unfinished."""
-        plans, wanted = _plans(inputs), inputs["stacks"]
+        plans, wanted = plans_in(inputs), inputs["stacks"]
         removed = self.stacks.keys() - wanted.keys()
         # A stack's new network also stops the services of other stacks that use it.
         recreated = {stack_of(name, wanted) for name in StacksUpdate(self.plans, plans).recreated}
@@ -143,7 +143,7 @@ class Record:
         return replace(
             self,
             stacks={**self.stacks, stack: inputs["stacks"][stack]},
-            plans={**self.plans, stack: _plans(inputs)[stack]},
+            plans={**self.plans, stack: plans_in(inputs)[stack]},
             logins=inputs.get("logins") or "",
             deployed=renewed(self.deployed),
             refreshed=renewed(self.refreshed),
@@ -180,7 +180,8 @@ def _may_restore_job(stack: str, plan: _Props, scope: Scope) -> bool:
     return any(scope.may_be_empty or name in scope.repairs for name in jobs)
 
 
-def _plans(props: _Props) -> Plans:
+def plans_in(props: _Props) -> Plans:
+    """Return the plan of each stack in the inputs or outputs of `DockerStacks`."""
     plans: Plans = json.loads(str(props.get("plan") or "{}"))
     return plans
 
