@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping
+from dataclasses import dataclass, field
 from pathlib import PurePosixPath
 from typing import Any
 
@@ -17,6 +18,7 @@ from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.docker.data import data_folder
 from metalswarm.errors import ClusterError
+from metalswarm.host.script import HostScript
 from metalswarm.settings.access import Access
 from metalswarm.settings.codec import decode, encode
 from metalswarm.ssh.session import Ssh
@@ -28,53 +30,28 @@ _LOOK_SECONDS = 8.0
 _SERVICE = "com.docker.swarm.service.name"
 _ANONYMOUS = re.compile("[0-9a-f]{64}")
 
-# Argument: the engine's directory. It works without the engine.
-_STOCK = r"""
-# list the copies of volumes
-[ ! -e "$1/swarm/docker-state.json" ] || echo swarm
-[ -d "$1/volumes" ] || exit 0
-cd -- "$1/volumes"
-for each in */; do
-  name=${each%/}
-  case $name in *[!0-9a-f]*) ;; *) [ ${#name} != 64 ] || continue ;; esac
-  if grep -qs '"Mount[A-Za-z]*":"[^"]' "$name/opts.json"; then echo "remote $name"; fi
-  [ -d "$name/_data" ] || echo "closed $name"
-  for copy in "$name"/*; do
-    [ -d "$copy" ] || continue
-    marker=$(cat "$copy.marker" 2>/dev/null || :)
-    printf 'copy %s/%s/%s\n' "$copy" "$(find "$copy/" -mindepth 1 -printf filled -quit)" "$marker"
-  done
-done
-"""
+_LIST_COPIES = HostScript.load(__package__, "list-copies.sh")
+_VOLUME = HostScript.load(__package__, "volume.sh")
 
-# The first argument of each script is the volume.
-_COMMON = """
-name=$1; shift
-docker() { command docker --host unix:///var/run/docker.sock "$@"; }
-enter() { path=$(docker volume inspect --format '{{.Mountpoint}}' "$name"); cd -- "${path%/_data}"; }
-add() { [ -d "$1" ] || { rm -f "$1.marker"; mkdir "$1"; }; }
-rename() {
-  [ ! -d "$2" ] || rmdir "$2"
-  rm -f "$2.marker"
-  [ ! -e "$1.marker" ] || ln "$1.marker" "$2.marker"
-  mv -T "$1" "$2"; rm -f "$1.marker"; sync .
-}
-"""
 
-_FREE = """df -B1 --output=avail "$(docker info --format '{{.DockerRootDir}}')/volumes" | tail -n 1"""
-_CREATE = 'copy=$1; shift; docker volume create "$@" "$name" >/dev/null; enter; add "$copy"; printf %s "$PWD/$copy"'
-_MARK = 'enter; cat >"$1.new"; sync "$1.new"; mv -T "$1.new" "$1.marker"; sync .'
-_SET_ASIDE = """
-enter; [ -d "$1" ] || exit 0
-if rmdir "$1" 2>/dev/null; then rm -f "$1.marker"; else rename "$1" "$(mktemp -d "$2-$(date +%F)-XXXX")"; fi
-"""
-_SPLIT_OFF = 'enter; docker volume create "$2" >/dev/null; mv -T "$1" "../$2/_data"; sync "../$2"'
-# The remains of an interrupted deletion must not be taken for a complete copy.
-_DELETE = """
-enter; [ -d "$1" ] || exit 0
-rm -f "$1.marker"; gone=$(mktemp -d incoming-XXXX); mv -T "$1" "$gone"; rm -rf --one-file-system "$gone"
-ls -d ./*/ >/dev/null 2>&1 || add _data
-"""
+@dataclass(frozen=True)
+class _OnDisk:
+    """Output of list-copies.sh."""
+
+    swarm: bool = False
+    remote: tuple[str, ...] = ()
+    closed: tuple[str, ...] = ()
+    copy: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
+class _Engine:
+    """The data directory of a Docker Engine, and the fields of :class:`Stock` that its API tells."""
+
+    root: str
+    running: bool
+    remote: frozenset[str] = frozenset()
+    devices: Mapping[str, str] = field(default_factory=dict)
 
 
 def off_limits(ctx: Context, host: str) -> str:
@@ -98,26 +75,32 @@ def read_stock(ctx: Context, access: Access) -> Stock:
 
     :raises HostError: the host does not answer.
     """
-    ssh, remote, running = _connect(ctx, access), set[str](), True
-    devices: dict[str, str] = {}
+    ssh = _connect(ctx, access)
+    engine = _ask_engine(ctx, ssh)
+    disk = _LIST_COPIES.ask(ssh, _OnDisk, engine.root)
+    remote = engine.remote.union(disk.remote)
+    copies = filter(None, (_copy(access.host, line) for line in disk.copy))
+    return Stock(
+        # `_data` of a remote volume is only a mount point.
+        tuple(copy for copy in copies if not (copy.volume in remote and copy.kind is DATA)),
+        remote,
+        engine.running,
+        in_swarm=disk.swarm,
+        closed=frozenset(disk.closed) - remote,
+        devices=engine.devices,
+    )
+
+
+def _ask_engine(ctx: Context, ssh: Ssh) -> _Engine:
     try:
         with DockerApi(ssh, timeout=_LOOK_SECONDS) as api:
-            root, listed = str(api.info()["DockerRootDir"]), api.request("GET", "/volumes").json().get("Volumes")
-        remote = {one["Name"] for one in listed or () if one["Driver"] != "local" or one.get("Options")}
-        devices = {one["Name"]: path for one in listed or () if (path := local_device(one.get("Options") or {}))}
+            root = str(api.info()["DockerRootDir"])
+            volumes = api.request("GET", "/volumes").json().get("Volumes") or ()
     except ClusterError:
-        root, running = data_folder(ssh, ctx.fleet.docker.data_root).path, False
-    lines = [line.partition(" ") for line in ssh.script(_STOCK, root).stdout.splitlines()]
-    remote |= {rest for word, _, rest in lines if word == "remote"}
-    copies = (_copy(access.host, rest) for word, _, rest in lines if word == "copy")
-    return Stock(
-        tuple(one for one in copies if one and not (one.volume in remote and one.kind is DATA)),
-        frozenset(remote),
-        running,
-        in_swarm=("swarm", "", "") in lines,
-        closed=frozenset(rest for word, _, rest in lines if word == "closed") - remote,
-        devices=devices,
-    )
+        return _Engine(data_folder(ssh, ctx.fleet.docker.data_root).path, running=False)
+    remote = frozenset(volume["Name"] for volume in volumes if volume["Driver"] != "local" or volume.get("Options"))
+    devices = {volume["Name"]: path for volume in volumes if (path := local_device(volume.get("Options") or {}))}
+    return _Engine(root, running=True, remote=remote, devices=devices)
 
 
 def _copy(host: str, line: str) -> Copy | None:
@@ -172,42 +155,39 @@ class Volume:
     def measure(self, directory: str = DATA) -> Usage:
         """Read the size and the last write of a copy, also without the engine. Files may vanish meanwhile."""
         path = PurePosixPath(data_folder(self.ssh, self._root).path, "volumes", self.name, directory)
-        script = 'du -sB1 --time --time-style=+%s -- "$1/" | grep .'
-        return Usage(*map(int, self._run("measure", script, str(path)).split()[:2]))
+        return _VOLUME.ask(self.ssh, Usage, "measure", self.name, str(path), timeout=self._seconds)
 
     def free(self) -> int:
         """Return the free bytes for volumes on the host."""
-        return int(self._run("find space for", _FREE))
+        return int(self._run("free"))
 
     def create(self, labels: Mapping[str, str], directory: str = DATA) -> str:
         """Create the volume and a directory of it, unless they exist. Return the directory's path."""
-        return self._run("create", _CREATE, directory, *(f"--label={key}={value}" for key, value in labels.items()))
+        return self._run("create", directory, *(f"--label={key}={value}" for key, value in labels.items()))
 
     def reopen(self) -> None:
         """Let containers start with an empty volume if it has no `_data`."""
-        self._run("reopen", 'docker volume inspect "$name" >/dev/null 2>&1 || exit 0; enter; add _data')
+        self._run("reopen")
 
     def mark(self, directory: str, marker: Marker | None) -> None:
         """Write the marker of a copy. None removes it."""
-        self._run("mark", _MARK, directory, stdin=json.dumps(encode(marker or Marker())))
+        self._run("mark", directory, stdin=json.dumps(encode(marker or Marker())))
 
     def rename(self, old: str, new: str) -> None:
         """Rename a copy, if it exists. A directory with the new name must be empty."""
-        self._run("rename", 'enter; [ ! -d "$1" ] || rename "$1" "$2"', old, new)
+        self._run("rename", old, new)
 
     def set_aside(self, directory: str, kind: Kind) -> None:
         """Give a copy an unused name of a kind, if it exists. An empty one is removed."""
-        self._run("set aside", _SET_ASIDE, directory, kind)
+        self._run("set_aside", directory, kind)
 
     def split_off(self, directory: str, name: str) -> None:
         """Make a copy the data of another volume, which must be new or empty."""
-        self._run("split", _SPLIT_OFF, directory, name)
+        self._run("split", directory, name)
 
     def delete(self, directory: str) -> None:
         """Delete a copy, if it exists. After the last one, the volume is empty."""
-        self._run("delete", _DELETE, directory)
+        self._run("delete", directory)
 
-    def _run(self, verb: str, script: str, *more: str, stdin: str | None = None) -> str:
-        # Errors show the first line.
-        text = f"# {verb} a volume{_COMMON}{script}"
-        return self.ssh.script(text, self.name, *map(str, more), stdin=stdin, timeout=self._seconds).stdout
+    def _run(self, command: str, *arguments: str, stdin: str = "") -> str:
+        return _VOLUME.run(self.ssh, command, self.name, *map(str, arguments), stdin=stdin, timeout=self._seconds)

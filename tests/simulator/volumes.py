@@ -17,25 +17,28 @@ def run_script(ssh: Ssh, title: str, args: tuple[str, ...], stdin: str | None) -
     match title:
         case "list the copies of volumes":
             return _stock(host)
-        case "measure a volume":
-            found = host.volumes.get(args[0], {}).get(args[1].rpartition("/")[2])
-            if found is None:
-                raise ssh.failed("du: No such file or directory")
-            return f"{found.size} {EPOCH + int(found.written)} {args[1]}"
-        case "find space for a volume":
-            ssh.check(engine=True)
-            return str(host.free)
+        case "measure or change a volume":
+            return _volume_command(ssh, args[0].replace("_", " "), args[1:], stdin)
         case "end a move":
             return ""
-    if not title.endswith(" a volume"):
-        raise NotImplementedError(f"the simulator has no script {title!r}")
-    verb = title.removesuffix(" a volume")
+    raise NotImplementedError(f"the simulator has no script {title!r}")
+
+
+def _volume_command(ssh: Ssh, verb: str, args: tuple[str, ...], stdin: str | None) -> str:
+    if verb == "measure":
+        directory = ssh.host.volumes.get(args[0], {}).get(args[1].rpartition("/")[2])
+        if directory is None:
+            raise ssh.failed("du: No such file or directory")
+        return f"size {directory.size}\nwritten {EPOCH + int(directory.written)}"
+    if verb == "free":
+        ssh.check(engine=True)
+        return str(ssh.host.free)
     with ssh.change(" ".join((verb, *args[:3], stdin or "")), engine=True):
         return _change(ssh, verb, args[0], args[1:], stdin)
 
 
 def _stock(host: Host) -> str:
-    lines = ["swarm"] if host.swarm else []
+    lines = ["swarm yes"] if host.swarm else []
     for volume, found in sorted(host.volumes.items()):
         lines += [f"remote {volume}"] if host.volume_options.get(volume) else []
         lines += [] if DATA in found else [f"closed {volume}"]
