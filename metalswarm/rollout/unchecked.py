@@ -11,12 +11,12 @@ from collections.abc import Collection
 
 from metalswarm.cluster.rollout_state.trials import Layer, Mark
 from metalswarm.context import Context
-from metalswarm.docker.api import DockerApi, EngineRefused
+from metalswarm.docker.api import DockerApi
 from metalswarm.errors import ClusterError, HostError
 from metalswarm.locks import cluster_lock
 from metalswarm.settings.spec import Fleet, PowerState
+from metalswarm.swarm.labels import Changes, Labels, change_labels
 from metalswarm.swarm.managers import ReachableManagers
-from metalswarm.wait import Pending, wait_until
 
 _LABEL = "metalswarm.unchecked."
 _WRITE_SECONDS = 10.0
@@ -87,11 +87,7 @@ def _sync_cluster(ctx: Context, cluster: str, swarms: _Swarms) -> None:
     try:
         with managers.open(None) as answer:
             if answer:
-                swarms.marks[cluster] = wait_until(
-                    "the swarm has recorded the unchecked hosts",
-                    lambda: _exchange(ctx, cluster, answer[0]),
-                    deadline=ctx.run.deadline(_WRITE_SECONDS),
-                )
+                swarms.marks[cluster] = _exchange(ctx, cluster, answer[0])
             elif cluster in swarms.marks:
                 raise ClusterError("no manager answers", seen=managers.seen)
     except (ClusterError, HostError) as error:  # this update may be the repair of the swarm
@@ -99,19 +95,18 @@ def _sync_cluster(ctx: Context, cluster: str, swarms: _Swarms) -> None:
     swarms.managers[cluster] = managers
 
 
-def _exchange(ctx: Context, cluster: str, manager: DockerApi) -> frozenset[Mark] | Pending:
-    swarm = manager.swarm()
-    labels = swarm["Spec"].get("Labels") or {}
-    stored = {Mark.parse(key.removeprefix(_LABEL)) for key in labels if key.startswith(_LABEL)}
-    ctx.slots.trials.adopt(stored)
-    wanted = _wanted(ctx, cluster, stored)
-    if wanted != stored:
-        labels = {key: value for key, value in labels.items() if not key.startswith(_LABEL)}
-        labels |= {f"{_LABEL}{mark}": "true" for mark in sorted(wanted)}
-        try:
-            manager.swarm_update(int(swarm["Version"]["Index"]), {**swarm["Spec"], "Labels": labels})
-        except EngineRefused as error:
-            if error.is_outdated:
-                return Pending("the swarm was changed at the same time")
-            raise
-    return wanted
+def _exchange(ctx: Context, cluster: str, manager: DockerApi) -> frozenset[Mark]:
+    def changes_for(labels: Labels) -> Changes:
+        stored = _marks_in(labels)
+        ctx.slots.trials.adopt(stored)
+        wanted = _wanted(ctx, cluster, stored)
+        if wanted == stored:
+            return {}
+        removed = dict.fromkeys(key for key in labels if key.startswith(_LABEL))
+        return removed | {f"{_LABEL}{mark}": "true" for mark in sorted(wanted)}
+
+    return _marks_in(change_labels(manager, changes_for, ctx.run.deadline(_WRITE_SECONDS)))
+
+
+def _marks_in(labels: Labels) -> frozenset[Mark]:
+    return frozenset(Mark.parse(key.removeprefix(_LABEL)) for key in labels if key.startswith(_LABEL))

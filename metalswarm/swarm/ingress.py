@@ -10,6 +10,7 @@ from metalswarm.compose.normal_form import MTU_OPTION
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi, EngineRefused
 from metalswarm.errors import PlanRefused
+from metalswarm.swarm.labels import change_labels
 from metalswarm.swarm.managers import open_manager
 from metalswarm.wait import Pending, wait_until
 
@@ -40,14 +41,11 @@ def ensure_ingress(ctx: Context, cluster: str, mtu: int | None) -> None:
                 "`ports` of these services in one update, then change the MTU and add them again",
             )
         ctx.run.progress(f"{name}: creating the ingress network with MTU {wanted}")
-        swarm = manager.swarm()
-        labels = swarm["Spec"].get("Labels") or {}
+        labels = manager.swarm()["Spec"].get("Labels") or {}
         kept = json.loads(labels.get(_KEPT, "{}"))
         if old:
             kept = {"Name": old["Name"], "Options": options, "IPAM": {"Config": old["IPAM"].get("Config") or []}}
-            manager.swarm_update(
-                int(swarm["Version"]["Index"]), {**swarm["Spec"], "Labels": {**labels, _KEPT: json.dumps(kept)}}
-            )
+            change_labels(manager, lambda _: {_KEPT: json.dumps(kept)}, ctx.run.deadline(ctx.fleet.deadlines.swarm))
             manager.remove("networks", str(old["Id"]))
         options = {**kept.get("Options", {}), MTU_OPTION: wanted}
         body = {"Name": "ingress", **kept, "Driver": "overlay", "Ingress": True, "Options": options}

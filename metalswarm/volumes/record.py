@@ -12,10 +12,11 @@ from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent, EngineUnready
 from metalswarm.settings.codec import encode
 from metalswarm.swarm.jobs import retire_before_update
+from metalswarm.swarm.labels import Changes, change_labels
 from metalswarm.swarm.listing import service_of
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.services import replace_tasks
-from metalswarm.volumes.observe import Seen, consumer_of, observe, read_bindings
+from metalswarm.volumes.observe import UNASKED_LABEL, Seen, consumer_of, observe, read_bindings
 from metalswarm.volumes.spec import Binding
 from metalswarm.wait import Pending, wait_until
 
@@ -60,16 +61,20 @@ class Record:
 
     def write(self, bindings: Mapping[str, Binding | None]) -> None:
         """Change bindings in one transaction. None deletes one."""
-        texts = {f"{VOLUME_LABEL}{name}": one and json.dumps(encode(one)) for name, one in bindings.items()}
+        changes = {
+            f"{VOLUME_LABEL}{name}": json.dumps(encode(binding)) if binding else None
+            for name, binding in bindings.items()
+        }
+        if changes:
+            self._change_labels(changes)
 
-        def call(api: DockerApi) -> None:
-            swarm = api.swarm()
-            labels = {**(swarm["Spec"].get("Labels") or {}), **texts}
-            kept = {key: value for key, value in labels.items() if value is not None}
-            api.swarm_update(int(swarm["Version"]["Index"]), {**swarm["Spec"], "Labels": kept})
+    def write_unasked(self, hosts: Collection[str]) -> None:
+        """Store the hosts whose volumes are unknown since the swarm was restored."""
+        self._change_labels({UNASKED_LABEL: " ".join(sorted(hosts)) or None})
 
-        if texts:
-            self.ask(call)
+    def _change_labels(self, changes: Changes) -> None:
+        deadline = self.ctx.run.deadline(self.ctx.fleet.deadlines.swarm)
+        self.ask(lambda api: change_labels(api, lambda _: changes, deadline))
 
     def label(self, *, without: Collection[str] = ()) -> None:
         """Give each node the labels of its volumes, and no others.

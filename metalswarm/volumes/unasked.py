@@ -5,14 +5,13 @@ The restored swarm does not know where services have run after the backup, so an
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable
 
 from metalswarm.compose.volumes import Consumer
-from metalswarm.docker.api import DockerApi
 from metalswarm.settings.limits import Limits
 from metalswarm.settings.spec import Fleet
 from metalswarm.volumes.doubts import Doubt, give_up, is_abandoned
-from metalswarm.volumes.observe import UNASKED_LABEL, Seen
+from metalswarm.volumes.observe import Seen
 from metalswarm.volumes.review import Review
 
 
@@ -51,12 +50,3 @@ def unseen_copies(host: str, seen: Seen, wanted: Iterable[Consumer], limits: Lim
         for volume in sorted(volumes)
         if not is_abandoned(limits.abandon, host, [volume])
     ]
-
-
-def write_unasked(hosts: Collection[str], api: DockerApi) -> None:
-    """Store the hosts in a label of the swarm. Without hosts, remove the label."""
-    swarm = api.swarm()
-    labels = {key: value for key, value in (swarm["Spec"].get("Labels") or {}).items() if key != UNASKED_LABEL}
-    if hosts:
-        labels[UNASKED_LABEL] = " ".join(sorted(hosts))
-    api.swarm_update(int(swarm["Version"]["Index"]), {**swarm["Spec"], "Labels": labels})

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
-from functools import partial
 from pathlib import Path
 
 from metalswarm.compose.stacks import stack_names
@@ -36,7 +35,7 @@ from metalswarm.volumes.review import Review, explain, groups_of, refuse, review
 from metalswarm.volumes.risks import left_behind, redefined
 from metalswarm.volumes.spec import Group
 from metalswarm.volumes.survey import survey
-from metalswarm.volumes.unasked import accounted_for, unseen_copies, write_unasked
+from metalswarm.volumes.unasked import accounted_for, unseen_copies
 from metalswarm.volumes.witnesses import recall, share, witnesses_of
 from metalswarm.wait import Pending, wait_until
 
@@ -70,23 +69,11 @@ class ClusterVolumes:
                 recall(self._ctx, self._cluster, sorted({*members} - {*erased}))
             return
         with volumes_lock(self._ctx, self._cluster):
-            hosts = {name for name in members if self._loses(name)}
-            if removed := {*stacks} - stack_names(self._ctx.fleet.clusters[self._cluster]):
-                seen = self._record.look()
-                hosts |= {host for one in seen.by_hand if seen.stack_of(one) in removed for host in seen.used_on([one])}
-            now = self._bind(hosts=hosts)
+            losing = {name for name in members if self._loses(name)}
+            now = self._bind(hosts=losing | self._hosts_of_removed_stacks(stacks))
             groups = self._groups(now.seen) if now.seen.bindings else ()
             self._refuse_redefined(now)
-            stuck = [doubt for group in groups for doubt in stranded(self._record, now, group)]
-            # Without a binding, the tasks of a service are the only trace of a copy on a silent host.
-            for name in sorted(now.doubts.keys() - now.seen.bindings.keys()):
-                is_silent = now.census.silent.keys() & {*now.doubts[name].hosts}
-                if is_silent and not any(name in one.volumes for one in self._wanted()):
-                    stuck.append(now.doubts[name])
-            stuck = [*dict.fromkeys((*stuck, *self._unseen_copies(now, members)))]
-            # Hosts that are not suspected are asked when they leave.
-            suspected = {host for each in self._homes().values() for host in each if self._loses(host)}
-            refuse(self._ctx, [*stuck, *self._left_behind(now, suspected & {*members}, deploys=True)])
+            self._refuse_losses(now, groups, members)
             related = {*members, *(host.name for host in list_hosts(self._ctx, self._cluster, now.seen))}
             self._drop_unasked(now.seen.unasked - related)
             prepare_restores(self._record, now, groups)
@@ -224,6 +211,36 @@ class ClusterVolumes:
         """Return the constraints in the Compose files, by service."""
         return {one.name: one.constraints for one in self._wanted()}
 
+    def _hosts_of_removed_stacks(self, last_stacks: Collection[str]) -> set[str]:
+        """Return the hosts of the services that were deployed by hand, in Docker stacks that this update removes."""
+        removed = set(last_stacks) - stack_names(self._ctx.fleet.clusters[self._cluster])
+        if not removed:
+            return set()
+        seen = self._record.look()
+        services = (service for service in seen.by_hand if seen.stack_of(service) in removed)
+        return {host for service in services for host in seen.used_on([service])}
+
+    def _refuse_losses(self, now: Review, groups: Collection[Group], members: Collection[str]) -> None:
+        """Raise one error for all data that cannot move, would be forgotten, or would be left behind."""
+        stuck = [doubt for group in groups for doubt in stranded(self._record, now, group)]
+        stuck += self._losing_their_trace(now)
+        stuck += self._unseen_copies(now, members)
+        # Hosts that are not suspected are asked when they leave.
+        suspected = {host for homes in self._homes().values() for host in homes if self._loses(host)}
+        left = self._left_behind(now, suspected.intersection(members), deploys=True)
+        refuse(self._ctx, [*dict.fromkeys(stuck), *left])
+
+    def _losing_their_trace(self, now: Review) -> Iterator[Doubt]:
+        """Yield the doubts about unbound volumes on silent hosts, if this update removes their services.
+
+        Without a binding, the tasks of a service are the only trace of such a copy.
+        """
+        for name in sorted(now.doubts.keys() - now.seen.bindings.keys()):
+            doubt = now.doubts[name]
+            is_silent = any(host in now.census.silent for host in doubt.hosts)
+            if is_silent and not any(name in service.volumes for service in self._wanted()):
+                yield doubt
+
     def _unpin(self, host: str) -> None:
         """Give the services that need a leaving host their new placement. Their deployment may come later."""
         nodes = [node.id for node in self._record.look().nodes if node.host == host]
@@ -293,7 +310,7 @@ class ClusterVolumes:
 
     def _drop_unasked(self, hosts: frozenset[str]) -> None:
         if hosts:
-            self._record.ask(partial(write_unasked, self._record.look().unasked - hosts))
+            self._record.write_unasked(self._record.look().unasked - hosts)
 
     def _unseen_copies(self, now: Review, hosts: Collection[str]) -> list[Doubt]:
         """Return the doubts about those of the hosts that leave a restored swarm, and cannot be asked."""

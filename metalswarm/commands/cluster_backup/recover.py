@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from functools import partial
 
 from metalswarm.advice import continue_or_read_log
 from metalswarm.commands.cluster_backup.backup import (
@@ -50,7 +49,7 @@ from metalswarm.swarm.record import ReachedRecord
 from metalswarm.swarm.spec import NodeSpec
 from metalswarm.swarm.state import View, observe_local, observe_view
 from metalswarm.volumes.record import Record
-from metalswarm.volumes.unasked import possible_members, write_unasked
+from metalswarm.volumes.unasked import possible_members
 from metalswarm.wait import Deadline, Pending, wait_until
 
 __all__ = [
@@ -357,7 +356,7 @@ def restore_swarm(ctx: Context, cluster: str, host: str, sealed: bytes, *, ask_k
         restored = force_new(ctx, api, spec, deadline=ctx.run.deadline(limits.swarm), autolock=bool(plain))
         if advice := revived_secrets(ctx.fleet.clusters[cluster], api.swarm()["Spec"].get("Labels") or {}):
             ctx.run.progress(f"warning: {advice}")
-    Record(ctx, cluster, restored.swarm, (host,)).ask(partial(write_unasked, possible_members(ctx.fleet, cluster)))
+    Record(ctx, cluster, restored.swarm, (host,)).write_unasked(possible_members(ctx.fleet, cluster))
     return restored.swarm
 
 
