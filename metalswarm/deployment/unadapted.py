@@ -36,16 +36,33 @@ def unasked_adaptations(prepared: Prepared, services: Sequence[Entry], recorded:
 
 def _effects(entry: Entry, wanted: Entry) -> Iterator[str]:
     container = entry["Spec"]["TaskTemplate"]["ContainerSpec"]
+    yield from _named_volumes(container, wanted)
+    yield from _shared_host(entry, wanted)
+    yield from _start_period(container, wanted)
+    yield from _configs_as_secrets(container, wanted)
+
+
+def _named_volumes(container: Entry, wanted: Entry) -> Iterator[str]:
+    """Name the anonymous volumes that an empty named one would replace."""
     named = {mount["target"] for mount in wanted.get("volumes") or () if mount.get("source")}
     for mount in container.get("Mounts") or ():
         if mount.get("Type") == "volume" and not mount.get("Source") and mount["Target"] in named:
             yield f"lose the data in {mount['Target']}"
+
+
+def _shared_host(entry: Entry, wanted: Entry) -> Iterator[str]:
     labels = (wanted.get("deploy") or {}).get("labels") or {}
     if labels.get(STAYS_WITH) and STAYS_WITH not in labels_of(entry):
         yield f"move to the host of {labels[STAYS_WITH]}"
+
+
+def _start_period(container: Entry, wanted: Entry) -> Iterator[str]:
     check, start_period = container.get("Healthcheck"), (wanted.get("healthcheck") or {}).get("start_period", "0s")
     if check and not check.get("StartPeriod") and start_period != "0s":
         yield "restart with a `start_period`"
+
+
+def _configs_as_secrets(container: Entry, wanted: Entry) -> Iterator[str]:
     configs = {config["File"]["Name"] for config in container.get("Configs") or () if config.get("File")}
     for secret in wanted.get("secrets") or ():
         if secret.get("target") in configs:

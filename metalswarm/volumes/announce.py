@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass
+from functools import cached_property
 from typing import Any
 
 from metalswarm.actions import Action, Line, Verb, named
@@ -40,42 +42,109 @@ def describe_new_volumes(
     :param stacks, known: by the id of each cluster.
     :param created: ids of the clusters that the state does not have.
     """
-    for id_, cluster in fleet.clusters.items():
-        update, own = stacks[id_], known.get(id_, Known())
-        before, now = _writers(update.last), _writers(update.now)
-        used = {name for one in consumers_of(update.last) for name in one.volumes}
-        # Release 0.2 has not stored the mounts of its services.
-        used |= {name for plan in update.last.values() if "data" not in plan for name in plan.get("volumes", ())}
-        wanted = {name for one in consumers_of(update.now) for name in one.volumes}
-        unused = sorted(name for name in {*before, *own.hosts} - wanted if not is_pin(name))
-        is_lost = own.hosts and id_ in created
-        if is_lost or (now and not (update.last or update.registered)):  # the state may be lost
-            text = f"{cluster.name}: services that run already may restart, move with their volumes, or be removed"
-            may = [*named(["*"], Verb.OUTAGE, Verb.UPDATE_SERVICE, Verb.REMOVE_SERVICE, Verb.MOVE_VOLUME)]
-            yield Line(text, may=may).about([id_], text)
-        for name in sorted(now.keys() - used):
-            what = f"{cluster.name}: service {now[name].name}"
-            if name in own.hosts:
-                yield Line(f"{what} gets its volume {name} on {own.hosts[name]}, or STARTS EMPTY if that was deleted")
-                continue
-            hints = []
-            if same := [old for old in unused if old in before and before[old].name == now[name].name] or unused:
-                names = " or ".join(f"`name: {old}`" for old in same)
-                hints.append(f"To keep the data of {', '.join(same)}, set {names} for the volume in the Compose file")
-            for other, spec in fleet.clusters.items():
-                if other != id_ and name in {*_writers(stacks[other].last), *known.get(other, Known()).hosts}:
-                    hints.append(f"The data of {name} in {spec.name} does not move to another cluster")
-            text = f"{what} {'STARTS EMPTY' if hints else 'starts empty'}, unless a host has its volume {name} already"
-            yield Line(". ".join((text, *hints)))
-        yield from _describe_replacements(cluster.name, update, sorted(before.keys() - wanted))
-        pinned = [one.name for one in consumers_of(update.now) if pin_of(one.name) in {*one.written} - used]
-        for service in pinned if any(is_pin(name) for name in used - wanted) else ():
+    clusters = [
+        _VolumeUse(id_, cluster.name, stacks[id_], known.get(id_, Known()).hosts, is_created=id_ in created)
+        for id_, cluster in fleet.clusters.items()
+    ]
+    for cluster in clusters:
+        yield from cluster.lines([other for other in clusters if other is not cluster])
+
+
+def _mounted(plans: Plans) -> set[str]:
+    return {volume for service in consumers_of(plans) for volume in service.volumes}
+
+
+@dataclass(frozen=True)
+class _VolumeUse:
+    """The volumes that the services of a cluster use before and after an update.
+
+    :ivar bound: host of each volume at the last look.
+    :ivar is_created: the state does not have the cluster.
+    """
+
+    id: str
+    name: str
+    update: StacksUpdate
+    bound: Mapping[str, str]
+    is_created: bool
+
+    def lines(self, other_clusters: Collection[_VolumeUse]) -> Iterator[Line]:
+        if self._state_may_be_lost():
+            text = f"{self.name}: services that run already may restart, move with their volumes, or be removed"
+            may = named(["*"], Verb.OUTAGE, Verb.UPDATE_SERVICE, Verb.REMOVE_SERVICE, Verb.MOVE_VOLUME)
+            yield Line(text, may=may).about([self.id], text)
+        for volume in sorted(self._writers_now.keys() - self._used_before):
+            yield self._new_volume(volume, other_clusters)
+        yield from _describe_replacements(self.name, self.update, sorted(self._writers_before.keys() - self._used_now))
+        for service in self._possibly_renamed_pins():
             yield Line(
-                f"{cluster.name}: pinned service {service} is new, so it STARTS EMPTY if it gets another host than the "
+                f"{self.name}: pinned service {service} is new, so it STARTS EMPTY if it gets another host than the "
                 "one with its bind mounts. To choose that host, set `placement` in the Compose file"
             )
-        if (update.last or own.hosts) and any(update.now[stack].get("mounts") for stack in update.changed):
-            yield Line(f"{cluster.name}: a service STARTS EMPTY if its volume or its stack has a new name")
+        if self._may_hide_a_rename():
+            yield Line(f"{self.name}: a service STARTS EMPTY if its volume or its stack has a new name")
+
+    @cached_property
+    def with_data(self) -> set[str]:
+        """Volumes that were written or bound before the update."""
+        return {*self._writers_before, *self.bound}
+
+    @cached_property
+    def _writers_before(self) -> dict[str, Consumer]:
+        return _writers(self.update.last)
+
+    @cached_property
+    def _writers_now(self) -> dict[str, Consumer]:
+        return _writers(self.update.now)
+
+    @cached_property
+    def _used_before(self) -> set[str]:
+        # Release 0.2 has not stored the mounts of its services.
+        without_mounts = (plan for plan in self.update.last.values() if "data" not in plan)
+        return _mounted(self.update.last) | {volume for plan in without_mounts for volume in plan.get("volumes", ())}
+
+    @cached_property
+    def _used_now(self) -> set[str]:
+        return _mounted(self.update.now)
+
+    def _state_may_be_lost(self) -> bool:
+        if self.is_created and self.bound:
+            return True
+        is_first_deployment = not (self.update.last or self.update.registered)
+        return is_first_deployment and bool(self._writers_now)
+
+    def _new_volume(self, volume: str, other_clusters: Collection[_VolumeUse]) -> Line:
+        service = self._writers_now[volume].name
+        what = f"{self.name}: service {service}"
+        if volume in self.bound:
+            return Line(f"{what} gets its volume {volume} on {self.bound[volume]}, or STARTS EMPTY if that was deleted")
+        hints = []
+        if former := self._former_volumes(service):
+            names = " or ".join(f"`name: {old}`" for old in former)
+            hints.append(f"To keep the data of {', '.join(former)}, set {names} for the volume in the Compose file")
+        for other in other_clusters:
+            if volume in other.with_data:
+                hints.append(f"The data of {volume} in {other.name} does not move to another cluster")
+        text = f"{what} {'STARTS EMPTY' if hints else 'starts empty'}, unless a host has its volume {volume} already"
+        return Line(". ".join((text, *hints)))
+
+    def _former_volumes(self, service: str) -> list[str]:
+        """Return the unused volumes whose data a service may expect: those that it wrote, or else all."""
+        unused = {volume for volume in self.with_data - self._used_now if not is_pin(volume)}
+        written = {volume for volume, writer in self._writers_before.items() if writer.name == service}
+        return sorted((unused & written) or unused)
+
+    def _possibly_renamed_pins(self) -> list[str]:
+        """Return the newly pinned services, if the same update drops another pin."""
+        if not any(map(is_pin, self._used_before - self._used_now)):
+            return []
+        pinned = (service.name for service in consumers_of(self.update.now) if pin_of(service.name) in service.written)
+        return [service for service in pinned if pin_of(service) not in self._used_before]
+
+    def _may_hide_a_rename(self) -> bool:
+        """Return True if the plan of a changed stack only says that it has mounts, as without the docker command."""
+        may_have_data = bool(self.update.last or self.bound)
+        return may_have_data and any(self.update.now[stack].get("mounts") for stack in self.update.changed)
 
 
 def _describe_replacements(cluster: str, update: StacksUpdate, dropped: Collection[str]) -> Iterator[Line]:

@@ -92,28 +92,51 @@ def _joining_writers(before: Review, volume: str) -> set[str]:
 
 def _settle(record: Record, before: Review, found: Found, name: str) -> bool:
     """Make the hosts and the binding agree with the current copy. Return True after a change."""
-    ctx, census, group = record.ctx, before.census, before.group_of(name)
-    was, node = before.seen.bindings.get(name), before.seen.node_of(found.host)
-    stays = was is not None and was.host == found.host
-    if not census.is_running(found.host) and (found.lost or not stays or (was and was.is_moving)):
+    census, group, last = before.census, before.group_of(name), before.seen.bindings.get(name)
+    if _needs_engine(found, last) and not census.is_running(found.host):
         return False
     if found.lost:
+        node = before.seen.node_of(found.host)
         restart(record, census, group, name, found.host, node.id if node else "", found.copy, found.given_up)
         return True
-    copy_id = was.copy if was and stays else ""
-    if census.is_running(found.host) and not census.is_remote(name, [found.host]):
-        copy_id = (found.copy and found.copy.id) or start_copy(ctx, group, name, found.host)
-        if was and was.copy and stays and not (found.copy and found.copy.comes_from(was.copy)):
-            _warn(record, f"{found.host}: {group.describe([name])} was deleted, and is bound with its present data")
-    node_id = node.id if node and found.host in census.stocks else was.node if was and stays else ""
-    binding = Binding(
-        found.host, node_id, copy=copy_id, abandoned=found.given_up, stale=was.stale if was and not copy_id else ()
-    )
-    if binding != was:
+    binding = _current_binding(before, found, name, _identify_copy(record, before, found, name))
+    if binding != last:
         record.write({name: binding})
-        if not stays:
-            ctx.run.progress(f"{found.host}: {group.describe([name])} is bound to this host")
-    return _set_aside(record, census, name, binding) or binding != was
+    if last is None or last.host != found.host:
+        record.ctx.run.progress(f"{found.host}: {group.describe([name])} is bound to this host")
+    return _set_aside(record, census, name, binding) or binding != last
+
+
+def _needs_engine(found: Found, last: Binding | None) -> bool:
+    """Return False only if the volume stays as it is bound, so that nothing has to be done on its host."""
+    return found.lost or last is None or last.host != found.host or last.is_moving
+
+
+def _recorded_on(host: str, last: Binding | None) -> Binding:
+    """Return the last binding if it names this host, and otherwise one without IDs."""
+    return last if last and last.host == host else Binding(host)
+
+
+def _identify_copy(record: Record, before: Review, found: Found, name: str) -> str:
+    """Return the ID of the current copy. A local copy without one is marked first."""
+    host, copy, group = found.host, found.copy, before.group_of(name)
+    recorded_id = _recorded_on(host, before.seen.bindings.get(name)).copy
+    if not before.census.is_running(host) or before.census.is_remote(name, [host]):
+        return recorded_id
+    copy_id = copy.id if copy and copy.id else start_copy(record.ctx, group, name, host)
+    if recorded_id and not (copy and copy.comes_from(recorded_id)):
+        _warn(record, f"{host}: {group.describe([name])} was deleted, and is bound with its present data")
+    return copy_id
+
+
+def _current_binding(before: Review, found: Found, name: str, copy_id: str) -> Binding:
+    last, node = before.seen.bindings.get(name), before.seen.node_of(found.host)
+    node_id = _recorded_on(found.host, last).node
+    if node and found.host in before.census.stocks:  # a silent host with a new node may have been reinstalled
+        node_id = node.id
+    # Once the current copy has an ID, the markers tell which other copies are outdated.
+    stale = last.stale if last and not copy_id else ()
+    return Binding(found.host, node_id, stale, copy=copy_id, abandoned=found.given_up)
 
 
 def start_copy(ctx: Context, group: Group, name: str, host: str) -> str:

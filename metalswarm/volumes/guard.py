@@ -14,7 +14,7 @@ from metalswarm.settings.spec import PowerState
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.volumes.binding import bind, volumes_lock
 from metalswarm.volumes.census import take_census
-from metalswarm.volumes.census_spec import Census, Kind
+from metalswarm.volumes.census_spec import Census, Kind, Stock
 from metalswarm.volumes.copies import off_limits, read_stock
 from metalswarm.volumes.doubts import Doubt
 from metalswarm.volumes.hosts import RunNotes, wanted_services
@@ -88,26 +88,48 @@ def erased_data(
     :param swarms: those of the settings that answer.
     :param leaving: the host is about to leave its swarm, and the preview has named the data that does not move.
     """
-    census = Census()
-    if access and not off_limits(ctx, host):
-        try:
-            census = Census({host: read_stock(ctx, access)})
-        except HostError as error:
-            # Another system at its address cannot be asked either, so the swarms decide.
-            if error.fault not in SILENT and not ((gone := ctx.fencing.known(host)) and gone.other_system):
-                raise
-    stock = census.stocks.get(host)
-    if stock and any(one.kind in (Kind.STALE, Kind.INCOMING) for one in stock.copies):
-        others = [name for name, one in ctx.fleet.hosts.items() if one.cluster and one.power is PowerState.ON]
-        census = Census({**take_census(ctx, {*others} - {host}).stocks, host: stock})
-    wanted = _wanted(ctx, root) if stock and stock.copies else []
-    homes = (each for cluster in ctx.fleet.clusters for each in recall(ctx, cluster).homes.items())
-    recalled = () if stock or leaving else {name for name, hosts in homes if host in hosts}
-    doubts = at_risk(Erasure(host, census, swarms, wanted, leaving, recalled), ctx.fleet)
-    for seen in swarms:
-        if stock is None and host in seen.unasked:
-            doubts += unseen_copies(host, seen, _wanted(ctx, root) or (), ctx.fleet.limits)
+    if stock := _ask_host(ctx, host, access):
+        census = _with_other_ends_of_moves(ctx, host, stock)
+        wanted = _wanted(ctx, root) if stock.copies else []
+        return at_risk(Erasure(host, census, swarms, wanted, leaving), ctx.fleet)
+    recalled = () if leaving else _last_seen_on(ctx, host)
+    doubts = at_risk(Erasure(host, Census(), swarms, leaving=leaving, recalled=recalled), ctx.fleet)
+    for swarm in swarms:
+        if host in swarm.unasked:
+            doubts += unseen_copies(host, swarm, _wanted(ctx, root) or (), ctx.fleet.limits)
     return doubts
+
+
+def _ask_host(ctx: Context, host: str, access: Access | None) -> Stock | None:
+    """Return the volumes of a host. None if it is off, silent or off limits, or another system has its address."""
+    if access is None or off_limits(ctx, host):
+        return None
+    try:
+        return read_stock(ctx, access)
+    except HostError as error:
+        if error.fault in SILENT:
+            return None
+        fenced = ctx.fencing.known(host)
+        if fenced and fenced.other_system:
+            return None
+        raise
+
+
+def _with_other_ends_of_moves(ctx: Context, host: str, stock: Stock) -> Census:
+    """Return the census of a host. If a move has left a copy there, add the hosts that may prove it outdated."""
+    if not any(copy.kind in (Kind.STALE, Kind.INCOMING) for copy in stock.copies):
+        return Census({host: stock})
+    members = {name for name, spec in ctx.fleet.hosts.items() if spec.cluster and spec.power is PowerState.ON}
+    return Census({**take_census(ctx, members - {host}).stocks, host: stock})
+
+
+def _last_seen_on(ctx: Context, host: str) -> set[str]:
+    return {
+        volume
+        for cluster in ctx.fleet.clusters
+        for volume, homes in recall(ctx, cluster).homes.items()
+        if host in homes
+    }
 
 
 def _wanted(ctx: Context, root: Path) -> list[Consumer] | None:

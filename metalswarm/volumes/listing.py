@@ -8,7 +8,7 @@ from enum import StrEnum
 from typing import Any
 
 from metalswarm.context import Context
-from metalswarm.settings.spec import PowerState
+from metalswarm.settings.spec import Fleet, PowerState
 from metalswarm.settings.validate import natural
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.volumes.census import measure_copies, take_census
@@ -76,38 +76,66 @@ def list_copies(ctx: Context, volumes: Collection[str] = ()) -> Listing:
 
     :param volumes: names; default: all.
     """
-    fleet, reviews, gaps = ctx.fleet, {}, []
-    for name, cluster in fleet.clusters.items():
-        managers = ReachableManagers(ctx, name)
-        with managers.open(None) as found:
-            seen = observe(found[0], fleet, name) if found else None
+    reviews, gaps = _review_clusters(ctx)
+    census = _complete_census(ctx, reviews.values())
+    gaps += [f"{host}: is {why}, so its copies are not listed" for host, why in sorted(census.silent.items())]
+    rows = [*_reported_copies(ctx.fleet, census, reviews), *_unseen_copies(ctx.fleet, census, reviews)]
+    if volumes:
+        rows = [row for row in rows if row.copy.volume in volumes]
+    usage = measure_copies(ctx, [row.copy for row in rows if row.copy.host in census.stocks])
+    rows.sort(key=lambda row: (row.copy.volume, row.copy.kind is not DATA, natural(row.copy.host)))
+    return Listing(tuple(replace(row, usage=usage.get(row.copy)) for row in rows), tuple(gaps))
+
+
+def _review_clusters(ctx: Context) -> tuple[dict[str, Review], list[str]]:
+    """Return the review of each cluster that answers, by its id, and a line about each other one."""
+    reviews, gaps = {}, []
+    for id_, cluster in ctx.fleet.clusters.items():
+        managers = ReachableManagers(ctx, id_)
+        with managers.open(None) as answer:
+            seen = observe(answer[0], ctx.fleet, id_) if answer else None
         if seen:
-            reviews[name] = review(ctx, name, seen, seen.managed())
+            reviews[id_] = review(ctx, id_, seen, seen.managed())
         else:
             gaps.append(f"{cluster.name}: no manager answers, so the current copies are not known ({managers.seen})")
-    stocks = {host: stock for one in reviews.values() for host, stock in one.census.stocks.items()}
-    silent = {host: why for one in reviews.values() for host, why in one.census.silent.items()}
-    rest = take_census(
-        ctx, {name for name, one in fleet.hosts.items() if one.power is PowerState.ON} - {*stocks, *silent}
-    )
-    census = Census({**stocks, **rest.stocks}, {**silent, **rest.silent})
-    gaps += [f"{host}: is {why}, so its copies are not listed" for host, why in sorted(census.silent.items())]
-    listed = []
-    for copy in (one for name in census.volumes if not volumes or name in volumes for one in census.copies(name)):
-        is_current = any(copy == one.found[copy.volume].copy for one in reviews.values() if copy.volume in one.found)
-        if copy.kind is DATA and not (copy.filled or is_current):
-            continue
-        id_ = fleet.hosts[copy.host].cluster if copy.host in fleet.hosts else None
-        state = _state(copy, census, reviews) if id_ in (None, *reviews) or copy.kind is not DATA else CopyState.UNKNOWN
-        prunable = state is CopyState.OUTDATED or (state is CopyState.INCOMPLETE and _is_left_over(copy, reviews))
-        listed.append(ListedCopy(copy, fleet.clusters[id_].name if id_ else "", state, prunable=prunable))
-    for id_, one in reviews.items():
-        bound = ((name, each.host) for name, each in one.seen.bindings.items() if not volumes or name in volumes)
-        unseen = (Copy(host, name) for name, host in bound if host in census.silent or census.is_remote(name, [host]))
-        listed += [ListedCopy(copy, fleet.clusters[id_].name, CopyState.UNKNOWN) for copy in unseen]
-    usage = measure_copies(ctx, [one.copy for one in listed if one.copy.host in census.stocks])
-    listed.sort(key=lambda one: (one.copy.volume, one.copy.kind is not DATA, natural(one.copy.host)))
-    return Listing(tuple(replace(one, usage=usage.get(one.copy)) for one in listed), tuple(gaps))
+    return reviews, gaps
+
+
+def _complete_census(ctx: Context, reviews: Collection[Review]) -> Census:
+    """Merge the answers in the reviews with those of all other hosts that are on."""
+    stocks = {host: stock for cluster in reviews for host, stock in cluster.census.stocks.items()}
+    silent = {host: why for cluster in reviews for host, why in cluster.census.silent.items()}
+    powered_on = {name for name, host in ctx.fleet.hosts.items() if host.power is PowerState.ON}
+    rest = take_census(ctx, powered_on.difference(stocks, silent))
+    return Census({**stocks, **rest.stocks}, {**silent, **rest.silent})
+
+
+def _reported_copies(fleet: Fleet, census: Census, reviews: dict[str, Review]) -> Iterator[ListedCopy]:
+    """List the copies that the hosts report. An empty `_data` counts only if it is the current copy."""
+    current = {found.copy for cluster in reviews.values() for found in cluster.found.values()}
+    for name in census.volumes:
+        for copy in census.copies(name):
+            if copy.filled or copy.kind is not DATA or copy in current:
+                yield _classify(copy, fleet, census, reviews)
+
+
+def _classify(copy: Copy, fleet: Fleet, census: Census, reviews: dict[str, Review]) -> ListedCopy:
+    cluster_id = fleet.hosts[copy.host].cluster if copy.host in fleet.hosts else None
+    cluster_name = fleet.clusters[cluster_id].name if cluster_id else ""
+    swarm_is_silent = cluster_id is not None and cluster_id not in reviews
+    if swarm_is_silent and copy.kind is DATA:
+        return ListedCopy(copy, cluster_name, CopyState.UNKNOWN)
+    state = _state(copy, census, reviews)
+    prunable = state is CopyState.OUTDATED or (state is CopyState.INCOMPLETE and _is_left_over(copy, reviews))
+    return ListedCopy(copy, cluster_name, state, prunable=prunable)
+
+
+def _unseen_copies(fleet: Fleet, census: Census, reviews: dict[str, Review]) -> Iterator[ListedCopy]:
+    """List the bound volumes whose host is silent, or keeps them outside Docker's directory."""
+    for id_, cluster in reviews.items():
+        for name, binding in cluster.seen.bindings.items():
+            if binding.host in census.silent or census.is_remote(name, [binding.host]):
+                yield ListedCopy(Copy(binding.host, name), fleet.clusters[id_].name, CopyState.UNKNOWN)
 
 
 def _state(copy: Copy, census: Census, reviews: dict[str, Review]) -> CopyState:

@@ -1,9 +1,14 @@
-"""Decision about the current copy of a volume, from the answers of the hosts. No I/O."""
+"""Decision about the current copy of a volume, from the answers of the hosts. No I/O.
+
+A candidate is a host that has the current copy, or may have it. With one candidate, the volume is there. With several,
+it has diverged, until `limits.abandon` gives up all but one. With none, it is new or missing.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
+from functools import cached_property
 
 from metalswarm.compose.volumes import is_pin
 from metalswarm.settings.limits import Limits
@@ -77,105 +82,245 @@ def fall_back_choices(volume: str, older: Collection[Copy], abandoned: Collectio
 
 def locate(known: Evidence, census: Census, limits: Limits) -> Found | Doubt | None:
     """Return the host with the current copy; None if the volume has never had data, or has no binding to keep."""
-    name, binding = known.volume, known.binding
-    claims = {one.host for one in census.copies(name, DATA) if one.filled} | {*known.running}
-    claims |= census.silent.keys() & {*known.rivals} & {*known.nodes}
-    if binding is None:
-        claims |= {host for host in known.history if host not in census.stocks}
-        claims |= census.silent.keys() & {*known.homes}
-        if known.shared:
-            claims = claims & {*known.running} or claims
-        if owners := _interrupted(name, census, limits, claims):
-            return _lost(name, census, owners, sorted(claims))
-        return _choose(known, census, limits, claims) if claims else _unclaimed(known, census, limits)
-    home, heirs = binding.host, _heirs(name, binding, census)
-    intact = _is_intact(known, binding, census) and not (heirs and census.usable(name, home) is None)
-    dismissed = {*binding.abandoned} - {*known.running} - heirs
-    if known.shared:
-        claims &= {*known.running, *(known.history if known.free else ())}
-    if intact and not binding.is_moving:  # a swarm from a backup does not know that move
-        claims |= _unmounted(known, census).keys()
-    claims = (claims - dismissed - {home}) | heirs | ({home} if intact else set())
-    if not (intact or heirs or is_abandoned(limits.abandon, home, [name])):
-        return _lost(name, census, [home], sorted(claims))
-    if home in census.silent and is_abandoned(limits.abandon, home, [name]):  # the consent may be for an earlier loss
-        others = sorted(census.silent.keys() & {*known.homes} - dismissed - claims)
-        if hosts := [host for host in others if not is_abandoned(limits.abandon, host, [name])]:
-            return _silent(name, census, hosts)
-    if len(claims) > 1 or (claims and known.free):  # it may have roamed to a host that is silent now
-        claims |= {host for host in known.history if host in census.silent and host in known.nodes} - dismissed
-    if claims:
-        return _choose(known, census, limits, claims, dismissed)
-    # It may have moved since the binding, and an installation erases all signs of that.
-    silent = (host for host in sorted(census.silent) if host in known.nodes and host not in dismissed)
-    if hosts := [host for host in silent if not is_abandoned(limits.abandon, host, [name])]:
-        return _silent(name, census, hosts)
-    return _fall_back(known, census, limits) or Found(home, given_up=tuple(sorted(dismissed)), lost=True)
+    if known.binding is None:
+        return _UnboundVolume(known, census, limits).locate()
+    return _BoundVolume(known, census, limits, known.binding).locate()
 
 
-def _interrupted(name: str, census: Census, limits: Limits, claims: Collection[str]) -> list[str]:
-    """Return the hosts with the data of an interrupted move or restore, if the usable copies were never bound.
+@dataclass(frozen=True)
+class _Volume:
+    """The rules that hold with and without a binding."""
 
-    A swarm from a backup does not know that operation, and starts the service empty on any host.
-    """
-    usable = [census.usable(name, host) for host in claims]
-    if not usable or any(copy is None or copy.marker for copy in usable):
-        return []
-    if not any(copy.filled and copy.marker for copy in census.copies(name, Kind.INCOMING)):
-        return []
-    hosts = [copy.host for copy in older_copies(census, name) if copy.host not in claims]
-    return [] if all(is_abandoned(limits.abandon, host, [name]) for host in hosts) else hosts
+    known: Evidence
+    census: Census
+    limits: Limits
+
+    @property
+    def name(self) -> str:
+        return self.known.volume
+
+    def _is_given_up(self, host: str) -> bool:
+        return is_abandoned(self.limits.abandon, host, [self.name])
+
+    def _not_given_up(self, hosts: Iterable[str]) -> list[str]:
+        return sorted(host for host in hosts if not self._is_given_up(host))
+
+    def _silent_among(self, hosts: Iterable[str]) -> set[str]:
+        return {host for host in hosts if host in self.census.silent}
+
+    def _silent_members(self) -> set[str]:
+        return self._silent_among(self.known.nodes)
+
+    def _hosts_with_data(self) -> set[str]:
+        """Return the hosts that report data, that run a writer, or that had a different copy and are silent now."""
+        reporting = {copy.host for copy in self.census.copies(self.name, DATA) if copy.filled}
+        silent_rivals = self._silent_members().intersection(self.known.rivals)
+        return reporting.union(self.known.running, silent_rivals)
+
+    def _sole_candidate(self, candidates: set[str]) -> str | None:
+        """Return the only candidate, or the only one that is not given up. None means that the volume has diverged."""
+        remaining = list(candidates)
+        if len(remaining) > 1:
+            remaining = self._not_given_up(candidates)
+        return remaining[0] if len(remaining) == 1 else None
 
 
-def _heirs(name: str, binding: Binding, census: Census) -> set[str]:
-    """Return the hosts to which the data has moved since the binding, as in a swarm from an older backup."""
-    others = [one for one in census.copies(name, DATA) if one.host != binding.host]
-    if binding.copy:
-        return {one.host for one in others if one.comes_from(binding.copy)}
-    own = census.usable(name, binding.host)
-    moved = any(one.host == binding.host for one in census.copies(name, Kind.STALE)) and not (own and own.filled)
-    absent = own is None and binding.host in census.stocks and not census.is_remote(name, [binding.host])
-    later = (one for one in others if moved or (absent and one.marker))
-    return {one.host for one in later if one.filled and one.host not in binding.stale}
+@dataclass(frozen=True)
+class _UnboundVolume(_Volume):
+    """A volume without a binding: it is new, it was never bound, or a swarm from a backup has forgotten it."""
 
+    def locate(self) -> Found | Doubt | None:
+        candidates = self._candidates()
+        if not candidates:
+            return self._without_candidate()
+        owners = self._owners_after_interruption(candidates)
+        if self._not_given_up(owners):
+            return _lost(self.name, self.census, owners, sorted(candidates))
+        return self._choose(candidates)
 
-def _is_intact(known: Evidence, binding: Binding, census: Census) -> bool:
-    """Return False if the host of a binding answers, and no longer has the data."""
-    name, home = known.volume, binding.host
-    if home not in census.stocks or census.is_remote(name, [home]):
-        return True
-    own = census.usable(name, home)
-    if own and (own.filled or own.marker):
-        return True
-    # Release 0.3 left the creation of a volume to its first container, and wrote no marker.
-    moved = any(one.host == home for one in census.copies(name, Kind.STALE))
-    return not (binding.copy or moved or (own is None and (known.rejoined or home in known.history)))
+    def _candidates(self) -> set[str]:
+        unasked_after_a_task = set(self.known.history).difference(self.census.stocks)
+        candidates = self._hosts_with_data() | unasked_after_a_task | self._silent_among(self.known.homes)
+        if self.known.shared and self.known.running:  # the other copies belong to other services
+            return set(self.known.running)
+        return candidates
 
+    def _owners_after_interruption(self, candidates: set[str]) -> list[str]:
+        """Return the hosts with the data of an interrupted move or restore, if the usable copies were never bound.
 
-def _choose(
-    known: Evidence, census: Census, limits: Limits, claims: set[str], dismissed: Collection[str] = ()
-) -> Found | Doubt | None:
-    name, binding = known.volume, known.binding
-    kept = {host for host in claims if not is_abandoned(limits.abandon, host, [name])}
-    if len(claims) > 1 and len(kept) != 1:
-        return _diverged(known, census, sorted(claims))
-    (host,) = kept or claims
-    if host not in known.nodes and not (binding and binding.host == host):
-        if not (kept or binding):
+        A swarm from a backup does not know that operation, and starts the service empty on any host.
+        """
+        usable = [self.census.usable(self.name, host) for host in candidates]
+        if any(copy is None or copy.marker for copy in usable):
+            return []
+        if not any(copy.filled and copy.marker for copy in self.census.copies(self.name, Kind.INCOMING)):
+            return []
+        return [copy.host for copy in older_copies(self.census, self.name) if copy.host not in candidates]
+
+    def _choose(self, candidates: set[str]) -> Found | Doubt | None:
+        host = self._sole_candidate(candidates)
+        if host is None:
+            return _diverged(self.known, self.census, sorted(candidates))
+        is_member = host in self.known.nodes
+        if is_member and host in self.census.stocks:
+            return _found_on(host, _candidate_copy(self.known, self.census, host), candidates)
+        if self._is_given_up(host):
             return None
-        if census.silent.get(host, UNREACHABLE) != UNREACHABLE:  # no update joins a host that is on hold or lost
-            return _silent(name, census, [host])
-        why, cure = f"may be on {host}, which is not in the swarm", "run `pulumi up --refresh`, which joins it"
-        return Doubt(why, cure, (host,), (give_up([host], [name]),))
-    if binding is None and host not in census.stocks:
-        return _silent(name, census, [host]) if kept else None
-    if binding and binding.host != host and host in census.silent and kept:
-        return _chosen_but_silent(known, census, host, sorted(claims))
-    copy = census.usable(name, host) if binding and binding.host == host else _claimed(known, census, host)
-    return Found(host, copy, tuple(sorted({*claims, *dismissed} - {host})), lost=bool(copy and copy.kind is not DATA))
+        if is_member:
+            return _silent(self.name, self.census, [host])
+        return _outside_swarm(self.name, self.census, host)
+
+    def _without_candidate(self) -> Found | Doubt | None:
+        """Treat the volume as new only if all hosts that fit have answered, and all older copies are given up."""
+        unasked = self._not_given_up(host for host in self.known.possible if host not in self.census.stocks)
+        if unasked:
+            return _silent(self.name, self.census, unasked)
+        with_older_copy = [copy.host for copy in older_copies(self.census, self.name)]
+        if not with_older_copy:
+            return None
+        if fall_back := _fall_back(self.known, self.census, self.limits):
+            return fall_back
+        if self._not_given_up(with_older_copy):
+            return _lost(self.name, self.census, with_older_copy, [])
+        return None
 
 
-def _claimed(known: Evidence, census: Census, host: str) -> Copy | None:
+@dataclass(frozen=True)
+class _BoundVolume(_Volume):
+    """A volume whose binding names a host, its home. The binding is outdated if the swarm is from a backup."""
+
+    binding: Binding
+
+    def locate(self) -> Found | Doubt:
+        candidates = self._candidates()
+        if self._is_missing() and not self._is_given_up(self._home):
+            return _lost(self.name, self.census, [self._home], sorted(candidates))
+        if unasked := self._not_given_up(self._other_silent_homes() - candidates):
+            return _silent(self.name, self.census, unasked)
+        if not candidates:
+            return self._without_candidate()
+        if len(candidates) > 1 or self.known.free:
+            candidates |= self._silent_after_roaming()
+        return self._choose(candidates)
+
+    @property
+    def _home(self) -> str:
+        return self.binding.host
+
+    @property
+    def _home_copy(self) -> Copy | None:
+        return self.census.usable(self.name, self._home)
+
+    def _candidates(self) -> set[str]:
+        candidates = self._rivals() | self._heirs
+        if self._home_may_have_data:
+            candidates.add(self._home)
+        return candidates
+
+    def _is_missing(self) -> bool:
+        return not (self._home_may_have_data or self._heirs)
+
+    def _rivals(self) -> set[str]:
+        """Return the other hosts with a copy that the services of this volume may have written."""
+        hosts = self._hosts_with_data()
+        if self.known.shared:  # the other copies belong to other services
+            hosts &= self._hosts_of_writers()
+        if self._home_may_have_data and not self.binding.is_moving:  # a swarm from a backup does not know that move
+            hosts.update(_unmounted(self.known, self.census))
+        return hosts - self._dismissed - {self._home}
+
+    def _hosts_of_writers(self) -> set[str]:
+        if self.known.free:
+            return {*self.known.running, *self.known.history}
+        return set(self.known.running)
+
+    @cached_property
+    def _heirs(self) -> set[str]:
+        """Hosts to which the data has moved since the binding."""
+        elsewhere = [copy for copy in self.census.copies(self.name, DATA) if copy.host != self._home]
+        if self.binding.copy:
+            return {copy.host for copy in elsewhere if copy.comes_from(self.binding.copy)}
+        return {copy.host for copy in elsewhere if self._follows_unmarked_home(copy)}
+
+    def _follows_unmarked_home(self, copy: Copy) -> bool:
+        """Return True if the data has moved to a copy, judging by what the home has left. Release 0.3 had no IDs."""
+        if not copy.filled or copy.host in self.binding.stale:
+            return False
+        if self._home_copy and self._home_copy.filled:
+            return False
+        if self._home_has_stale_copy():
+            return True
+        return self._home_can_tell() and self._home_copy is None and copy.marker is not None
+
+    @cached_property
+    def _dismissed(self) -> set[str]:
+        """Hosts whose copy an earlier update has given up, unless the services or the data have returned there."""
+        return set(self.binding.abandoned).difference(self.known.running, self._heirs)
+
+    @cached_property
+    def _home_may_have_data(self) -> bool:
+        copy = self._home_copy
+        if copy is None and self._heirs:
+            return False
+        if not self._home_can_tell():
+            return True
+        if copy and (copy.filled or copy.marker):
+            return True
+        return self._was_never_written()
+
+    def _was_never_written(self) -> bool:
+        """Return True if an empty home is no loss. Release 0.3 left the creation of a volume to its first container."""
+        if self.binding.copy or self._home_has_stale_copy():
+            return False
+        may_have_been_erased = self.known.rejoined or self._home in self.known.history
+        return self._home_copy is not None or not may_have_been_erased
+
+    def _home_can_tell(self) -> bool:
+        """Return True if the home has answered, and keeps the volume in Docker's directory."""
+        return self._home in self.census.stocks and not self.census.is_remote(self.name, [self._home])
+
+    def _home_has_stale_copy(self) -> bool:
+        return any(copy.host == self._home for copy in self.census.copies(self.name, Kind.STALE))
+
+    def _other_silent_homes(self) -> set[str]:
+        """Return the hosts to ask before a silent home is given up. That consent may be for an earlier loss."""
+        if self._home in self.census.silent and self._is_given_up(self._home):
+            return self._silent_among(self.known.homes) - self._dismissed
+        return set()
+
+    def _silent_after_roaming(self) -> set[str]:
+        """Return the silent members on which a service may have written while no constraint held it."""
+        return self._silent_members().intersection(self.known.history) - self._dismissed
+
+    def _choose(self, candidates: set[str]) -> Found | Doubt:
+        host = self._sole_candidate(candidates)
+        if host is None:
+            return _diverged(self.known, self.census, sorted(candidates))
+        if host == self._home:
+            return _found_on(host, self._home_copy, candidates | self._dismissed)
+        if host not in self.known.nodes:
+            return _outside_swarm(self.name, self.census, host)
+        if host in self.census.silent and not self._is_given_up(host):
+            return _chosen_but_silent(self.known, self.census, host, sorted(candidates))
+        return _found_on(host, _candidate_copy(self.known, self.census, host), candidates | self._dismissed)
+
+    def _without_candidate(self) -> Found | Doubt:
+        """Continue with an older copy, or start empty: the data is missing, and the settings give it up."""
+        # It may have moved since the binding, and an installation erases all signs of that.
+        if unasked := self._not_given_up(self._silent_members() - self._dismissed):
+            return _silent(self.name, self.census, unasked)
+        if fall_back := _fall_back(self.known, self.census, self.limits):
+            return fall_back
+        return Found(self._home, given_up=tuple(sorted(self._dismissed)), lost=True)
+
+
+def _found_on(host: str, copy: Copy | None, holders: set[str]) -> Found:
+    """Make the copy of one host current, and give up those of the other holders."""
+    is_older = copy is not None and copy.kind is not DATA
+    return Found(host, copy, given_up=tuple(sorted(holders - {host})), lost=is_older)
+
+
+def _candidate_copy(known: Evidence, census: Census, host: str) -> Copy | None:
     own = census.usable(known.volume, host)
     return own if own and own.filled else _unmounted(known, census).get(host, own)
 
@@ -192,20 +337,6 @@ def _survivors(known: Evidence, census: Census) -> dict[str, Copy]:
     if binding is None or own is None or own.marker:
         return {}
     return {copy.host: copy for copy in older_copies(census, known.volume) if copy.comes_from(binding.copy)}
-
-
-def _unclaimed(known: Evidence, census: Census, limits: Limits) -> Found | Doubt | None:
-    """Decide on a volume that has no binding, and no data on a host that answers."""
-    name = known.volume
-    kept = [host for host in sorted(known.possible) if not is_abandoned(limits.abandon, host, [name])]
-    if silent := [host for host in kept if host not in census.stocks]:
-        return _silent(name, census, silent)
-    hosts = [one.host for one in older_copies(census, name)]
-    if hosts and (older := _fall_back(known, census, limits)):
-        return older
-    if all(is_abandoned(limits.abandon, host, [name]) for host in hosts):
-        return None
-    return _lost(name, census, hosts, [])
 
 
 def _fall_back(known: Evidence, census: Census, limits: Limits) -> Found | Doubt | None:
@@ -229,11 +360,18 @@ def _silent(name: str, census: Census, hosts: Collection[str]) -> Doubt:
     return Doubt(why, cure, (*hosts, *others), (give_up(hosts, [name]),))
 
 
-def _chosen_but_silent(known: Evidence, census: Census, host: str, claims: Collection[str]) -> Doubt:
+def _outside_swarm(name: str, census: Census, host: str) -> Doubt:
+    if census.silent.get(host, UNREACHABLE) != UNREACHABLE:  # no update joins a host that is on hold or lost
+        return _silent(name, census, [host])
+    why, cure = f"may be on {host}, which is not in the swarm", "run `pulumi up --refresh`, which joins it"
+    return Doubt(why, cure, (host,), (give_up([host], [name]),))
+
+
+def _chosen_but_silent(known: Evidence, census: Census, host: str, candidates: Collection[str]) -> Doubt:
     """Return the doubt about a copy that cannot get the binding until its host answers. That host must not leave."""
     doubt = _silent(known.volume, census, [host])
-    others = [other for other in _eligible(known, census, claims) if other != host]
-    return replace(doubt, choices=tuple(_keep_choices(known.volume, others, claims)) or doubt.choices)
+    others = [other for other in _eligible(known, census, candidates) if other != host]
+    return replace(doubt, choices=tuple(_keep_choices(known.volume, others, candidates)) or doubt.choices)
 
 
 def _eligible(known: Evidence, census: Census, hosts: Collection[str]) -> list[str]:
@@ -251,7 +389,7 @@ def _keep_choices(name: str, hosts: Collection[str], gone: Collection[str] = ())
 def _diverged(known: Evidence, census: Census, hosts: Collection[str]) -> Doubt:
     name = known.volume
     choices = _keep_choices(name, _eligible(known, census, hosts) or hosts, hosts)
-    copies = tuple(_claimed(known, census, host) or Copy(host, name) for host in hosts)
+    copies = tuple(_candidate_copy(known, census, host) or Copy(host, name) for host in hosts)
     cure = "compare the copies, and decide which one is current. The others are set aside, not deleted"
     if silent := sorted({*census.silent} - {*hosts}):
         cure += f". {', '.join(silent)} could not be asked, and may have another copy"

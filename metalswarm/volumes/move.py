@@ -8,7 +8,7 @@ target after it, so containers can never mount both.
 from __future__ import annotations
 
 import threading
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from operator import lt
 
@@ -200,33 +200,55 @@ def finish_moves(record: Record, *, discard: bool = False) -> None:
     :param discard: delete the incoming copy of a move that is rolled back. Otherwise the next move continues with it.
     """
     ctx, seen = record.ctx, record.look()
-    moving = {name: one for name, one in seen.bindings.items() if one.is_moving}
+    moving = {name: binding for name, binding in seen.bindings.items() if binding.is_moving}
     if not moving:
         return
-    hosts = {host for one in moving.values() for host in (one.host, one.source, one.target) if host}
-    census = take_census(ctx, [host for host in sorted(hosts) if _end_transfer(ctx, host)])
-    moving = {name: one for name, one in moving.items() if census.is_running(one.host)}
-    pins = (_next_copy(census, name, binding) for name, binding in moving.items() if binding.source and is_pin(name))
-    exchange_directories(ctx, [copy for copy in pins if copy])
-    for name, one in moving.items():
-        if one.source:
-            _roll_forward(ctx, census, name, one)
-        elif one.target:
-            _roll_back(ctx, census, name, one, discard=discard)
-        other = one.source or one.target
-        shared = any(each.obstacle not in ("", BY_HAND) and name in each.volumes for each in seen.consumers)
-        if shared and census.is_running(other):
-            Volume(ctx, other, name).reopen()
-    ended = {name: replace(one, source="", target="") for name, one in moving.items()}
-    for name, binding in moving.items():
-        # With its label, the services would start empty on a host where somebody has deleted the volume meanwhile.
-        if binding.copy and not any(copy.host == binding.host for copy in census.copies(name)):
-            ended[name] = replace(ended[name], node="")
+    census = take_census(ctx, _end_transfers(ctx, moving.values()))
+    reachable = {name: binding for name, binding in moving.items() if census.is_running(binding.host)}
+    exchange_directories(ctx, _switched_pins(census, reachable))
+    for name, binding in reachable.items():
+        if binding.source:
+            _roll_forward(ctx, census, name, binding)
+        elif binding.target:
+            _roll_back(ctx, census, name, binding, discard=discard)
+        other_end = binding.source or binding.target
+        if _is_used_on_several_hosts(seen, name) and census.is_running(other_end):
+            Volume(ctx, other_end, name).reopen()
+    _resume_services(record, census, reachable)
+
+
+def _end_transfers(ctx: Context, moves: Collection[Binding]) -> list[str]:
+    """Stop the copying at both ends of each move, and return the hosts that have answered."""
+    hosts = {host for binding in moves for host in (binding.host, binding.source, binding.target) if host}
+    return [host for host in sorted(hosts) if _end_transfer(ctx, host)]
+
+
+def _switched_pins(census: Census, moves: Mapping[str, Binding]) -> list[Copy]:
+    """Return the copies of pins whose files have yet to replace the directories on their host."""
+    copies = (_next_copy(census, name, binding) for name, binding in moves.items() if binding.source and is_pin(name))
+    return [copy for copy in copies if copy]
+
+
+def _is_used_on_several_hosts(seen: Seen, volume: str) -> bool:
+    return any(service.obstacle not in ("", BY_HAND) and volume in service.volumes for service in seen.consumers)
+
+
+def _resume_services(record: Record, census: Census, moves: Mapping[str, Binding]) -> None:
+    """Record the end of moves. The bindings name the stopped services until these have been started."""
+    ended = {name: _after_move(census, name, binding) for name, binding in moves.items()}
     record.write(ended)
     record.label()
-    for service in sorted({service for one in ended.values() for service in one.stopped}):
+    for service in sorted({service for binding in ended.values() for service in binding.stopped}):
         _revive(record, service)
-    record.write({name: replace(one, stopped=()) for name, one in ended.items()})
+    record.write({name: replace(binding, stopped=()) for name, binding in ended.items()})
+
+
+def _after_move(census: Census, name: str, binding: Binding) -> Binding:
+    ended = replace(binding, source="", target="")
+    was_deleted = binding.copy and not any(copy.host == binding.host for copy in census.copies(name))
+    if was_deleted:  # with the label on its node, the services would start empty
+        return replace(ended, node="")
+    return ended
 
 
 def _roll_forward(ctx: Context, census: Census, name: str, binding: Binding) -> None:

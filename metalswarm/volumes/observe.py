@@ -181,32 +181,39 @@ def _bindings_in(labels: Mapping[str, str]) -> dict[str, Binding]:
 def consumer_of(entry: Mapping[str, Any], *, by_hand: bool = False) -> Consumer:
     """Read a service as the API lists it."""
     spec, service = entry["Spec"], service_of(entry)
-    template, mode = spec["TaskTemplate"], spec.get("Mode") or {}
-    job = as_deployed(entry["Spec"]).get("Mode", {}).get("ReplicatedJob") or {}
-    replicas = service.replicas or job.get("TotalCompletions", 1)
+    template = spec["TaskTemplate"]
     container = template.get("ContainerSpec") or {}
     labels = {**(container.get("Labels") or {}), **service.labels}
-    # A service that was scaled by hand is still bound.
-    stays_together = labels.get(STAYS_WITH) or bound_volumes(service.constraints)
-    if any(key.startswith("Global") for key in mode):
-        obstacle = "global service"
-    elif replicas > 1 and not stays_together:
-        obstacle = SEVERAL_REPLICAS
-    else:
-        obstacle = BY_HAND if by_hand else ""
     reserved = (template.get("Resources") or {}).get("Reservations") or {}
     return Consumer(
         service.name,
-        obstacle,
+        _obstacle_to_binding(entry, labels, by_hand=by_hand),
         constraints=with_volumes(service.constraints),
         cpus=int(reserved.get("NanoCPUs") or 0),
         memory=int(reserved.get("MemoryBytes") or 0),
-        ports=tuple(
-            f"{port['PublishedPort']}/{port.get('Protocol') or 'tcp'}"
-            for port in (spec.get("EndpointSpec") or {}).get("Ports") or ()
-            if port.get("PublishMode") == "host" and port.get("PublishedPort")
-        ),
+        ports=_host_ports(spec),
     ).mounting(map(_mount, container.get("Mounts") or ()), labels)
+
+
+def _obstacle_to_binding(entry: Mapping[str, Any], labels: Mapping[str, str], *, by_hand: bool) -> str:
+    spec, service = entry["Spec"], service_of(entry)
+    if any(mode.startswith("Global") for mode in spec.get("Mode") or {}):
+        return "global service"
+    job = as_deployed(spec).get("Mode", {}).get("ReplicatedJob") or {}
+    replicas = service.replicas or job.get("TotalCompletions", 1)
+    # A service that was scaled by hand is still bound.
+    stays_together = labels.get(STAYS_WITH) or bound_volumes(service.constraints)
+    if replicas > 1 and not stays_together:
+        return SEVERAL_REPLICAS
+    return BY_HAND if by_hand else ""
+
+
+def _host_ports(spec: Mapping[str, Any]) -> tuple[str, ...]:
+    return tuple(
+        f"{port['PublishedPort']}/{port.get('Protocol') or 'tcp'}"
+        for port in (spec.get("EndpointSpec") or {}).get("Ports") or ()
+        if port.get("PublishMode") == "host" and port.get("PublishedPort")
+    )
 
 
 def _mount(given: Mapping[str, Any]) -> Mount:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import replace
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, replace
 
 from metalswarm.compose.volumes import is_pin
 from metalswarm.context import Context
@@ -152,49 +152,131 @@ def place_group(record: Record, now: Review, group: Group, *, leaving: str = "")
     :raises PlanRefused: they cannot move, and the settings do not give them up.
     :raises ImageMissing: the new host cannot get the image of a service, which keeps running.
     """
-    ctx, seen, census = record.ctx, record.look(), now.census
-    sources = _by_host(seen, group)
+    ctx, seen = record.ctx, record.look()
+    homes = _by_host(seen, group)
     targets = choose_hosts(group, seen.bindings, list_hosts(ctx, record.cluster, seen), leaving=leaving)
-    if not sources or (targets and sources.keys() == {targets[0].name}):
+    is_in_place = bool(targets) and homes.keys() == {targets[0].name}
+    if not homes or is_in_place:
         return None
-    if busy := [host for host in sources if is_busy(ctx, host)]:
-        return Pending(f"{group.describe()}: {', '.join(busy)} is being changed")
-    silent = [host for host in (*sources, *(one.name for one in targets if one.takes)) if not census.is_running(host)]
-    if back := [host for host, stock in take_census(ctx, silent).stocks.items() if stock.running]:
-        return Pending(f"{group.describe()}: {', '.join(back)} has just come back")
-    found = {host: _readable(record, now, group, volumes, host) for host, volumes in sources.items()}
-    older = {one.host for name in group.volumes for one in older_copies(census, name) if _is_chosen(ctx, one)}
-    backups = {host: _restorable(ctx, census, volumes, host) for host, volumes in sources.items()}
-    obstacles = []
-    for target in sorted(targets, key=lambda host: host.name not in older):
-        refuse(ctx, [doubt for host, (_, doubts) in found.items() if host != target.name for doubt in doubts])
-        if not target.takes:
-            return Pending(f"{group.describe()}: {target.name} is not ready yet")
-        moves = {host: volumes for host, (volumes, _) in found.items() if volumes and host != target.name}
-        reasons = (find_obstacle(ctx, seen, census, volumes, host, target.name) for host, volumes in moves.items())
-        times = {name: time for host, each in backups.items() if host != target.name for name, time in each.items()}
-        if obstacle := next(filter(None, reasons), "") or _restore_obstacle(ctx, census, [*times], target.name):
+    if reason := _reason_to_wait(ctx, now.census, homes, targets):
+        return Pending(f"{group.describe()}: {reason}")
+    sources = [_read_source(record, now, group, volumes, host) for host, volumes in homes.items()]
+    return _Relocation(record, seen, now.census, group, sources).to_one_of(targets)
+
+
+def _reason_to_wait(ctx: Context, census: Census, homes: Collection[str], targets: Sequence[Host]) -> str:
+    """Return why the census of these hosts may be out of date, or an empty string."""
+    if busy := [host for host in homes if is_busy(ctx, host)]:
+        return f"{', '.join(busy)} is being changed"
+    ready = [target.name for target in targets if target.takes]
+    second_look = take_census(ctx, [host for host in (*homes, *ready) if not census.is_running(host)])
+    if back := [host for host, stock in second_look.stocks.items() if stock.running]:
+        return f"{', '.join(back)} has just come back"
+    return ""
+
+
+@dataclass(frozen=True)
+class _Source:
+    """A host with volumes of a group, and how they can leave it.
+
+    :ivar movable: volumes that can be copied from it.
+    :ivar restorable: time of the backup in `limits.restore`, by volume.
+    :ivar doubts: about the volumes that can neither move nor be restored, and are not given up.
+    """
+
+    host: str
+    movable: Sequence[str]
+    restorable: Mapping[str, str]
+    doubts: Sequence[Doubt]
+
+
+def _read_source(record: Record, now: Review, group: Group, volumes: Sequence[str], host: str) -> _Source:
+    movable, doubts = _readable(record, now, group, volumes, host)
+    return _Source(host, movable, _restorable(record.ctx, now.census, volumes, host), doubts)
+
+
+def _restore_times(sources: Sequence[_Source]) -> dict[str, str]:
+    return {volume: time for source in sources for volume, time in source.restorable.items()}
+
+
+@dataclass(frozen=True)
+class _Relocation:
+    """A group that needs another host. Each of its volumes is moved, restored from a backup, or given up."""
+
+    record: Record
+    seen: Seen
+    census: Census
+    group: Group
+    sources: Sequence[_Source]
+
+    def to_one_of(self, targets: Sequence[Host]) -> Pending | None:
+        obstacles = []
+        for target in self._fall_back_hosts_first(targets):
+            refuse(self._ctx, [doubt for source in self._sources_for(target) for doubt in source.doubts])
+            if not target.takes:
+                return Pending(f"{self.group.describe()}: {target.name} is not ready yet")
+            obstacle = self._obstacle(target)
+            if not obstacle:
+                self._bring_data_to(target)
+                return None
             obstacles.append(obstacle)
-            continue
-        assert target.node is not None
-        _supply_images(ctx, seen, census, group, target)
-        for volumes in moves.values():
-            move(record, census, group, volumes, target.node)
-        if times:
-            restore_lost(record, group, times, target.node)
-        _give_up_rest(record, census, group, target)
+        self._refuse_unless_given_up(obstacles)
+        # Without a target, the bindings stay. So the data is found again if the host keeps it after all.
+        if targets:
+            self._start_without_data_on(targets[0])
         return None
-    reason = ("; ".join(dict.fromkeys(obstacles)), "correct that, or undo the change") if obstacles else _NOWHERE
-    stuck = (doubts + _cannot_move(ctx, census, group, names, host, *reason) for host, (names, doubts) in found.items())
-    refuse(ctx, [doubt for doubts in stuck for doubt in doubts])
-    if waiting := [name for times in backups.values() for name in times]:
-        raise PlanRefused(f"{group.describe(waiting)} cannot be restored: {reason[0]}", next_step=reason[1])
-    # Without a target, the bindings stay. So the data is found again if the host keeps it after all.
-    if targets:
-        if census.is_running(targets[0].name):
-            _supply_images(ctx, seen, census, group, targets[0])
-        _give_up_rest(record, census, group, targets[0])
-    return None
+
+    @property
+    def _ctx(self) -> Context:
+        return self.record.ctx
+
+    def _fall_back_hosts_first(self, targets: Sequence[Host]) -> list[Host]:
+        """Prefer the hosts with an older copy that `limits.fall_back` names."""
+        older = (copy for volume in self.group.volumes for copy in older_copies(self.census, volume))
+        chosen = {copy.host for copy in older if _is_chosen(self._ctx, copy)}
+        return sorted(targets, key=lambda target: target.name not in chosen)
+
+    def _sources_for(self, target: Host) -> list[_Source]:
+        return [source for source in self.sources if source.host != target.name]
+
+    def _obstacle(self, target: Host) -> str:
+        """Return why a host cannot receive the data, or an empty string."""
+        sources = self._sources_for(target)
+        for source in sources:
+            if not source.movable:
+                continue
+            if obstacle := find_obstacle(self._ctx, self.seen, self.census, source.movable, source.host, target.name):
+                return obstacle
+        return _restore_obstacle(self._ctx, self.census, list(_restore_times(sources)), target.name)
+
+    def _bring_data_to(self, target: Host) -> None:
+        assert target.node is not None
+        sources = self._sources_for(target)
+        _supply_images(self._ctx, self.seen, self.census, self.group, target)
+        for source in sources:
+            if source.movable:
+                move(self.record, self.census, self.group, source.movable, target.node)
+        if times := _restore_times(sources):
+            restore_lost(self.record, self.group, times, target.node)
+        _give_up_rest(self.record, self.census, self.group, target)
+
+    def _refuse_unless_given_up(self, obstacles: Sequence[str]) -> None:
+        """Refuse to go on when no host can receive the data, unless the settings give up all of it."""
+        why, cure = _NOWHERE
+        if obstacles:
+            why, cure = "; ".join(dict.fromkeys(obstacles)), "correct that, or undo the change"
+        doubts: list[Doubt] = []
+        for source in self.sources:
+            doubts += source.doubts
+            doubts += _cannot_move(self._ctx, self.census, self.group, source.movable, source.host, why, cure)
+        refuse(self._ctx, doubts)
+        if waiting := _restore_times(self.sources):
+            raise PlanRefused(f"{self.group.describe(waiting)} cannot be restored: {why}", next_step=cure)
+
+    def _start_without_data_on(self, target: Host) -> None:
+        if self.census.is_running(target.name):
+            _supply_images(self._ctx, self.seen, self.census, self.group, target)
+        _give_up_rest(self.record, self.census, self.group, target)
 
 
 def _supply_images(ctx: Context, seen: Seen, census: Census, group: Group, target: Host) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
@@ -24,6 +24,32 @@ __all__ = ["VolumesUpdate"]
 
 _OUT_OF_SERVICE = "the host is out of service"
 _DOWN = ", with downtime during the last part of the copy"
+
+
+@dataclass(frozen=True)
+class _Departure:
+    """Volumes of a group that must leave their host.
+
+    :ivar targets: hosts that fit the group.
+    :ivar obstacle: why the volumes cannot move; empty if they can.
+    """
+
+    group: Group
+    source: str
+    volumes: Sequence[str]
+    targets: Sequence[str]
+    obstacle: str
+
+    @property
+    def what(self) -> str:
+        return self.group.describe(self.volumes)
+
+    @property
+    def downtime(self) -> str:
+        return _DOWN if self.group.consumers else ""
+
+    def actions(self, verb: Verb) -> list[Action]:
+        return [*named(self.volumes, verb), *_outage(self.group)]
 
 
 @dataclass(frozen=True)
@@ -66,6 +92,7 @@ class VolumesUpdate:
             if self._is_installed(host):
                 yield from self._erased_backups(host)
                 yield from self._erased_copies(host)
+        yield from self._no_longer_bound()
         yield from self._unbound({name for group in groups for name in group.volumes})
         if wanted := self.new.clusters[self.cluster].backup.volumes:
             saved_before = consumers_of(self.stacks.last) if backups else []
@@ -150,9 +177,14 @@ class VolumesUpdate:
             return False
         return bool({one.name for one in group.consumers} - {one.name for one in consumers_of(self.stacks.now)})
 
+    def _bindings(self, group: Group) -> dict[str, Binding]:
+        return {name: Binding(self.known.hosts[name]) for name in group.volumes if name in self.known.hosts}
+
+    def _volumes_on(self, host: str, group: Group) -> list[str]:
+        return [name for name in group.volumes if self.known.hosts.get(name) == host]
+
     def _targets(self, group: Group, source: str) -> list[str]:
-        bindings = {name: Binding(self.known.hosts[name]) for name in group.volumes if name in self.known.hosts}
-        return [host.name for host in choose_hosts(group, bindings, self._hosts.values(), leaving=source)]
+        return [host.name for host in choose_hosts(group, self._bindings(group), self._hosts.values(), leaving=source)]
 
     def _obstacle(self, group: Group, source: str) -> str:
         """Return why a group cannot move from a host, or an empty string."""
@@ -166,59 +198,88 @@ class VolumesUpdate:
         return "" if self._targets(group, source) else "no other host fits"
 
     def _certain(self, group: Group, groups: Collection[Group]) -> Iterator[Line]:
-        bindings = {name: Binding(self.known.hosts[name]) for name in group.volumes if name in self.known.hosts}
-        sources, abandon = sorted({one.host for one in bindings.values()}), self.new.limits.abandon
-        down = _DOWN if group.consumers else ""
-        outage = _outage(group)
+        """Describe a group whose hosts are known."""
+        bindings = self._bindings(group)
+        sources = sorted({binding.host for binding in bindings.values()})
         if len(sources) > 1:
             yield _gathering(group, bindings)
         if not sources and {*self._targets(group, "")} & {*self.drained, *self.repaired, *self.erased}:
-            yield Line(f"{group.services} may be down after the start, while the new host is changed", may=outage)
+            text = f"{group.services} may be down after the start, while the new host is changed"
+            yield Line(text, may=_outage(group))
         for source in sources:
-            volumes = [name for name, one in bindings.items() if one.host == source]
-            what = group.describe(volumes)
-            if not self._loses(source, group):
-                waits = f"be down while {source} is drained, because its data stays there ({', '.join(volumes)})"
-                if source in self.drained and group.consumers:
-                    yield Line(f"{group.services} will {waits}", outage)
-                elif source in self.repaired and group.consumers:
-                    yield Line(f"{group.services} may {waits}", may=outage)
-                if self._may_not_fit(source, group):
-                    text = f"{group.services} may stop or move if the new labels of {source} do not match its placement"
-                    yield Line(text, may=[*named(volumes, Verb.MOVE_VOLUME), *outage])
-                continue
-            targets, why = self._targets(group, source), self._obstacle(group, source)
-            if why == _OUT_OF_SERVICE and targets:  # `limits.restore` has its own line
-                volumes = [name for name in volumes if not self.new.limits.restore_time(source, name)]
-                what = group.describe(volumes)
-            if not volumes:
-                continue
-            if is_abandoned(abandon, source, volumes):
-                text = f"{what} on {source} WILL BE GIVEN UP{'' if why else ' if it cannot move'} (limits.abandon)"
-                lost = [*named(volumes, Verb.GIVE_UP_VOLUME), *outage]
-                yield Line(text, lost) if why and targets and source not in self.unrecorded else Line(text, may=lost)
-            elif why:
-                stuck = (one for one in groups if self._loses(source, one) and self._obstacle(one, source))
-                here = [name for one in stuck for name in one.volumes if self.known.hosts.get(name) == source]
-                edit = self._way_out(group, source, here)
-                yield Line(f"{what} cannot move from {source}: {why}, so the update will refuse. {edit}")
-            if (
-                source in self.unrecorded
-                and targets
-                and not self._hosts.get(source, Host(source)).fits(group.consumers)
-            ):
-                may = [*named(volumes, Verb.MOVE_VOLUME), *outage]
-                yield Line(f"{what} may move from {source} before that, because of its new placement{down}", may=may)
-            if not why:
-                target = " or ".join(sorted(targets)) if len(targets) <= 3 else "another host"
-                moves = [*named(volumes, Verb.MOVE_VOLUME), *outage]
-                text = f"{what} will move from {source} to {target}"
-                if self.killed or self.stacks.tried is not None:
-                    yield Line(f"{text}, unless the last update has moved it{down}", may=moves)
-                else:
-                    yield Line(text + down, moves)
-                if group.consumers and {*targets} & {*self.drained, *self.erased}:
-                    yield Line(f"{group.services} may be down again while the new host is changed", may=outage)
+            if self._loses(source, group):
+                yield from self._leaving(self._departure(group, source), groups)
+            else:
+                yield from self._staying(group, source)
+
+    def _staying(self, group: Group, host: str) -> Iterator[Line]:
+        if not group.consumers:
+            return
+        volumes, outage = self._volumes_on(host, group), _outage(group)
+        waits = f"be down while {host} is drained, because its data stays there ({', '.join(volumes)})"
+        if host in self.drained:
+            yield Line(f"{group.services} will {waits}", will=outage)
+        elif host in self.repaired:
+            yield Line(f"{group.services} may {waits}", may=outage)
+        if self._may_not_fit(host, group):
+            text = f"{group.services} may stop or move if the new labels of {host} do not match its placement"
+            yield Line(text, may=[*named(volumes, Verb.MOVE_VOLUME), *outage])
+
+    def _departure(self, group: Group, source: str) -> _Departure:
+        volumes = self._volumes_on(source, group)
+        targets, obstacle = self._targets(group, source), self._obstacle(group, source)
+        if obstacle == _OUT_OF_SERVICE and targets:  # `limits.restore` has its own line
+            volumes = [name for name in volumes if not self.new.limits.restore_time(source, name)]
+        return _Departure(group, source, volumes, targets, obstacle)
+
+    def _leaving(self, departure: _Departure, groups: Collection[Group]) -> Iterator[Line]:
+        if not departure.volumes:
+            return
+        if is_abandoned(self.new.limits.abandon, departure.source, departure.volumes):
+            yield self._giving_up(departure)
+        elif departure.obstacle:
+            yield self._refusal(departure, groups)
+        if self._may_move_before_reinstall(departure):
+            text = f"{departure.what} may move from {departure.source} before that, because of its new placement"
+            yield Line(text + departure.downtime, may=departure.actions(Verb.MOVE_VOLUME))
+        if not departure.obstacle:
+            yield from self._moving(departure)
+
+    def _giving_up(self, departure: _Departure) -> Line:
+        condition = "" if departure.obstacle else " if it cannot move"
+        text = f"{departure.what} on {departure.source} WILL BE GIVEN UP{condition} (limits.abandon)"
+        loss = departure.actions(Verb.GIVE_UP_VOLUME)
+        if departure.obstacle and departure.targets and departure.source not in self.unrecorded:
+            return Line(text, will=loss)
+        return Line(text, may=loss)
+
+    def _refusal(self, departure: _Departure, groups: Collection[Group]) -> Line:
+        """Announce the refusal, with one edit for all volumes that cannot leave the same host."""
+        source = departure.source
+        stuck_groups = (group for group in groups if self._loses(source, group) and self._obstacle(group, source))
+        stuck = [name for group in stuck_groups for name in self._volumes_on(source, group)]
+        edit = self._way_out(departure.group, source, stuck)
+        return Line(
+            f"{departure.what} cannot move from {source}: {departure.obstacle}, so the update will refuse. {edit}"
+        )
+
+    def _may_move_before_reinstall(self, departure: _Departure) -> bool:
+        """Return True if the deployment may take the volumes from a host that the state does not have."""
+        if departure.source not in self.unrecorded or not departure.targets:
+            return False
+        source = self._hosts.get(departure.source, Host(departure.source))
+        return not source.fits(departure.group.consumers)
+
+    def _moving(self, departure: _Departure) -> Iterator[Line]:
+        group, targets, move = departure.group, departure.targets, departure.actions(Verb.MOVE_VOLUME)
+        target = " or ".join(sorted(targets)) if len(targets) <= 3 else "another host"
+        text = f"{departure.what} will move from {departure.source} to {target}"
+        if self.killed or self.stacks.tried is not None:
+            yield Line(f"{text}, unless the last update has moved it{departure.downtime}", may=move)
+        else:
+            yield Line(text + departure.downtime, will=move)
+        if group.consumers and {*targets} & {*self.drained, *self.erased}:
+            yield Line(f"{group.services} may be down again while the new host is changed", may=_outage(group))
 
     def _way_out(self, group: Group, source: str, stuck: Collection[str]) -> str:
         """Return the advice for volumes that cannot move. Only the update can tell whether they have backups."""
@@ -231,18 +292,29 @@ class VolumesUpdate:
         edit = placement_edit(cluster, group.consumers, self._hosts.values())
         return f"To restore its backup, {edit or 'add an active host that fits'}"
 
-    def _possible(self, group: Group) -> Iterator[Line]:
-        last = {name: one for plan in self.stacks.last.values() for name, one in plan.get("services", {}).items()}
-        was = [
-            Consumer(one.name, constraints=tuple(last[one.name].get("deploy.placement.constraints", ())))
-            for one in group.consumers
-            if one.name in last
+    def _as_last_deployed(self, group: Group) -> list[Consumer]:
+        """Return those services of a group that were deployed before, with their constraints at that time."""
+        last = {name: keys for plan in self.stacks.last.values() for name, keys in plan.get("services", {}).items()}
+        return [
+            Consumer(service.name, constraints=tuple(last[service.name].get("deploy.placement.constraints", ())))
+            for service in group.consumers
+            if service.name in last
         ]
-        members = self.old.members(self.cluster) if was else ()
+
+    def _possible_hosts(self, group: Group) -> list[str]:
+        """Return the hosts on which the last update may have left a group."""
+        deployed = self._as_last_deployed(group)
+        if not deployed:
+            return []
+        members = self.old.members(self.cluster)
         active = (host for host in members if not host.given_up and host.availability is not Availability.DRAIN)
-        hosts = [host.name for host in active if Host(host.name, facts=facts_of(host)).fits(was)]
+        fitting = [host.name for host in active if Host(host.name, facts=facts_of(host)).fits(deployed)]
         # An update that has failed may not have taken the volumes from these.
-        hosts += sorted({*self.overdue, *self.repaired} - {*hosts}) if was else ()
+        return fitting + sorted({*self.overdue, *self.repaired}.difference(fitting))
+
+    def _possible(self, group: Group) -> Iterator[Line]:
+        """Describe a group whose host is not known."""
+        hosts = self._possible_hosts(group)
         if losing := [host for host in hosts if self._loses(host, group)]:
             text = f"{group.describe()} may move from {names_in_short(losing)}{_DOWN}"
             yield Line(text, may=[*named(group.volumes, Verb.MOVE_VOLUME), *_outage(group)])
@@ -254,24 +326,40 @@ class VolumesUpdate:
             text = f"{group.services} may be down while the host with the data is drained ({names_in_short(drained)})"
             yield Line(text, may=_outage(group))
 
-    def _unbound(self, bindable: Collection[str]) -> Iterator[Line]:
+    @cached_property
+    def _leaving_hosts(self) -> list[str]:
         members = (*self.old.clusters[self.cluster].hosts, *self.overdue)
-        leaving = [host for host in members if host in self.erased or host not in self._hosts]
-        mounted = {name for one in self._consumers for name in (*one.volumes, *one.disposable, pin_of(one.name))}
+        return [host for host in members if host in self.erased or host not in self._hosts]
+
+    def _no_longer_bound(self) -> Iterator[Line]:
+        """Name the volumes on leaving hosts that have neither a binding nor a service any more."""
+        mounted = {
+            name
+            for service in self._consumers
+            for name in (*service.volumes, *service.disposable, pin_of(service.name))
+        }
         for name in sorted(self.known.homes.keys() - self.known.hosts.keys() - mounted):
-            for host in sorted({*self.known.homes[name]} & {*leaving}):
+            for host in sorted({*self.known.homes[name]} & {*self._leaving_hosts}):
                 if not is_abandoned(self.new.limits.abandon, host, [name]):
                     edit = describe_choices([give_up([host], [name])], self.new.limits)
                     yield Line(f"volume {name} on {host} is no longer bound, so the update may refuse. {edit}")
-        declared = (what for one in self._consumers for what in unbound_data(one, bindable, self.known.remote))
-        noted = (what for what in self.known.unbound if f"({BY_HAND})" not in what)  # these are bound before
-        for what in sorted({*noted, *declared}) if leaving else ():
-            # Swarm may have moved tasks since the last look, and earlier tasks have left their data behind.
-            hosts = [host for host in self.known.unbound.get(what, ()) if host in leaving and self._is_current]
-            if hosts:
-                yield Line(f"{what} has data on {names_in_short(hosts)}, which DOES NOT MOVE")
-            if others := [host for host in leaving if host not in hosts]:
-                yield Line(f"{what} may have data on {names_in_short(others)}, which does not move")
+
+    def _unbound(self, bindable: Collection[str]) -> Iterator[Line]:
+        """Name the data on leaving hosts that cannot be bound."""
+        if not self._leaving_hosts:
+            return
+        declared = {what for service in self._consumers for what in unbound_data(service, bindable, self.known.remote)}
+        noted = {what for what in self.known.unbound if f"({BY_HAND})" not in what}  # these are bound before
+        for what in sorted(noted | declared):
+            yield from self._staying_behind(what)
+
+    def _staying_behind(self, what: str) -> Iterator[Line]:
+        last_seen_on = self.known.unbound.get(what, ()) if self._is_current else ()
+        if certain := [host for host in last_seen_on if host in self._leaving_hosts]:
+            yield Line(f"{what} has data on {names_in_short(certain)}, which DOES NOT MOVE")
+        # Swarm may have moved tasks since the last look, and earlier tasks have left their data behind.
+        if possible := [host for host in self._leaving_hosts if host not in certain]:
+            yield Line(f"{what} may have data on {names_in_short(possible)}, which does not move")
 
 
 def _gathering(group: Group, bindings: Mapping[str, Binding]) -> Line:

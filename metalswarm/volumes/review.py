@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
 
 from metalswarm.compose.volumes import VOLUME_LABEL, Consumer
 from metalswarm.context import Context
@@ -87,24 +87,21 @@ def review(ctx: Context, cluster: str, seen: Seen, consumers: Collection[Consume
     if not groups:
         return Review(seen, Census(), groups, {}, {})
     hosts = list_hosts(ctx, cluster, seen)
-    former = {host for one in seen.bindings.values() for host in (one.host, *one.abandoned)}
-    newcomers = {host.name for host in hosts if not host.node} - former
-    census = take_census(ctx, {*(host.name for host in hosts), *former}, newcomers=newcomers)
-    for name in {name for group in groups for name in group.volumes} - {*seen.bindings}:
-        local = {one.host for one in census.copies(name, DATA) if one.filled}
-        if census.is_remote(name, census.stocks) and local.isdisjoint(seen.used_on(seen.writers_of(name))):
-            ctx.shared(RunNotes).remote.setdefault(cluster, set()).add(name)
-    groups, found, doubts = groups_of(ctx, cluster, seen, consumers), {}, {}
-    unbound = [one for one in (*consumers, *seen.foreign(beside=consumers)) if one.obstacle]
-    known = recall(ctx, cluster, witnesses_of(seen)) if census.silent else Known()
-    forgotten = {*ctx.shared(RunNotes).deployed.get(cluster, ())} - {*seen.entries}
+    census = _ask_members_and_homes(ctx, seen, hosts)
+    if remote := _remote_volumes(seen, census, groups):
+        ctx.shared(RunNotes).remote.setdefault(cluster, set()).update(remote)
+    groups = groups_of(ctx, cluster, seen, consumers)
+    facts = _ClusterFacts(
+        seen,
+        remembered=recall(ctx, cluster, witnesses_of(seen)) if census.silent else Known(),
+        askable=_askable_members(ctx, hosts),
+        shared=_shared_volumes(seen, consumers),
+        forgotten=set(ctx.shared(RunNotes).deployed.get(cluster, ())).difference(seen.entries),
+    )
+    found, doubts = {}, {}
     for group in groups:
         for name in group.volumes:
-            evidence = _evidence(ctx, seen, hosts, unbound, group, name)
-            evidence = replace(evidence, homes=known.homes.get(name, ()), rivals=known.rivals.get(name, ()))
-            if any(one.name in forgotten for one in group.consumers):  # it may have run on a host that is off limits
-                evidence = replace(evidence, possible={*evidence.possible, *evidence.nodes})
-            answer = locate(evidence, census, ctx.fleet.limits)
+            answer = locate(facts.evidence(group, name), census, ctx.fleet.limits)
             if isinstance(answer, Doubt):
                 doubts[name] = answer.about(group.describe([name]))
             elif answer:
@@ -112,25 +109,82 @@ def review(ctx: Context, cluster: str, seen: Seen, consumers: Collection[Consume
     return Review(seen, census, groups, found, offer_backups(ctx, cluster, seen.bindings, doubts))
 
 
-def _evidence(
-    ctx: Context, seen: Seen, hosts: Collection[Host], unbound: Iterable[Consumer], group: Group, name: str
-) -> Evidence:
-    binding, writers = seen.bindings.get(name), seen.writers_of(name)
-    writers = writers & {one.name for one in group.consumers} or writers
-    node = seen.node_of(binding.host) if binding else None
+def _ask_members_and_homes(ctx: Context, seen: Seen, hosts: Collection[Host]) -> Census:
+    in_bindings = {host for binding in seen.bindings.values() for host in (binding.host, *binding.abandoned)}
+    newcomers = {host.name for host in hosts if not host.node} - in_bindings
+    return take_census(ctx, {host.name for host in hosts} | in_bindings, newcomers=newcomers)
+
+
+def _remote_volumes(seen: Seen, census: Census, groups: Sequence[Group]) -> set[str]:
+    """Return the unbound volumes that have another driver or mount options on a host, and no local data in use."""
+    remote = set()
+    for name in {name for group in groups for name in group.volumes}.difference(seen.bindings):
+        with_local_data = {copy.host for copy in census.copies(name, DATA) if copy.filled}
+        if census.is_remote(name, census.stocks) and with_local_data.isdisjoint(seen.used_on(seen.writers_of(name))):
+            remote.add(name)
+    return remote
+
+
+def _askable_members(ctx: Context, hosts: Collection[Host]) -> list[Host]:
     # A deployment waits for the hosts that are about to join.
     members = (host for host in hosts if host.node or (host.keeps and not host.comes))
-    return Evidence(
-        name,
-        binding,
-        nodes={node.host for node in seen.nodes},
-        running={host for service in writers for host in seen.running_on(service)},
-        history=seen.ever_on(writers),
-        possible=[host.name for host in members if host.fits(group.consumers) and not off_limits(ctx, host.name)],
-        shared=any(name in one.volumes for one in unbound),
-        rejoined=bool(binding and (node is None or node.id != binding.node)),
-        free=bool(seen.unconstrained(group, name)),
-    )
+    return [host for host in members if not off_limits(ctx, host.name)]
+
+
+def _shared_volumes(seen: Seen, consumers: Collection[Consumer]) -> set[str]:
+    services = (*consumers, *seen.foreign(beside=consumers))
+    return {name for service in services if service.obstacle for name in service.volumes}
+
+
+@dataclass(frozen=True)
+class _ClusterFacts:
+    """The knowledge about a cluster from which each volume's evidence is drawn.
+
+    :ivar remembered: notes of earlier updates, which matter only if a host is silent.
+    :ivar askable: members that are neither on hold nor lost.
+    :ivar shared: volumes of the services that cannot be bound.
+    :ivar forgotten: services of the last deployment that the swarm does not have.
+    """
+
+    seen: Seen
+    remembered: Known
+    askable: Sequence[Host]
+    shared: Collection[str]
+    forgotten: Collection[str]
+
+    def evidence(self, group: Group, name: str) -> Evidence:
+        seen, writers = self.seen, self._writers(group, name)
+        return Evidence(
+            name,
+            seen.bindings.get(name),
+            nodes={node.host for node in seen.nodes},
+            running={host for service in writers for host in seen.running_on(service)},
+            history=seen.ever_on(writers),
+            possible=self._possible_hosts(group),
+            shared=name in self.shared,
+            rejoined=self._home_has_rejoined(name),
+            free=bool(seen.unconstrained(group, name)),
+            homes=self.remembered.homes.get(name, ()),
+            rivals=self.remembered.rivals.get(name, ()),
+        )
+
+    def _writers(self, group: Group, name: str) -> set[str]:
+        """Return the group's own writers of a volume; if the swarm has none of them, all its writers."""
+        writers = self.seen.writers_of(name)
+        return writers.intersection(service.name for service in group.consumers) or writers
+
+    def _possible_hosts(self, group: Group) -> set[str]:
+        hosts = {host.name for host in self.askable if host.fits(group.consumers)}
+        if any(service.name in self.forgotten for service in group.consumers):
+            hosts.update(node.host for node in self.seen.nodes)  # it may have run on a host that is off limits
+        return hosts
+
+    def _home_has_rejoined(self, name: str) -> bool:
+        binding = self.seen.bindings.get(name)
+        if binding is None:
+            return False
+        node = self.seen.node_of(binding.host)
+        return node is None or node.id != binding.node
 
 
 def refuse(ctx: Context, doubts: Sequence[Doubt]) -> None:

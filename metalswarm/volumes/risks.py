@@ -13,6 +13,7 @@ from metalswarm.volumes.doubts import Doubt, give_up, is_abandoned
 from metalswarm.volumes.observe import Seen
 from metalswarm.volumes.plan import find_groups, released
 from metalswarm.volumes.snapshots import restored_from
+from metalswarm.volumes.spec import Binding
 
 __all__ = ["Erasure", "at_risk", "left_behind", "redefined"]
 
@@ -54,27 +55,40 @@ class Erasure:
 
     def destroys(self, copy: Copy) -> bool:
         """Return True if a copy on the host has data that is nowhere else, and that nobody has given up."""
-        name = copy.volume
-        bindings = [seen.bindings[name] for seen in self.swarms if name in seen.bindings]
-        if not copy.filled or name in self._disposable:
+        if not copy.filled or copy.volume in self._disposable:
             return False
-        if copy.kind is Kind.ABANDONED:  # after a restore, only this copy has the writes since the backup
-            return any(restored_from(binding.copy) for binding in bindings)
         if copy.kind is DATA:
-            if any(self.host in one.abandoned for one in bindings):
-                return False
-            if self._is_unprepared or self.wanted is None:
-                return True
-            return name in self.bound or (name not in self._released and bool(copy.marker or name in self._bindable))
+            return self._may_be_current(copy)
+        if copy.kind is Kind.ABANDONED:  # after a restore, only this copy has the writes since the backup
+            return any(restored_from(binding.copy) for binding in self._bindings_of(copy.volume))
         if copy.kind is Kind.KEPT:
             return True
-        if name in self._released or self.census.superseding(copy):
+        return self._is_needed_after_move(copy)
+
+    def _bindings_of(self, volume: str) -> list[Binding]:
+        return [swarm.bindings[volume] for swarm in self.swarms if volume in swarm.bindings]
+
+    def _may_be_current(self, copy: Copy) -> bool:
+        """Judge a copy that containers can mount."""
+        if any(self.host in binding.abandoned for binding in self._bindings_of(copy.volume)):
             return False
-        # Without a marker, it is the beginning of a copy, or release 0.3 has moved it.
-        elsewhere = any(one.filled and one.host != self.host for one in self.census.copies(name, DATA))
+        if self._is_unprepared or self.wanted is None:
+            return True
+        if copy.volume in self._released:
+            return False
+        was_bound = copy.marker is not None
+        return was_bound or copy.volume in self.bound or copy.volume in self._bindable
+
+    def _is_needed_after_move(self, copy: Copy) -> bool:
+        """Judge a stale or an incoming copy."""
+        if copy.volume in self._released or self.census.superseding(copy):
+            return False
+        is_last = not any(other.filled and other.host != self.host for other in self.census.copies(copy.volume, DATA))
         if copy.kind is Kind.INCOMING:
-            return copy.marker is not None and not elsewhere
-        return copy.marker is not None or not elsewhere
+            is_complete = copy.marker is not None
+            return is_complete and is_last
+        # Release 0.3 wrote no markers, so any usable copy counts as the successor of one that it has left behind.
+        return copy.marker is not None or is_last
 
     @cached_property
     def _is_unprepared(self) -> bool:

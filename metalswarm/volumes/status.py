@@ -14,7 +14,7 @@ from metalswarm.docker.api import DockerApi
 from metalswarm.settings.spec import ClusterSpec
 from metalswarm.volumes.census import measure_copies, take_census
 from metalswarm.volumes.census_spec import DATA
-from metalswarm.volumes.doubts import refusal
+from metalswarm.volumes.doubts import Doubt, refusal
 from metalswarm.volumes.observe import observe
 from metalswarm.volumes.review import Review, review
 
@@ -123,46 +123,89 @@ def compare_volumes(cluster: str, now: Review, *, can_bind: bool = True) -> Iter
 
     :param can_bind: `pulumi up --refresh` binds services, because the cluster has Docker stacks.
     """
-    seen, census = now.seen, now.census
-    grouped = {name for group in now.groups for name in group.volumes}
-    marked = {name for name in census.volumes if any(one.marker and one.filled for one in census.copies(name))}
-    for name in sorted({*seen.bindings, *grouped, *marked, *(name for one in seen.consumers for name in one.written)}):
-        consumers = tuple(consumer for consumer in seen.consumers if name in consumer.volumes)
-        services = tuple(consumer.name for consumer in consumers)
-        binding, found, doubt = seen.bindings.get(name), now.found.get(name), now.doubts.get(name)
-        stale = tuple(dict.fromkeys(one.host for one in census.copies(name) if one.kind is not DATA))
-        having = {one.host for one in census.copies(name, DATA) if one.filled}
-        hosts = doubt.hosts if doubt else (found.host,) if found else tuple(sorted(having | seen.used_on(services)))
-        status = VolumeStatus(name, cluster, hosts, services, VolumeState.NOT_BOUND, stale, consumers=consumers)
-        if binding and not census.is_remote(name, [binding.host]):
-            status = replace(status, home=binding.host, copy=binding.copy)
-        if binding and binding.is_moving:
-            fault = f"its move has not finished; the data is on {binding.host}"
-            yield replace(
-                status,
-                hosts=(binding.host,),
-                state=VolumeState.MOVING,
-                fault=fault,
-                next_step=_continue_move(cluster, can_bind=can_bind),
-            )
-        elif now.is_deleted(name):
+    for name in _volume_names(now):
+        status, binding = _whereabouts(cluster, now, name), now.seen.bindings.get(name)
+        if now.is_deleted(name):
             continue
-        elif doubt:
-            state = VolumeState.DIVERGED if doubt.copies else VolumeState.UNKNOWN
-            yield replace(status, state=VolumeState.MISSING if doubt.missing else state, fault=doubt.why)
-        elif found and (fault := now.unsettled(name)):
-            is_gone = binding is not None and (found.lost or found.host != binding.host)
-            status = replace(status, state=VolumeState.MISSING if is_gone else VolumeState.NOT_YET)
-            yield replace(status, fault=fault, next_step=f"{UP}, which binds it") if can_bind else status
-        elif found and found.host not in census.stocks:
-            yield replace(status, state=VolumeState.UNKNOWN)  # the row of its host has the fault, or the hold
-        elif found:
-            yield replace(status, state=VolumeState.BOUND if services else VolumeState.UNUSED)
+        if binding and binding.is_moving:
+            yield _as_moving(status, binding.host, can_bind=can_bind)
+        elif name in now.doubts:
+            yield _as_doubted(status, now.doubts[name])
+        elif name in now.found:
+            yield _as_located(status, now, can_bind=can_bind)
         elif binding and can_bind:
             fault = f"is bound to {binding.host}, but its services have several replicas or run on every host"
             yield replace(status, fault=fault, next_step=f"{UP}, which restores the services")
-        elif not census.is_remote(name, census.stocks):
-            yield replace(status, state=VolumeState.NOT_YET if name in grouped else status.state)
+        elif not now.census.is_remote(name, now.census.stocks):
+            yield _as_unbound(status, now)
+
+
+def _volume_names(now: Review) -> list[str]:
+    bindable = {name for group in now.groups for name in group.volumes}
+    written = {name for service in now.seen.consumers for name in service.written}
+    copies = (copy for stock in now.census.stocks.values() for copy in stock.copies)
+    once_bound = {copy.volume for copy in copies if copy.marker and copy.filled}
+    return sorted({*now.seen.bindings, *bindable, *written, *once_bound})
+
+
+def _whereabouts(cluster: str, now: Review, name: str) -> VolumeStatus:
+    """Return the hosts and services of a volume, before its state is judged."""
+    consumers = tuple(consumer for consumer in now.seen.consumers if name in consumer.volumes)
+    services = tuple(consumer.name for consumer in consumers)
+    stale = tuple(dict.fromkeys(copy.host for copy in now.census.copies(name) if copy.kind is not DATA))
+    hosts = _hosts_with_data(now, name, services)
+    status = VolumeStatus(name, cluster, hosts, services, VolumeState.NOT_BOUND, stale, consumers=consumers)
+    binding = now.seen.bindings.get(name)
+    if binding and not now.census.is_remote(name, [binding.host]):
+        return replace(status, home=binding.host, copy=binding.copy)
+    return status
+
+
+def _hosts_with_data(now: Review, name: str, services: tuple[str, ...]) -> tuple[str, ...]:
+    if name in now.doubts:
+        return now.doubts[name].hosts
+    if name in now.found:
+        return (now.found[name].host,)
+    reporting = {copy.host for copy in now.census.copies(name, DATA) if copy.filled}
+    return tuple(sorted(reporting | now.seen.used_on(services)))
+
+
+def _as_moving(status: VolumeStatus, host: str, *, can_bind: bool) -> VolumeStatus:
+    return replace(
+        status,
+        hosts=(host,),
+        state=VolumeState.MOVING,
+        fault=f"its move has not finished; the data is on {host}",
+        next_step=_continue_move(status.cluster, can_bind=can_bind),
+    )
+
+
+def _as_doubted(status: VolumeStatus, doubt: Doubt) -> VolumeStatus:
+    if doubt.missing:
+        state = VolumeState.MISSING
+    elif doubt.copies:
+        state = VolumeState.DIVERGED
+    else:
+        state = VolumeState.UNKNOWN
+    return replace(status, state=state, fault=doubt.why)
+
+
+def _as_located(status: VolumeStatus, now: Review, *, can_bind: bool) -> VolumeStatus:
+    """Judge a volume whose host is known, by whether the swarm keeps its services there."""
+    found, binding = now.found[status.name], now.seen.bindings.get(status.name)
+    if fault := now.unsettled(status.name):
+        if can_bind:
+            status = replace(status, fault=fault, next_step=f"{UP}, which binds it")
+        is_gone = binding is not None and (found.lost or found.host != binding.host)
+        return replace(status, state=VolumeState.MISSING if is_gone else VolumeState.NOT_YET)
+    if found.host not in now.census.stocks:
+        return replace(status, state=VolumeState.UNKNOWN)  # the row of its host has the fault, or the hold
+    return replace(status, state=VolumeState.BOUND if status.services else VolumeState.UNUSED)
+
+
+def _as_unbound(status: VolumeStatus, now: Review) -> VolumeStatus:
+    is_bindable = any(status.name in group.volumes for group in now.groups)
+    return replace(status, state=VolumeState.NOT_YET if is_bindable else VolumeState.NOT_BOUND)
 
 
 def _continue_move(cluster: str, *, can_bind: bool) -> str:

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import replace
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, replace
 
+from metalswarm.compose.volumes import Consumer
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError
 from metalswarm.volumes.census import take_census
@@ -19,48 +20,81 @@ from metalswarm.volumes.snapshots import restored_from
 __all__ = ["survey"]
 
 
+@dataclass(frozen=True)
+class _HostFacts:
+    """The fields of :class:`Known` that only the hosts can tell."""
+
+    remote: Collection[str]
+    anonymous: Mapping[str, tuple[str, ...]]
+    devices: Mapping[str, str]
+
+
 def survey(ctx: Context, cluster: str, seen: Seen, last: Known, *, ask_hosts: bool) -> Known:
     """Return the data on the hosts. A volume that is not bound yet counts for the host on which it is used.
 
     :param ask_hosts: ask them about anonymous and remote volumes, which the managers do not know.
     """
-    remote = {*last.remote, *ctx.shared(RunNotes).remote.get(cluster, ())} - {*seen.bindings}
-    anonymous, devices = last.anonymous, last.devices
     if ask_hosts:
-        anonymous = _anonymous(ctx, seen, anonymous)
-        writers = [one for one in seen.consumers if {*one.written} - {*seen.bindings}]
-        asked = {host for one in writers for host in seen.running_on(one.name)[:1]}
-        census = take_census(ctx, asked)
-        remote = {name for one in writers for name in one.written if census.is_remote(name, asked)} - {*seen.bindings}
-        devices = {name: path for stock in census.stocks.values() for name, path in stock.devices.items()}
+        facts = _ask_hosts(ctx, seen, last)
+    else:
+        remote = {*last.remote, *ctx.shared(RunNotes).remote.get(cluster, ())}
+        facts = _HostFacts(remote.difference(seen.bindings), last.anonymous, last.devices)
     # A service that was deployed by hand is bound when its host is drained or leaves.
     consumers = seen.managed(None, [node.host for node in seen.nodes])
-    groups = find_groups(consumers, seen.bindings, list_hosts(ctx, cluster, seen), remote)
+    groups = find_groups(consumers, seen.bindings, list_hosts(ctx, cluster, seen), facts.remote)
     bindable = {name for group in groups for name in group.volumes}
-    used = {name: seen.used_on([one.name for one in consumers if name in one.written]) for name in bindable}
-    hosts = {name: min(found) for name, found in used.items() if len(found) == 1}
-    unbound = {}
-    managed = {one.name: one for one in seen.managed()}
-    for one in (managed.get(one.name, one) for one in seen.consumers):
-        data = {*one.other_data, *(f"anonymous volume {path}" for path in anonymous.get(one.name, ()))}
-        data |= {f"volume {name} on {devices[name]}" for name in one.written if name in devices}
-        for what in unbound_data(replace(one, other_data=tuple(sorted(data))), bindable, remote):
-            unbound[what] = tuple(sorted(seen.used_on([one.name])))
     return Known(
         members=digest_members(ctx.fleet, cluster),
-        hosts=hosts | {name: one.host for name, one in seen.bindings.items()},
+        hosts=_hosts_of_volumes(seen, consumers, bindable),
         # A constraint may hold the value of a secret.
         consumers=tuple(replace(one, constraints=(), labels={}) for group in groups for one in group.consumers),
         by_hand=tuple(sorted(seen.by_hand)),
-        remote=tuple(sorted(remote)),
-        unbound=unbound,
-        anonymous=anonymous,
+        remote=tuple(sorted(facts.remote)),
+        unbound=_hosts_of_unbound_data(seen, facts, bindable),
+        anonymous=facts.anonymous,
         warned=last.warned,
         rivals=last.rivals,
-        devices=devices,
+        devices=facts.devices,
         homes=_homes(ctx, cluster, seen, last, ask_hosts=ask_hosts),
         replaced=_replaced(ctx, seen, last),
     )
+
+
+def _ask_hosts(ctx: Context, seen: Seen, last: Known) -> _HostFacts:
+    """Ask one host of each service for its anonymous volumes, and for the definitions of its unbound ones."""
+    anonymous = _anonymous(ctx, seen, last.anonymous)
+    unbound, hosts = set[str](), set[str]()
+    for service in seen.consumers:
+        if volumes := set(service.written).difference(seen.bindings):
+            unbound.update(volumes)
+            hosts.update(seen.running_on(service.name)[:1])
+    census = take_census(ctx, hosts)
+    remote = {name for name in unbound if census.is_remote(name, hosts)}
+    devices = {name: path for stock in census.stocks.values() for name, path in stock.devices.items()}
+    return _HostFacts(remote, anonymous, devices)
+
+
+def _hosts_of_volumes(seen: Seen, consumers: Collection[Consumer], bindable: Collection[str]) -> dict[str, str]:
+    """Return the host of each volume's binding, or else the only host of its writers."""
+    hosts = {}
+    for name in bindable:
+        used_on = seen.used_on([service.name for service in consumers if name in service.written])
+        if len(used_on) == 1:
+            hosts[name] = used_on.pop()
+    return hosts | {name: binding.host for name, binding in seen.bindings.items()}
+
+
+def _hosts_of_unbound_data(seen: Seen, facts: _HostFacts, bindable: Collection[str]) -> dict[str, tuple[str, ...]]:
+    managed = {service.name: service for service in seen.managed()}
+    hosts = {}
+    for listed in seen.consumers:
+        service = managed.get(listed.name, listed)
+        data = set(service.other_data)
+        data.update(f"anonymous volume {path}" for path in facts.anonymous.get(service.name, ()))
+        data.update(f"volume {name} on {facts.devices[name]}" for name in service.written if name in facts.devices)
+        for description in unbound_data(replace(service, other_data=tuple(sorted(data))), bindable, facts.remote):
+            hosts[description] = tuple(sorted(seen.used_on([service.name])))
+    return hosts
 
 
 def _replaced(ctx: Context, seen: Seen, last: Known) -> dict[str, tuple[str, ...]]:
