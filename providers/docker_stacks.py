@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
@@ -13,7 +12,7 @@ from pulumi.dynamic import CheckFailure, CheckResult, Resource
 from metalswarm.actions import Line
 from metalswarm.cluster.diff import plain
 from metalswarm.compose.history import lost_dotenvs
-from metalswarm.deployment.record import Record, services_in
+from metalswarm.deployment.record import Record, plans_in, services_in
 from metalswarm.errors import MetalError, PlanRefused
 from metalswarm.machine.plan import OFF
 from metalswarm.providers.resource import HostResource
@@ -37,13 +36,12 @@ class DockerStacksProvider(HostResource):
         return cluster.managers if cluster else ()
 
     def check(self, olds: dict[str, Any], news: dict[str, Any]) -> CheckResult:
-        last, now = (json.loads(str((side or {}).get("plan") or "{}")) for side in (olds, news))
+        last, now = plans_in(olds or {}), plans_in(news)
         process.preview.note_stacks(str(news["cluster"]), last, now, tuple(plain(news["notes"])))
         return super().check(olds, news)
 
     def validate(self, olds: dict[str, Any], news: dict[str, Any]) -> list[CheckFailure]:
-        last, now = (json.loads(str(side.get("plan") or "{}")) for side in (olds, news))
-        return [CheckFailure("", refusal) for refusal in lost_dotenvs(last, now)]
+        return [CheckFailure("", refusal) for refusal in lost_dotenvs(plans_in(olds), plans_in(news))]
 
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
         from metalswarm.compose.names import PORTAINER
@@ -104,7 +102,7 @@ class DockerStacksProvider(HostResource):
         return {"services": services, **{key: found for key, found in faults.items() if found or key in props}}
 
     def drift(self, olds: dict[str, Any], news: dict[str, Any]) -> tuple[str, ...]:
-        record, plans = self._record(olds, news), json.loads(str(news.get("plan") or "{}"))
+        record, plans = self._record(olds, news), plans_in(news)
         lines = list(describe_binding(olds, plans))
         if record.drifted or record.leftovers:
             from metalswarm.deployment.drift import describe_drift, describe_leftovers
