@@ -32,7 +32,7 @@ def describe_losses(
     """Describe stacks and services that are removed or interrupted."""
     yield from _without_stacks(old, new, built)
     yield from _of_each(new, updates, StacksUpdate.losses)
-    yield from _repeated(old, new, updates)
+    yield from _taken_back(old, new, updates)
 
 
 def describe_additions(new: FleetPlan, updates: Mapping[str, StacksUpdate]) -> Iterator[Line]:
@@ -100,15 +100,18 @@ def _without_stacks(old: FleetPlan, new: FleetPlan, built: Built) -> Iterator[Li
             yield line.doubting([one for one, stack in zip(removed, gone, strict=True) if stack not in certain])
 
 
-def _repeated(old: FleetPlan, new: FleetPlan, updates: Mapping[str, StacksUpdate]) -> Iterator[Line]:
-    """Name the Docker stacks that a failed update may have changed, and that are now as before it."""
+def _taken_back(old: FleetPlan, new: FleetPlan, updates: Mapping[str, StacksUpdate]) -> Iterator[Line]:
+    """Name the Docker stacks that a failed update may have changed, and that are now as before it.
+
+    `StacksUpdate.repetitions` describes those whose release is known to have begun.
+    """
     for name, cluster in new.fleet.clusters.items():
         tried, wanted, update = old.stacks.get(name, {}), new.stacks.get(name, {}), updates[name]
-        for stack in sorted(tried.keys() - update.last.keys() - update.now.keys()) if update.now else ():
+        unrecorded = set(tried).difference(update.last, update.now, update.unfinished)
+        for stack in sorted(unrecorded) if update.now else ():
             removed = Action(Verb.REMOVE_SERVICE, name, f"{stack}_*")
             yield Line(f"{cluster.name}: stack {stack} of the unfinished last update is removed", may=[removed])
         for stack in sorted(update.now.keys() - {*update.changed}):
-            # Another line describes a deployment that has begun.
             if update.tried is None and tried.get(stack, wanted.get(stack)) != wanted.get(stack):
                 why = "because the last update did not finish"
                 yield Line(f"{cluster.name}: stack {stack} is deployed again, {why}")

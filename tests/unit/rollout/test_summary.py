@@ -111,6 +111,10 @@ def test_stacks_of_a_failed_update_are_named_when_it_is_taken_back(tmp_path) -> 
         "blue: stack shop is deployed again, because the last update did not finish",
     )
     assert summarise_fleet(wanted, wanted, [], {}, stacks=stacks) == ()
+    begun = {"blue": StacksUpdate(plan, plan, tried=(), unfinished={"blog": {}})}
+    assert summarise_fleet(tried, wanted, [], {}, stacks=begun) == (
+        "blue: services that are left of stack blog are removed",
+    )
 
 
 HOSTS = ["n1", "n2", "n3", "n4", "n5"]
