@@ -1,6 +1,7 @@
 """The mounts of a service that hold data, and those of them that a pin stands for. No I/O.
 
-`features/backups/pins.sh` applies the same rules to the containers of a host.
+`features/backups/pins.sh` applies the same rules to the containers of a host. Neither can use the other's result: the
+timer of a worker cannot read services, and the target of a restore has no container yet. A test compares the two.
 """
 
 from __future__ import annotations
