@@ -290,6 +290,10 @@ class Context:
         """Derive a context with the same connections and its own cancellation and progress."""
         return replace(self, run=run)
 
+    def with_host_keys(self, keys: Mapping[str, str]) -> Context:
+        """Derive a context that expects these keys of the hosts whose keys are not pinned yet."""
+        return replace(self, _pins={**keys, **self._pins})
+
     def access(self, host: str) -> Access:
         """Return the SSH access of any inventory host, with the pinned host key if one is known.
 

@@ -127,6 +127,7 @@ class FleetPlanProvider(HostResource):
         old = _formed(last, new, judge_clusters(last, new))
         if not old.fleet.clusters:
             return {"contents": {}, "observed": {}}
+        ctx = process.pinned_ctx(str(props["owner"]))
         check_stacks(ctx, old.fleet.clusters, Path.cwd())
         _look_again(ctx, before, old.fleet, new.fleet)
         _refuse_held_rotation(ctx, old.fleet)
@@ -148,7 +149,7 @@ class FleetPlanProvider(HostResource):
         from metalswarm.swarm.contents import observe_contents
         from metalswarm.volumes.update import ClusterVolumes
 
-        ctx = process.ctx(str(props["owner"]))
+        ctx = process.pinned_ctx(str(props["owner"]))
         fleet, last = ctx.fleet, read_plan(props, ctx.fleet).fleet
         for cluster in dissolved(last, fleet):
             fleet = with_cluster(fleet, last, cluster.id)

@@ -1,1 +1,1 @@
-"""What the commands do, one package for each subject. `metalswarm.cli` has their options and output."""
+"""Logic of the commands, one package for each subject. `metalswarm.cli` has their options and output."""

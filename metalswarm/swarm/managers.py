@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 from contextlib import ExitStack, contextmanager
+from dataclasses import replace
 
 from metalswarm.advice import quorum_lost
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi, EngineSilent
-from metalswarm.errors import Cancelled, ClusterError, MetalError
+from metalswarm.errors import Cancelled, ClusterError, HostError, HostFault, MetalError
 from metalswarm.settings.access import Access
 from metalswarm.settings.spec import HostFacts
+from metalswarm.ssh.host_key import same_key
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.addresses import observe_move
 from metalswarm.swarm.plan import LocalState, Role
@@ -82,8 +84,7 @@ class ReachableManagers:
             begun = self._ctx.run.clock()
             with ExitStack() as stack:
                 try:
-                    deadline = self._ctx.run.deadline(_CONNECT_SECONDS).look(_CONNECT_SECONDS)
-                    ssh = self._ctx.ssh.connect(access, deadline=deadline)
+                    ssh = self._connect(access)
                     api = stack.enter_context(DockerApi(ssh, timeout=_QUICK_SECONDS if briefly else _CALL_SECONDS))
                     view = self._view(ssh, api, swarm)
                 except Cancelled:
@@ -120,6 +121,22 @@ class ReachableManagers:
             except MetalError:
                 continue
             yield name, local
+
+    def _connect(self, access: Access) -> Ssh:
+        """Connect to a host, and refuse another key than the pinned one before anything is sent.
+
+        The connection does not ask for that key, because the installation of the host's next system may share it.
+        """
+        deadline = self._ctx.run.deadline(_CONNECT_SECONDS).look(_CONNECT_SECONDS)
+        ssh = self._ctx.ssh.connect(access, deadline=deadline)
+        if access.host_key or self._ctx.fleet.facts(access.host) is None:
+            return ssh
+        pinned = self._ctx.access(access.host).host_key
+        if pinned is None or same_key(pinned, ssh.host_key):
+            return ssh
+        if pinned.split()[0] != ssh.host_key.split()[0]:  # a host may have keys of several types
+            return self._ctx.ssh.connect(replace(access, host_key=pinned), deadline=deadline)
+        raise HostError("its SSH host key has changed", fault=HostFault.HOST_KEY, host=access.host)
 
     def _view(self, ssh: Ssh, api: DockerApi, swarm: str | None) -> View | str:
         local = observe_local(ssh, api, confirm_manager=False)

@@ -304,7 +304,8 @@ def _deploy_on(ssh: Ssh, deployment: Any, **_: Any) -> Answer:
 @_replaces("consul.connect.member_api")
 @contextmanager
 def _member_api(ctx: Context, spec: Any, host: str, *, deadline: Any, explained: bool = True) -> Iterator[Consul]:
-    yield Consul(ctx.ssh.connect(spec.access if host == spec.host else ctx.access(host), deadline=deadline))
+    access = spec.access if host == spec.host and spec.access.host_key else ctx.access(host)
+    yield Consul(ctx.ssh.connect(access, deadline=deadline))
 
 
 @_replaces("consul.join.ensure_member")

@@ -286,6 +286,20 @@ class ProviderProcess:
             for feature in used_features(ctx.fleet.hosts.values()).values():
                 feature.before_erase(ctx, access)
 
+    def pinned_ctx(self, owner: str) -> Context:
+        """Return the context for an operation that runs before the hosts' resources have passed on their keys."""
+        from metalswarm.commands.status.last_update import saved_host_keys
+        from metalswarm.errors import SettingsError
+        from metalswarm.runtime.command.saved_state import read_state
+
+        ctx = self.ctx(owner)
+        try:
+            saved = saved_host_keys(read_state(owner))
+        except SettingsError as error:
+            saved = {}
+            self.warn(f"the first checks verify only the SSH host keys in the data directory: {error.problems[0]}")
+        return ctx.with_host_keys(self.records(owner).host_keys({*ctx.fleet.hosts, *saved}, saved))
+
     def _saved_host_key(self, owner: str, host: str) -> str | None:
         from metalswarm.commands.status.last_update import saved_host_keys
         from metalswarm.runtime.command.saved_state import read_state
