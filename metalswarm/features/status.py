@@ -61,7 +61,7 @@ class FeatureStatus(ABC):
 
 @dataclass(frozen=True)
 class Unexamined(FeatureStatus):
-    """A feature whose examination was stopped at the time limit of its cluster."""
+    """A feature whose examination was stopped at the time limit."""
 
     key = "unexamined"
 

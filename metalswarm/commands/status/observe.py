@@ -70,6 +70,8 @@ T = TypeVar("T")
 # Limits for the examination of all hosts, and then of all clusters.
 _HOSTS_SECONDS = 60.0
 _CLUSTERS_SECONDS = 30.0
+# restic needs 45 s to report an unreachable backup server, and three managers try in turn.
+_FEATURES_SECONDS = 150.0
 # A cluster without a leader elects one within a few seconds.
 _LEADER_SECONDS = 10.0
 
@@ -117,14 +119,18 @@ def observe_fleet(
 
     def ask_cluster(ctx: Context, cluster: ClusterSpec) -> _ClusterAnswers:
         deployed = None if updating else (services or {}).get(cluster.id, {})
-        answers = _ask_cluster(_only(ctx, hosts.answering), fleet, cluster, deployed)
+        return _ask_cluster(_only(ctx, hosts.answering), fleet, cluster, deployed)
+
+    def ask_features(ctx: Context, cluster: ClusterSpec) -> _ClusterAnswers:
         # A feature may need a host that was not asked, such as a keeper of backups.
-        return _with_features(_only(ctx, fleet.hosts.keys() - hosts.silent), fleet, cluster, answers)
+        return _with_features(_only(ctx, fleet.hosts.keys() - hosts.silent), fleet, cluster, answers[cluster.id])
 
     # Sensors are read only now, so that they take no BMC session from the reading of a power state.
     visits = {host.name: hosts.of(host.name).visit for host in shown if host.bmc and not host.hold}
     with in_background(lambda _: complete_health(ctx, visits, sensor_seconds), ["sensors"]) as calls:
         answers = ask_all(ctx, "all clusters are examined", clusters, ask_cluster, _CLUSTERS_SECONDS)
+        examined = {name: clusters[name] for name in answers}
+        answers = ask_all(ctx, "all features are examined", examined, ask_features, _FEATURES_SECONDS)
     rows = {host.name: _host_row(fleet, host, hosts, answers) for host in shown}
     for name, check in calls["sensors"].result().items():
         rows[name] = replace(rows[name], hardware=check)
