@@ -50,10 +50,11 @@ UNCHECKED_SCRIPTS := features/floating/floating features/network/trial project/w
 	$(addprefix netboot/server/,metalswarm-disks others packages seed)
 SCRIPTS = $(filter-out $(UNCHECKED_SCRIPTS:%=metalswarm/%.sh),$(shell find metalswarm components providers -name '*.sh'))
 
-lint: venv  ## format, lint, types, import rules, shell scripts, workflows
+lint: venv  ## format, lint, types, complexity, import rules, shell scripts, workflows
 	@$(VENV)/ruff check .
 	@$(VENV)/ruff format --check .
 	@$(VENV)/mypy
+	@$(VENV)/python -m tools.complexity
 	@$(VENV)/lint-imports --no-cache
 	@$(VENV)/shellcheck $(SCRIPTS)
 	@$(VENV)/lint-imports --no-cache --config tools/import-cycles.toml
