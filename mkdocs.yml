@@ -19,6 +19,7 @@ nav:
       - settings.md
   - Applications:
       - applications/deploy-service.md
+      - applications/build.md
       - applications/releases.md
       - applications/logs.md
       - applications/services.md

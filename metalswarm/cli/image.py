@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from metalswarm.errors import MetalError
     from metalswarm.settings.spec import Fleet
 
-__all__ = ["app"]
+__all__ = ["app", "chosen_cluster"]
 
 app = typer.Typer(no_args_is_help=True, help="Bring images to hosts that cannot reach a registry.")
 
@@ -48,7 +48,7 @@ def push(
             engines = [name for name, one in ctx.fleet.hosts.items() if one.purpose.has_docker and not one.hold]
             target, hosts = None, list(known_names("--host", host, engines, "host with a Docker Engine"))
         else:
-            target = _chosen(ctx.fleet, cluster)
+            target = chosen_cluster(ctx.fleet, cluster)
             hosts = reachable_hosts(ctx, ctx.fleet.clusters[target].hosts)
         failures: dict[str, MetalError] = {}
         for each in found:
@@ -70,7 +70,7 @@ def remove(
     """Remove pushed images from all hosts of a cluster. Hosts that join later do not get them."""
     from metalswarm.swarm.images import remove_images
 
-    _on_stack(stack, lambda ctx: remove_images(ctx, _chosen(ctx.fleet, cluster), images))
+    _on_stack(stack, lambda ctx: remove_images(ctx, chosen_cluster(ctx.fleet, cluster), images))
 
 
 def _on_stack(stack: str | None, act: Callable[[Context], Mapping[str, MetalError]]) -> None:
@@ -87,7 +87,7 @@ def _on_stack(stack: str | None, act: Callable[[Context], Mapping[str, MetalErro
         raise typer.Exit(1)
 
 
-def _chosen(fleet: Fleet, cluster: str | None) -> str:
+def chosen_cluster(fleet: Fleet, cluster: str | None) -> str:
     """Return the id of the named cluster, or of the only one.
 
     :raises InputError: the settings have no such cluster, or several and none is named.

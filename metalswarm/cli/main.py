@@ -128,6 +128,8 @@ def _refuse_empty(arguments: Sequence[str]) -> None:
     """
     for before, argument in pairwise(["", *arguments]):
         option, joined, value = argument.partition("=") if argument.startswith("--") else (before, "=", argument)
+        if arguments[0] in ("exec", "run") and option not in ("--cluster", "--stack"):
+            continue  # the command in a container may have empty arguments
         if joined and not value.strip():
             name = option if option.startswith("--") else "an argument"
             raise InputError([f"{name}: is empty; allowed: a value, or leave it out"])

@@ -15,11 +15,13 @@ from metalswarm.cli.interrupt import begin_run
 from metalswarm.errors import SettingsError
 
 if TYPE_CHECKING:
+    from metalswarm.context import Context
     from metalswarm.settings.credentials import Credentials
     from metalswarm.settings.spec import Fleet
+    from metalswarm.ssh.session import Ssh
     from metalswarm.wait import Run
 
-__all__ = ["app"]
+__all__ = ["app", "begin_session", "open_hosts", "run_attached"]
 
 _INTERRUPTED = 130
 _POLL_SECONDS = 0.1
@@ -51,27 +53,44 @@ def ssh(
     words = command or []
     if words and words[0].startswith("-"):
         raise typer.BadParameter(f"options come before the host: metalswarm ssh {words[0]} ... {host}")
-    run = begin_run()
-    for number in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, signal.getsignal(signal.SIGINT))
-    fleet, credentials = _hosts(stack)
+    run = begin_session()
+    fleet, credentials = open_hosts(stack)
     (name,) = known_names("HOST", [host], {**fleet.hosts, **fleet.unmanaged}, "host in the inventory")
     with open_context(fleet, credentials, run, Stack(stack)) as ctx:
         session = ctx.ssh.connect(ctx.access(name), deadline=run.deadline(min(_CONNECT_SECONDS, fleet.deadlines.ssh)))
+        if words and not forward:
+            raise typer.Exit(run_attached(ctx, session, " ".join(words), ["-tt"] if tty else []))
         with openssh(session.access, credentials, session.host_key) as client:
             if forward:
                 to = with_port(session.access.address, forward)
                 code = _wait([*client[:1], "-N", "-L", f"{forward}:{to}", *client[1:]], run)
-            elif words:
-                # OpenSSH does not tell why a login shell ended before it ran the command.
-                session.run(["true"])
-                with session.line(" ".join(words)) as line:
-                    code = _wait([*client[:1], *(["-tt"] if tty else []), *client[1:], line], run)
             else:
                 terminal = ["-t"] if sys.stdin.isatty() else []
                 login = ["exec sudo -n -i"] if session.access.sudo and session.access.user != "root" else []
                 code = _wait([*client[:1], *terminal, *client[1:], *login], run)
     raise typer.Exit(code)
+
+
+def begin_session() -> Run:
+    """Start a run that also cleans up after `kill` and a closed terminal."""
+    run = begin_run()
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, signal.getsignal(signal.SIGINT))
+    return run
+
+
+def run_attached(ctx: Context, session: Ssh, command: str, options: Sequence[str]) -> int:
+    """Run a shell command as root on a host, with this process's streams. Return its exit code.
+
+    :param options: of OpenSSH.
+    """
+    from metalswarm.ssh.openssh import openssh
+
+    with openssh(session.access, ctx.credentials, session.host_key) as client:
+        # OpenSSH does not tell why a login shell ended before it ran the command.
+        session.run(["true"])
+        with session.line(command) as line:
+            return _wait([*client[:1], *options, *client[1:], line], ctx.run)
 
 
 def _wait(argv: Sequence[str], run: Run) -> int:
@@ -89,7 +108,7 @@ def _wait(argv: Sequence[str], run: Run) -> int:
     return child.returncode
 
 
-def _hosts(stack: str | None) -> tuple[Fleet, Credentials]:
+def open_hosts(stack: str | None) -> tuple[Fleet, Credentials]:
     """Return settings and secrets of a stack. If the settings files are invalid, use those of the last update.
 
     :raises SettingsError: the files are invalid, and there is no update or no access to the state.

@@ -174,6 +174,10 @@ class DockerApi:
         """Return one service by ID, or None if it does not exist."""
         return self._find(f"/services/{service}")
 
+    def service_create(self, spec: Mapping[str, Any], login: tuple[str, str] | None) -> None:
+        """Create a service, with the user and password for the registry of its image."""
+        self._send("POST", "/services/create", json=spec, headers=_login_header(login))
+
     def service_update(self, service: str, version: int, spec: Mapping[str, Any]) -> None:
         """Replace a service's spec if its version still matches."""
         self._call("POST", f"/services/{service}/update", params={"version": str(version)}, body=spec)
@@ -260,8 +264,7 @@ class DockerApi:
         """
         if self._client is None:
             raise RuntimeError("DockerApi is used outside its with block")
-        auth = json.dumps({"username": login[0], "password": login[1]} if login else {})
-        headers = {"X-Registry-Auth": base64.urlsafe_b64encode(auth.encode()).decode()}
+        headers = _login_header(login)
         status, late = 504, f"timeout after {deadline}"
         try:
             with self._client.stream(
@@ -387,6 +390,11 @@ class DockerApi:
             unit = observe_unit(self._ssh, UNIT)
             return "" if unit.up or unit.load == "not-found" else f"{UNIT}: {unit}"
         return ""
+
+
+def _login_header(login: tuple[str, str] | None) -> dict[str, str]:
+    auth = json.dumps({"username": login[0], "password": login[1]} if login else {})
+    return {"X-Registry-Auth": base64.urlsafe_b64encode(auth.encode()).decode()}
 
 
 def _message(answer: httpx.Response) -> str:

@@ -1,4 +1,4 @@
-"""What git knows about the files of a directory, so that clones with other settings get the same image."""
+"""Facts from git about the files of a directory, so that clones with other settings get the same image."""
 
 from __future__ import annotations
 

@@ -1,0 +1,1 @@
+"""The containers of services, on whichever host they run: `ps`, `logs`, `exec` and `run`."""

@@ -1,0 +1,148 @@
+"""The temporary service of `metalswarm run`. Only a service gets Swarm's secrets, and networks that are not attachable.
+
+Swarm starts a task before anybody can attach to it, and cannot close its input. So the task only waits, and the user's
+command runs in it by `docker exec`. It waits in the host's own bash, because an image need not have a shell.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import PurePosixPath
+from typing import Any
+
+from metalswarm.commands.containers.listing import Listing
+from metalswarm.compose.volumes import is_system_path
+from metalswarm.deployment.objects import Entry, labels_of, name_of, networks_of
+from metalswarm.errors import ClusterError, InputError
+from metalswarm.host.script import HostScript
+from metalswarm.swarm.listing import service_of
+from metalswarm.swarm.placement import NodeCandidate, fits
+
+ONE_OFF_LABEL = "metalswarm.run"
+BASH = "/bin/bash"
+_IDLE = HostScript.load("metalswarm.commands.containers", "idle.sh")
+_LENT = "/.metalswarm"
+_PRELOAD = "LD_PRELOAD"
+
+
+@dataclass(frozen=True)
+class Request:
+    """The arguments of `metalswarm run`."""
+
+    command: Sequence[str] = ()
+    entrypoint: str | None = None
+    variables: Mapping[str, str] = field(default_factory=dict, repr=False)
+    user: str | None = None
+    workdir: str | None = None
+    write_volumes: bool = False
+
+
+def choose_node(listing: Listing, service: Entry, reachable: Sequence[str]) -> NodeCandidate:
+    """Prefer the node of the service's latest task, which has its image and its data."""
+    nodes = [node for node in listing.nodes if node.open and node.host in reachable and fits(service_of(service), node)]
+    if not nodes:
+        raise ClusterError(
+            f"no available host meets the constraints of service {name_of(service)}",
+            next_step="run `metalswarm status`, which names the cause",
+        )
+    ranks = sorted((other.is_running, other.task.created, other.task.node) for other in listing.containers(service))
+    latest = {node: position for position, (_, _, node) in enumerate(ranks, 1)}
+    return max(nodes, key=lambda node: latest.get(node.id, 0))
+
+
+def written_data(service: Entry) -> list[str]:
+    """Return the volumes and host paths that a service can write to."""
+    return [
+        mount["Source"]
+        for mount in _container(service).get("Mounts", ())
+        if mount.get("Source") and not mount.get("ReadOnly") and not is_system_path(mount["Source"])
+    ]
+
+
+def one_off_spec(service: Entry, request: Request, node: str, suffix: str, ldd: str) -> dict[str, Any]:
+    """Return a copy of a service that gets none of its requests: no ports, aliases, host name or labels.
+
+    :param ldd: output of `ldd` for bash on that node.
+    """
+    template = service["Spec"]["TaskTemplate"]
+    return {
+        "Name": f"{name_of(service)[:50]}-run-{suffix}",
+        "Labels": {ONE_OFF_LABEL: name_of(service)},
+        "Mode": {"ReplicatedJob": {"MaxConcurrent": 1, "TotalCompletions": 1}},
+        "EndpointSpec": {"Mode": "dnsrr"},
+        "TaskTemplate": {
+            "ContainerSpec": _idle_container(service, request, re.findall(r"(/\S+) \(0x", ldd)),
+            "Networks": [{"Target": network} for network in sorted(networks_of(service))],
+            "Placement": {"Constraints": [*service_of(service).constraints, f"node.id == {node}"]},
+            "Resources": {"Limits": template.get("Resources", {}).get("Limits")},
+            "RestartPolicy": {"Condition": "none"},
+        },
+    }
+
+
+def _idle_container(service: Entry, request: Request, libraries: Sequence[str]) -> dict[str, Any]:
+    original = _container(service)
+    protected = () if request.write_volumes else written_data(service)
+    mounts = [
+        {**mount, "ReadOnly": True} if mount.get("Source") in protected else mount
+        for mount in original.get("Mounts", ())
+    ]
+    lent = {path: f"{_LENT}/{PurePosixPath(path).name}" for path in (BASH, *libraries)}
+    mounts += [{"Type": "bind", "Source": path, "Target": target, "ReadOnly": True} for path, target in lent.items()]
+    loader = next(target for target in lent.values() if target.startswith(f"{_LENT}/ld"))
+    return {
+        **{key: value for key, value in original.items() if key not in ("Args", "Hostname", "Labels", "TTY")},
+        "Command": [loader, "--library-path", _LENT, lent[BASH], "--norc", "-p", "-c", _IDLE.text],
+        # The image's libraries may not fit the host's bash.
+        "Env": [*original.get("Env", ()), f"{_PRELOAD}="],
+        "Mounts": mounts,
+        "User": request.user or original.get("User", ""),
+        "Dir": request.workdir or original.get("Dir", ""),
+        "OpenStdin": True,
+        "StopSignal": "SIGTERM",
+        "Healthcheck": {"Test": ["NONE"]},
+    }
+
+
+def command_of(service: Entry, image: Entry, request: Request) -> list[str]:
+    """Return entrypoint and command, by Compose's rules: a new entrypoint drops the command that came with the old.
+
+    :param image: its configuration.
+    """
+    container = _container(service)
+    if request.entrypoint is not None:
+        entrypoint, usual = _split(request.entrypoint), None
+    elif container.get("Command"):
+        entrypoint, usual = container["Command"], container.get("Args")
+    else:
+        entrypoint, usual = image.get("Entrypoint") or [], container.get("Args") or image.get("Cmd")
+    if command := [*entrypoint, *(request.command or usual or ())]:
+        return command
+    raise InputError(["COMMAND: is missing, and the service has none; allowed: a program in the image"])
+
+
+def _split(entrypoint: str) -> list[str]:
+    try:
+        return shlex.split(entrypoint)
+    except ValueError as error:
+        raise InputError([f"--entrypoint = {entrypoint}: {error}; allowed: words as in a shell"]) from None
+
+
+def variables_of(service: Entry, image: Entry, request: Request) -> dict[str, str]:
+    """Return the variables that the command has in addition to those of the waiting task."""
+    settings = (text.partition("=") for text in (*(image.get("Env") or ()), *_container(service).get("Env", ())))
+    return {**{name: value for name, _, value in settings if name == _PRELOAD}, **request.variables}
+
+
+def abandoned(listing: Listing) -> list[Entry]:
+    """Return the one-off services that have ended after their workstation lost the connection."""
+    own = [service for service in listing.services if ONE_OFF_LABEL in labels_of(service)]
+    return [service for service in own if {container.is_current for container in listing.containers(service)} == {False}]
+
+
+def _container(service: Entry) -> Entry:
+    container: Entry = service["Spec"]["TaskTemplate"]["ContainerSpec"]
+    return container

@@ -1,0 +1,118 @@
+"""`ps`, `logs`, `exec` and `run` find the right container, and a one-off container disturbs no service."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+from typing import Any
+
+import pytest
+from typer.testing import CliRunner
+
+from metalswarm.cli.main import app
+from metalswarm.commands.containers.execution import read_variables
+from metalswarm.commands.containers.listing import Listing
+from metalswarm.commands.containers.one_off_plan import Request, abandoned, choose_node, command_of, one_off_spec
+from metalswarm.errors import ClusterError, InputError
+from metalswarm.swarm.placement import NodeCandidate
+from metalswarm.swarm.spec import NAMESPACE
+
+NODES = [NodeCandidate(name, name, name, "worker", open=True) for name in ("n1", "n2", "n3")]
+LDD = "linux-vdso.so.1 (0x1)\nlibc.so.6 => /lib64/libc.so.6 (0x2)\n/lib/ld-linux-aarch64.so.1 (0x3)\n"
+
+
+def service(name: str, **container: Any) -> dict[str, Any]:
+    spec = {"Name": name, "Labels": {NAMESPACE: name.partition("_")[0]}, "Mode": {"Replicated": {"Replicas": 1}}}
+    return {"ID": name, "Spec": {**spec, "TaskTemplate": {"ContainerSpec": container}}}
+
+
+def task(minute: int, node: str, state: str = "running", wanted: str = "running", slot: int = 1) -> dict[str, Any]:
+    return {
+        "ID": str(minute),
+        "ServiceID": "shop_web",
+        "NodeID": node,
+        "Slot": slot,
+        "CreatedAt": f"2027-01-01T00:0{minute}:00Z",
+        "DesiredState": wanted,
+        "Spec": {},
+        "Status": {"State": state, "ContainerStatus": {"ContainerID": f"c{minute}"}},
+    }
+
+
+def test_a_short_name_must_be_unique() -> None:
+    web, db, other = services = [*map(service, ("shop_web", "shop_db", "wiki_db"))]
+    listing = Listing(services, (), NODES)
+    assert listing.select(["web", "wiki_db"]) == [web, other]
+    assert listing.select(["shop", "web"]) == [web, db]
+    with pytest.raises(ClusterError, match=r"use one of shop_db, wiki_db$"):
+        listing.service("db")
+    with pytest.raises(ClusterError, match="no such service: wbe"):
+        listing.select(["wbe"])
+
+
+def test_a_task_on_a_dead_host_is_not_entered() -> None:
+    web = service("shop_web")
+    tasks = [task(1, "n1", wanted="shutdown"), task(2, "n3", "failed", "shutdown", slot=2), task(3, "n2", slot=2)]
+    listing = Listing([web], tasks, NODES)
+    container = listing.running(web, None)
+    assert (container.name, container.host, container.restarts) == ("shop_web.2", "n2", 1)
+    assert choose_node(listing, web, ["n1", "n2", "n3"]).host == "n2"
+    with pytest.raises(ClusterError, match="no running replica 1"):
+        listing.running(web, 1)
+
+
+def test_run_never_starts_away_from_the_data() -> None:
+    db = service("shop_db")
+    db["Spec"]["TaskTemplate"]["Placement"] = {"Constraints": ["node.labels.metalswarm.volume.data == here"]}
+    listing = Listing([db], (), [NODES[0], replace(NODES[1], labels={"metalswarm.volume.data": "here"})])
+    assert choose_node(listing, db, ["n1", "n2"]).host == "n2"
+    with pytest.raises(ClusterError, match="no available host"):
+        choose_node(listing, db, ["n1"])
+
+
+@pytest.mark.parametrize("asked", [False, True])
+def test_run_gets_no_requests_and_writes_only_when_asked(asked: bool) -> None:
+    mounts = [{"Type": "volume", "Source": "data"}, {"Type": "bind", "Source": "/srv"}, {"Type": "tmpfs"}]
+    db = service("shop_db", Mounts=mounts, Hostname="public", Labels={"traefik.rule": "public"})
+    db["Spec"]["Labels"] |= {"metalswarm.domain": "public"}
+    db["Spec"]["EndpointSpec"] = {"Ports": [{"Name": "public"}]}
+    db["Spec"]["TaskTemplate"]["Networks"] = [{"Target": "back", "Aliases": ["public"]}]
+    spec = one_off_spec(db, Request(write_volumes=asked), "n1", "a", LDD)
+    assert "public" not in json.dumps(spec)
+    writable = [mount for mount in spec["TaskTemplate"]["ContainerSpec"]["Mounts"] if not mount.get("ReadOnly")]
+    assert writable == (mounts if asked else mounts[2:])
+
+
+def test_only_ended_runs_are_cleaned_up() -> None:
+    web = service("shop_web")
+    run = {"ID": "shop_web", "Spec": one_off_spec(web, Request(), "n1", "a", LDD)}
+    running, ended = task(1, "n1", wanted="complete"), task(1, "n1", "complete", "complete")
+    assert [abandoned(Listing([run], tasks, NODES)) for tasks in ([], [running], [ended])] == [[], [], [run]]
+    assert not abandoned(Listing([web], [ended], NODES))
+
+
+@pytest.mark.parametrize(
+    ("container", "request_", "command"),
+    [
+        ({}, Request(), "init serve"),
+        ({"Args": ["work"]}, Request(), "init work"),
+        ({"Args": ["work"]}, Request(["sh"]), "init sh"),
+        ({"Command": ["own"]}, Request(), "own"),
+        ({"Args": ["work"]}, Request(entrypoint="sh -e"), "sh -e"),
+        ({}, Request(["ls"], entrypoint=""), "ls"),
+    ],
+)
+def test_run_chooses_the_command_as_compose_does(container: dict[str, Any], request_: Request, command: str) -> None:
+    image = {"Entrypoint": ["init"], "Cmd": ["serve"]}
+    assert command_of(service("shop_web", **container), image, request_) == command.split()
+
+
+def test_variables_come_from_the_option_or_the_shell() -> None:
+    assert read_variables(["A=b=c", "B", "C", "D="], {"B": "1", "D": "2"}) == {"A": "b=c", "B": "1", "D": ""}
+    with pytest.raises(InputError, match="--env B: is not valid"):
+        read_variables(["B"], {"B": "1\nC=2"})
+
+
+@pytest.mark.parametrize("line", ["logs -n few", "logs -f --until 1m", "exec web", "ps --format xml"])
+def test_bad_arguments_are_refused_before_any_connection(line: str) -> None:
+    assert CliRunner().invoke(app, line.split()).exit_code == 2
