@@ -61,6 +61,17 @@ class StacksUpdate:
         if extra := sorted({*(self.tried or ())} - {*old["services"], *new["services"]}):
             text = f"{_several('service', extra)} may be left from the last update, and will then be removed"
             yield Line(text, may=named(extra, Verb.REMOVE_SERVICE))
+        yield from self._removals()
+        for network in self._replaced:
+            keys = _changed(old["networks"][network], new["networks"][network])
+            yield Line(f"network {network} is replaced ({', '.join(keys)})")
+        yield from self._outages()
+        for volume, options in old["volumes"].items():
+            if options != new["volumes"].get(volume, options):
+                yield Line(f"volume {volume} keeps its old options on hosts that have it, until you remove it there")
+
+    def _removals(self) -> Iterator[Line]:
+        old, new = self._old, self._new
         joined = {network for service in new["services"].values() for network in service["networks"]}
         for kind in ("service", "network", "secret", "config", "volume"):
             gone = sorted(old[f"{kind}s"].keys() - new[f"{kind}s"].keys() - (joined if kind == "network" else set()))
@@ -69,9 +80,8 @@ class StacksUpdate:
                 after = f"no longer used; the hosts keep {its} data" if kind == "volume" else "removed"
                 removed = named(gone, Verb.REMOVE_SERVICE) if kind == "service" else ()
                 yield Line(f"{_several(kind, gone)} {is_} {after}", removed)
-        for network in self._replaced:
-            keys = _changed(old["networks"][network], new["networks"][network])
-            yield Line(f"network {network} is replaced ({', '.join(keys)})")
+
+    def _outages(self) -> Iterator[Line]:
         for service in self._kept_services:
             stops = named([service.name], Verb.UPDATE_SERVICE, Verb.OUTAGE)
             again = named([service.name] if service.is_recreated else [], Verb.REMOVE_SERVICE)
@@ -82,9 +92,6 @@ class StacksUpdate:
                 yield Line(f"service {service.name} stops: scaled to 0 replicas", [*stops, *again])
             elif service.interrupted:
                 yield Line(f"{service.interruption} ({service.reasons})", [*stops, *again])
-        for volume, options in old["volumes"].items():
-            if options != new["volumes"].get(volume, options):
-                yield Line(f"volume {volume} keeps its old options on hosts that have it, until you remove it there")
 
     def additions(self) -> Iterator[Line]:
         """Describe rolling updates, new services, and stacks of which only the files are known."""

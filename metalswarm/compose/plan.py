@@ -102,7 +102,6 @@ class _Plan:
         update, placement = (dict(deploy.pop(key, None) or {}) for key in ("update_config", "placement"))
         mode = deploy.pop("mode", "replicated")
         count = deploy.pop("replicas", 1)
-        networks = (object_name(self._stack, "networks", one, self._normal) for one in used_networks(service))
         order = update.pop("order", "stop-first")
         fixed = {
             "deploy.mode": mode,
@@ -111,20 +110,36 @@ class _Plan:
             "deploy.update_config.parallelism": str(update.pop("parallelism", 1)),
             "deploy.placement.max_replicas_per_node": str(placement.get("max_replicas_per_node") or ""),
         }
-        texts = {
-            "image": service.get("image", ""),
-            "ports": list(map(_port, service.get("ports") or ())),
-            "networks": sorted(networks),
-            "deploy.placement.constraints": placement.get("constraints") or [],
-            STAYS_WITH: (deploy.get("labels") or {}).get(STAYS_WITH),
-            SCHEDULE_LABEL: (deploy.get("labels") or {}).get(SCHEDULE_LABEL),
-            "deploy.placement.preferences": [one.get("spread") for one in placement.get("preferences") or ()],
-        }
+        texts = self._readable(service, placement, deploy.get("labels") or {})
         hidden = {
             **{key: value for key, value in service.items() if key not in (*IGNORED, *SILENTLY, *texts, *_SPLIT)},
             **{f"deploy.{key}": value for key, value in deploy.items()},
             "deploy.update_config": update,
             "networks.aliases": [one for one in (service.get("networks") or {}).values() if one],
+            **self._inputs(service),
+        }
+        yield from ((key, value) for key, value in fixed.items() if value)
+        yield from ((key, self._text(f"{name}.{key}", value)) for key, value in texts.items() if value)
+        yield from ((key, self._digest(f"{name}.{key}", value)) for key, value in hidden.items() if value)
+
+    def _readable(
+        self, service: Mapping[str, Any], placement: Mapping[str, Any], labels: Mapping[str, Any]
+    ) -> dict[str, Any]:
+        """Return the settings whose values a preview shows, unless they hold a secret."""
+        networks = (object_name(self._stack, "networks", one, self._normal) for one in used_networks(service))
+        return {
+            "image": service.get("image", ""),
+            "ports": list(map(_port, service.get("ports") or ())),
+            "networks": sorted(networks),
+            "deploy.placement.constraints": placement.get("constraints") or [],
+            STAYS_WITH: labels.get(STAYS_WITH),
+            SCHEDULE_LABEL: labels.get(SCHEDULE_LABEL),
+            "deploy.placement.preferences": [one.get("spread") for one in placement.get("preferences") or ()],
+        }
+
+    def _inputs(self, service: Mapping[str, Any]) -> dict[str, Any]:
+        """Return a setting for each variable, secret and config."""
+        return {
             **{f"environment.{key}": [value] for key, value in (service.get("environment") or {}).items()},
             **{
                 f"{kind}.{used['source']}": [used, self._version(kind, used["source"])]
@@ -132,9 +147,6 @@ class _Plan:
                 for used in service.get(kind) or ()
             },
         }
-        yield from ((key, value) for key, value in fixed.items() if value)
-        yield from ((key, self._text(f"{name}.{key}", value)) for key, value in texts.items() if value)
-        yield from ((key, self._digest(f"{name}.{key}", value)) for key, value in hidden.items() if value)
 
     def _version(self, kind: str, name: str) -> str:
         """Return the name of a secret or config, which differs for each content."""

@@ -303,18 +303,23 @@ def _one_shot(service: Service) -> None:
         return
     service.at("deploy")["mode"] = "replicated-job"
     how = "runs once per deployment"
-    if "restart_policy" not in deploy and "restart" not in service.keys:
-        service.at("deploy")["restart_policy"] = {"condition": "none"}
-        if read.get("depends_on"):
-            # Swarm starts it with the services that it needs, which may not be ready.
-            service.at("deploy")["restart_policy"] = {
-                "condition": "on-failure",
-                "delay": _DELAY,
-                "max_attempts": _ATTEMPTS,
-            }
-            how += f", with up to {_ATTEMPTS} retries"
+    if _add_restart_policy(service):
+        how += f", with up to {_ATTEMPTS} retries"
     if _COMPLETED not in awaited:
         service.note(f"{service.name} is a job that {how}. If it should keep running, set `deploy.mode: replicated`")
+
+
+def _add_restart_policy(job: Service) -> bool:
+    """Give a job a restart policy, unless it has one. Return True if that adds retries."""
+    deploy = job.at("deploy")
+    if "restart_policy" in deploy or "restart" in job.keys:
+        return False
+    if job.read.get("depends_on"):
+        # Swarm starts it with the services that it needs, which may not be ready.
+        deploy["restart_policy"] = {"condition": "on-failure", "delay": _DELAY, "max_attempts": _ATTEMPTS}
+        return True
+    deploy["restart_policy"] = {"condition": "none"}
+    return False
 
 
 def _named(result: Translated, name: str, entry: Mapping[str, Any] | None) -> dict[str, Any]:
