@@ -21,11 +21,13 @@ __all__ = [
     "HostArgs",
     "HostNetworkArgs",
     "HostSettingsArgs",
+    "HttpsArgs",
     "IdentityArgs",
     "LinkArgs",
     "ManagerArgs",
     "NicArgs",
     "NotifyArgs",
+    "OwnCertificateArgs",
     "PoolArgs",
     "ReadyArgs",
     "SshArgs",
@@ -64,6 +66,7 @@ class ClusterArgs(TypedDict, total=False):
     consul: Input[ConsulArgs]
     firewall: Input[FirewallArgs | None]
     floating: Input[FloatingArgs | None]
+    https: Input[HttpsArgs | None]
     id: Input[str | None]
     identity: Input[IdentityArgs]
     manager: Input[ManagerArgs]
@@ -200,6 +203,15 @@ class HostSettingsArgs(TypedDict, total=False):
     timezone: Input[str | None]
 
 
+class HttpsArgs(TypedDict, total=False):
+    ca: Input[str | None]
+    certificates: Input[Sequence[OwnCertificateArgs]]
+    email: Required[Input[str]]
+    image: Input[str]
+    options: Input[Sequence[str | int]]
+    server: Input[str]
+
+
 class IdentityArgs(TypedDict, total=False):
     acl: Input[int]
     ca: Input[int]
@@ -240,6 +252,11 @@ class NicArgs(TypedDict, total=False):
 class NotifyArgs(TypedDict, total=False):
     heartbeat: Input[str | None]
     webhook: Required[Input[str]]
+
+
+class OwnCertificateArgs(TypedDict, total=False):
+    file: Required[Input[str | int]]
+    key: Required[Input[str]]
 
 
 class PoolArgs(TypedDict, total=False):
@@ -323,6 +340,7 @@ class SwarmClusterArgs(TypedDict, total=False):
     data_path_port: Input[int]
     firewall: Input[FirewallArgs | None]
     floating: Input[FloatingArgs | None]
+    https: Input[HttpsArgs | None]
     id: Input[str | None]
     identity: Input[IdentityArgs]
     interface: Input[str | None]

@@ -12,13 +12,14 @@ import json
 import re
 import tarfile
 import tempfile
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
 from lab.process import output
 from lab.spec import LabError
 
-__all__ = ["MANIFEST", "write_registry"]
+__all__ = ["MANIFEST", "busybox_root", "write_image", "write_registry"]
 
 MANIFEST = "application/vnd.docker.distribution.manifest.v2+json"
 _CONFIG = "application/vnd.docker.container.image.v1+json"
@@ -34,29 +35,36 @@ def write_registry(folder: Path, packages: Path) -> None:
     version = re.search(r"(\d+)\.(\d+)\.(\d+)-", package.name) if package else None
     if package is None or version is None:
         raise LabError("the lab's packages have no busybox-static", seen=str(packages))
-    whole = _root(package)
-    layer = gzip.compress(whole, mtime=0)
+    major, minor, patch = version.groups()
+    tags = ("latest", major, f"{major}.{minor}", f"{major}.{minor}.{patch}")
+    start = {"Cmd": ["sh"], "Env": ["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"]}
+    write_image(folder / "v2" / "library" / "busybox", tags, [busybox_root(package)], start)
+
+
+def write_image(image: Path, tags: Sequence[str], layers: Sequence[bytes], start: dict[str, Any]) -> None:
+    """Write the folder of an image for this machine's CPU.
+
+    :param layers: tar archives, the lowest first.
+    :param start: how its containers start, as in `{"Cmd": ["sh"]}`.
+    """
     config = {
-        "architecture": package.stem.rpartition("_")[2],
+        "architecture": output(["dpkg", "--print-architecture"]).strip(),
         "os": "linux",
-        "config": {"Cmd": ["sh"], "Env": ["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"]},
-        "rootfs": {"type": "layers", "diff_ids": [_digest(whole)]},
+        "config": start,
+        "rootfs": {"type": "layers", "diff_ids": [_digest(layer) for layer in layers]},
     }
-    image = folder / "v2" / "library" / "busybox"
     for name in ("blobs", "manifests"):
         (image / name).mkdir(parents=True)
     parts = {
         "config": _write(image / "blobs", _CONFIG, _json(config)),
-        "layers": [_write(image / "blobs", _LAYER, layer)],
+        "layers": [_write(image / "blobs", _LAYER, gzip.compress(layer, 1, mtime=0)) for layer in layers],
     }
-    manifest = {"schemaVersion": 2, "mediaType": MANIFEST, **parts}
-    written = _write(image / "manifests", MANIFEST, _json(manifest))
-    major, minor, patch = version.groups()
-    for tag in ("latest", major, f"{major}.{minor}", f"{major}.{minor}.{patch}"):
+    written = _write(image / "manifests", MANIFEST, _json({"schemaVersion": 2, "mediaType": MANIFEST, **parts}))
+    for tag in tags:
         (image / "manifests" / tag).symlink_to(written["digest"])
 
 
-def _root(package: Path) -> bytes:
+def busybox_root(package: Path) -> bytes:
     """Return the archive of a root file system with busybox, and a link for each of its commands."""
     with tempfile.TemporaryDirectory() as tree:
         output(["dpkg-deb", "--extract", str(package), tree])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -44,8 +45,9 @@ class DockerStacksProvider(HostResource):
         return [CheckFailure("", refusal) for refusal in lost_dotenvs(plans_in(olds), plans_in(news))]
 
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
-        from metalswarm.compose.names import PORTAINER
+        from metalswarm.compose.names import HTTPS, PORTAINER
         from metalswarm.deployment.deploy import deploy_stacks
+        from metalswarm.features.https.release import provide_certificates
         from metalswarm.portainer.registration import register
         from metalswarm.portainer.update import prepare_update
         from metalswarm.swarm.gates import wait_formed
@@ -72,7 +74,7 @@ class DockerStacksProvider(HostResource):
                 record=note_release,
                 warn=process.warn,
                 before={PORTAINER: prepare_update},
-                after={PORTAINER: register},
+                after={PORTAINER: register, HTTPS: partial(provide_certificates, root=Path.cwd(), warn=process.warn)},
             )
             volumes.warn_of_unbound()
         except PlanRefused:

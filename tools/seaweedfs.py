@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import shutil
+from functools import partial
 from pathlib import Path
 
-from tools.cache import ToolError, cached
-from tools.packages import run
+from tools.cache import cached
+from tools.downloads import from_conda_forge
 
 __all__ = ["seaweedfs"]
 
@@ -15,14 +15,4 @@ _VERSION = "4.18"
 
 def seaweedfs() -> Path:
     """Return the program `weed`. A missing one is downloaded, about 80 MB."""
-    return cached(f"seaweedfs-{_VERSION}", _download) / "weed"
-
-
-def _download(folder: Path) -> None:
-    if not shutil.which("micromamba"):
-        raise ToolError("downloading SeaweedFS", seen="no `micromamba` on PATH", next_step="install micromamba")
-    root = folder / "mamba"
-    options = ["--yes", "--no-deps", "--override-channels", "--channel=conda-forge", f"--root-prefix={root}"]
-    run(["micromamba", "create", *options, f"--prefix={root}/env", f"seaweedfs={_VERSION}"])
-    shutil.copy(root / "env/bin/weed", folder)
-    shutil.rmtree(root)
+    return cached(f"seaweedfs-{_VERSION}", partial(from_conda_forge, f"seaweedfs={_VERSION}", "weed")) / "weed"

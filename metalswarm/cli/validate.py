@@ -11,6 +11,7 @@ import typer
 import yaml
 
 from metalswarm.compose.deployment import shown_document
+from metalswarm.compose.names import UNREAD_SECRET
 from metalswarm.compose.normal_form import has_docker, normalise_here
 from metalswarm.compose.prepare import Prepared, prepare_stacks
 from metalswarm.errors import SettingsError
@@ -20,8 +21,6 @@ from metalswarm.settings.validate import validate_files
 
 app = typer.Typer(pretty_exceptions_enable=False)
 
-# Secrets are not needed for a check. Where a file uses one as a number or a password, this is valid too.
-_SECRET = "0" * 12
 _NO_DOCKER = (
     "The docker command is missing here, so a manager checks the services before an update. "
     "To check them here, install version 23 or newer; it needs no engine"
@@ -84,7 +83,7 @@ def _check_compose_files(fleet: Fleet, root: Path) -> tuple[SettingsError | None
     prepared = {}
     normalise = normalise_here if has_docker() else None
     for name, cluster in fleet.clusters.items():
-        values = dict.fromkeys(cluster.secrets, _SECRET)
+        values = dict.fromkeys(cluster.secrets, UNREAD_SECRET)
         try:
             prepared[cluster.name] = prepare_stacks(fleet, name, root, values, normalise=normalise)
         except SettingsError as error:

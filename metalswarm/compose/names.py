@@ -17,8 +17,10 @@ __all__ = [
     "DIFFERENTLY",
     "FOR_HOSTS",
     "FOR_REGISTRY",
+    "HTTPS",
     "PORTAINER",
     "PORTAINER_AGENTS",
+    "UNREAD_SECRET",
     "WARNING",
     "WORKLOADS",
     "config_name",
@@ -33,6 +35,12 @@ FOR_HOSTS, FOR_REGISTRY = "hosts", "registry"
 PORTAINER = "portainer"
 """Name of the Docker stack of the container manager Portainer."""
 PORTAINER_AGENTS = f"{PORTAINER}_agent"
+
+HTTPS = "https"
+"""Name of the Docker stack with the proxy of the setting `https`."""
+
+UNREAD_SECRET = "0" * 12
+"""Stands for each secret in `metalswarm validate`, which needs none. It is also valid as a number or a password."""
 
 WORKLOADS = "workloads"
 """Name of the Docker stack that the setting `workloads` describes."""

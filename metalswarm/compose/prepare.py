@@ -12,6 +12,7 @@ from metalswarm.compose.differences import find_differences
 from metalswarm.compose.history import LastPlans, remembered
 from metalswarm.compose.notes import find_notes
 from metalswarm.compose.plan import plan_stack
+from metalswarm.compose.routes import with_routes
 from metalswarm.compose.safe_updates import warn_of_unguarded, with_safe_updates
 from metalswarm.compose.schedules import with_idle_jobs
 from metalswarm.compose.source import Source
@@ -79,6 +80,7 @@ def prepare_stacks(
             normal[source.name] = normalise(source)
         except SettingsError as error:
             problems.lines += error.problems
+    normal = with_routes(sources, normal)
     unplaced = check_stacks(fleet, cluster, sources, normal, problems)
     for source in sources:
         if source.unread and any(line.startswith(tuple(source.written)) for line in problems.lines):

@@ -57,6 +57,7 @@ class Source:
     :ivar awaited: services whose end another one waits for, which `files` no longer tell.
     :ivar depends: with `compose: true`, the names in `depends_on` of each service, which the translation drops.
     :ivar safe_updates: that key of its cluster.
+    :ivar is_proxied: its cluster has `https`, and its files may have labels for the proxy.
     :ivar is_adapted: the translation has all adaptations that the files need.
     :ivar adapts_by_default: it has some, and the key `adapt` is not set.
     :ivar used_dotenv, missing_dotenv: with `compose: true`, path of a `.env` that has values, or that does not exist.
@@ -82,6 +83,7 @@ class Source:
     awaited: frozenset[str] = frozenset()
     depends: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     safe_updates: bool | None = False
+    is_proxied: bool = False
     is_adapted: bool = False
     adapts_by_default: bool = False
     used_dotenv: str = ""
@@ -101,6 +103,7 @@ class Source:
             "secrets": dict(self.secrets),
             **({"mtu": self.mtu} if self.mtu else {}),
             **({"safe_updates": True} if self.safe_updates else {}),
+            **({"https": True} if self.is_proxied else {}),
         }
         return digest_with(seed, whole)
 

@@ -1,4 +1,4 @@
-"""All Docker stacks of a cluster: the container manager, those of `stacks`, and the translation of `workloads`."""
+"""All Docker stacks of a cluster: those of `stacks`, and those that `manager`, `https` and `workloads` describe."""
 
 from __future__ import annotations
 
@@ -7,9 +7,11 @@ from dataclasses import replace
 from pathlib import Path
 
 from metalswarm.compose.history import LastPlans
-from metalswarm.compose.names import PORTAINER, WORKLOADS
+from metalswarm.compose.names import HTTPS, PORTAINER, WORKLOADS
 from metalswarm.compose.portainer import portainer_stack
 from metalswarm.compose.project import read_project
+from metalswarm.compose.proxy import proxy_stack
+from metalswarm.compose.routes import may_have_routes
 from metalswarm.compose.source import Source, read_source
 from metalswarm.compose.workloads import translate_workloads
 from metalswarm.parallel import in_parallel
@@ -24,7 +26,7 @@ _COMPOSE_PROCESSES = 8
 
 def stack_names(cluster: ClusterSpec) -> frozenset[str]:
     """Return the names of a cluster's Docker stacks."""
-    made = {PORTAINER: cluster.manager.portainer, WORKLOADS: cluster.workloads}
+    made = {PORTAINER: cluster.manager.portainer, HTTPS: cluster.https, WORKLOADS: cluster.workloads}
     return frozenset([*cluster.stacks, *(name for name, wanted in made.items() if wanted)])
 
 
@@ -41,7 +43,7 @@ def read_sources(
     problems = Problems()
     spec = fleet.clusters[cluster]
     place: Place = ("clusters", spec.name)
-    found = [portainer_stack(spec, fleet.docker, values, problems)]
+    found = [portainer_stack(spec, fleet.docker, values, problems), proxy_stack(spec, root, values, problems)]
     projects = _read_projects(spec, root, values, problems, last_plans)
     for name, stack in spec.stacks.items():
         if stack.compose:
@@ -70,5 +72,10 @@ def _read_projects(
 
 
 def _in_cluster(source: Source, cluster: ClusterSpec) -> Source:
-    is_generated = source.name == PORTAINER and source.name not in cluster.stacks
-    return replace(source, mtu=cluster.swarm.mtu or 0, safe_updates=False if is_generated else cluster.safe_updates)
+    is_generated = source.name in (PORTAINER, HTTPS) and source.name not in cluster.stacks
+    return replace(
+        source,
+        mtu=cluster.swarm.mtu or 0,
+        safe_updates=False if is_generated else cluster.safe_updates,
+        is_proxied=bool(cluster.https) and may_have_routes(source),
+    )

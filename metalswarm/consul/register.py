@@ -111,12 +111,16 @@ def session_body() -> dict[str, Any]:
 
 
 def render_swarm_policy(spec: MemberSpec) -> str:
-    """Return the ACL policy of the registration token: this host's service, sessions and key."""
-    return f"""\
+    """Return the ACL policy of the registration token: this host's service, sessions and keys."""
+    rules = f"""\
 service "{paths.SWARM_SERVICE}" {{ policy = "write" }}
 session "{spec.host}" {{ policy = "write" }}
 key "{node_key(spec)}" {{ policy = "write" }}
 """
+    if spec.https:
+        rules += f'key_prefix "{paths.HTTPS_PREFIX}" {{ policy = "write" }}\n'
+        rules += f'agent "{spec.host}" {{ policy = "read" }}\n'  # for `consul lock`
+    return rules
 
 
 def render_token_header(spec: MemberSpec, secrets: ClusterSecrets) -> str:

@@ -33,6 +33,7 @@ class MemberSpec:
     :ivar artifact: the Consul binary, or the release archive with it.
     :ivar identity: rotation numbers of the cluster's CA, gossip key and tokens.
     :ivar known: the last update left an agent on this host, so its data must be there.
+    :ivar https: the host shares HTTPS certificates through Consul.
     """
 
     host: str
@@ -44,6 +45,7 @@ class MemberSpec:
     artifact: Artifact
     identity: Identity
     known: bool = field(default=False, metadata=LOCAL)
+    https: bool = field(default=False, kw_only=True)
 
     @classmethod
     def of(cls, fleet: Fleet, host: str) -> MemberSpec:
@@ -66,6 +68,7 @@ class MemberSpec:
             datacenter=cluster.consul.datacenter,
             artifact=fleet.consul,
             identity=cluster.identity,
+            https="https" in wanted.features,
         )
 
     @classmethod
@@ -157,4 +160,5 @@ ENGINE_PORT = 2376
 SWARM_GOSSIP_PORT = 7946
 
 SWARM_SERVICE = "docker-swarm"
+HTTPS_PREFIX = "metalswarm/https/"
 NODE_PREFIX = "docker-swarm/docker/swarm/nodes"

@@ -40,6 +40,7 @@ __all__ = ["IMPLIED", "summarise_fleet"]
 _EFFECTS = {
     "labels": "labels; services may move",
     "servers": "list of Consul servers",
+    "https": "access to the HTTPS certificates in Consul",
     "identity": "keys and certificates",
     "not_after": "new certificate",
     "cpus": "required CPUs",

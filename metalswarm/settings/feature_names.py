@@ -6,6 +6,7 @@ NAMES = (
     "firewall",
     "backups",
     "floating",
+    "https",
     "watchdog",
     "schedules",
     "notify",

@@ -116,6 +116,7 @@ def _cluster(name: str, model: ClusterModel, members: set[str], seed_number: int
         backup=model.backup,
         stacks=model.stacks,
         safe_updates=model.safe_updates,
+        https=model.https,
         workloads=model.workloads.model_dump(mode="json", exclude_unset=True),
     )
 

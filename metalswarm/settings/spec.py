@@ -14,6 +14,7 @@ from metalswarm.settings.codec import LOCAL
 from metalswarm.settings.data_folder import USUAL_FOLDER, DataFolder
 from metalswarm.settings.docker import DATA_ROOT, DockerSpec, DockerStackSpec
 from metalswarm.settings.fencing import Fence
+from metalswarm.settings.https import HttpsSpec
 from metalswarm.settings.installation import BootSpec, InstallSpec, System
 from metalswarm.settings.layout import NetworkSpec
 from metalswarm.settings.limits import Deadlines, DestroyRule, Limits
@@ -266,6 +267,7 @@ class ClusterSpec:
     workloads: Mapping[str, Any] = field(default_factory=dict, metadata=LOCAL)
     stacks: Mapping[str, DockerStackSpec] = field(default_factory=dict, metadata=LOCAL)
     safe_updates: bool | None = field(default=None, kw_only=True, metadata=LOCAL)
+    https: HttpsSpec | None = field(default=None, kw_only=True, metadata=LOCAL)
 
     @property
     def hosts(self) -> tuple[str, ...]:
@@ -275,7 +277,7 @@ class ClusterSpec:
     @property
     def has_stacks(self) -> bool:
         """True if the settings describe a service of the cluster."""
-        return bool(self.stacks or self.workloads or self.manager.portainer)
+        return bool(self.stacks or self.workloads or self.manager.portainer or self.https)
 
     @property
     def secrets(self) -> frozenset[str]:
@@ -286,7 +288,8 @@ class ClusterSpec:
         # Others are external, or have a file. The state of an older version has a list.
         declared = self.workloads.get("secrets", {})
         of_workloads = (name for name in declared if isinstance(declared, list) or not declared[name])
-        return frozenset(filter(None, (*of_workloads, *in_files, *its_own)))
+        keys = (own.key for own in self.https.certificates) if self.https else ()
+        return frozenset(filter(None, (*of_workloads, *in_files, *its_own, *keys)))
 
 
 @dataclass(frozen=True)

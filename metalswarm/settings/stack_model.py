@@ -41,6 +41,7 @@ from metalswarm.settings.hardware_model import (
 )
 from metalswarm.settings.hooks import HookModel, Hooks
 from metalswarm.settings.host_settings import HostSettingsModel
+from metalswarm.settings.https import HttpsSpec
 from metalswarm.settings.inventory_model import Model
 from metalswarm.settings.rules import Rules, problem
 from metalswarm.settings.spec import (
@@ -209,6 +210,7 @@ class ClusterModel(ClusterFeatures):
     :ivar workloads: services without a Compose file; prefer `stacks`.
     :ivar safe_updates: keep a service's old version serving until the new one works; default: Swarm's own update
         settings, with a warning that `false` turns off.
+    :ivar https: a proxy with automatic certificates, for services with the label `metalswarm.domain`.
     """
 
     id: Name | None = None
@@ -222,6 +224,7 @@ class ClusterModel(ClusterFeatures):
     stacks: dict[StackName, DockerStack] = Field(default_factory=dict)
     workloads: WorkloadsModel = WorkloadsModel()
     safe_updates: bool | None = None
+    https: HttpsSpec | None = None
 
 
 class PoolModel(PoolFeatures):

@@ -152,6 +152,8 @@ class LabStack:
             self.project.create(program)
 
     def _write(self) -> None:
+        for cluster in self.fleet.get("clusters", {}).values():
+            assert "https" not in cluster or "server" in cluster["https"], "the default is the real Let's Encrypt"
         self.project.folder.mkdir(parents=True, exist_ok=True)
         (self.project.folder / "inventory.yaml").write_text(yaml.safe_dump(self.inventory))
         (self.project.folder / "Pulumi.dev.yaml").write_text(self._stack_file())

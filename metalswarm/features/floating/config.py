@@ -15,6 +15,8 @@ from metalswarm.settings.layout import addresses_of
 from metalswarm.settings.rules import Rules, problem
 from metalswarm.settings.spec import EngineRule, Fleet, HostSpec
 
+_HTTPS_PORT = 443
+
 
 def _address(value: str) -> str:
     with suppress(ValueError):
@@ -59,9 +61,10 @@ def derive(fleet: Fleet, hosts: Iterable[str]) -> dict[str, dict[str, Any] | Non
         for what, allowed in _outside(address, chosen):
             problems.add((*path, "address"), what, allowed, value=address)
         has_api = all(one.is_manager and one.engine is not EngineRule.KEEP for one in chosen)
+        ports = list(dict.fromkeys([*given["ports"], _HTTPS_PORT])) if cluster.https else given["ports"]
         for host in chosen:
-            peers = sorted(one.access.address for one in chosen if one is not host and given["ports"])
-            found[host.name] = {"api": cluster.swarm.port if has_api else 0, "peers": peers}
+            peers = sorted(one.access.address for one in chosen if one is not host and ports)
+            found[host.name] = {"api": cluster.swarm.port if has_api else 0, "peers": peers, "ports": ports}
     problems.raise_if_any()
     return found
 

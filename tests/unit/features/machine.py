@@ -179,6 +179,7 @@ class Machine:
             {"firewall.sh": self._firewall, "backup.sh": self._backups, "floating.sh": self._floating},
             HostScript.run,
         )
+        imitated["metalswarm-https"] = lambda *_: ""
 
         def run_script(script, ssh, *arguments, **named):
             return imitated.get(script.name, partial(run, script, ssh))(*arguments, **named)
@@ -188,6 +189,9 @@ class Machine:
         for path, function in {
             "features.bios.host.read_bios": lambda ctx, bmc, wanted: {name: self.bios[name] for name in wanted},
             "features.bios.host.stage_bios": self._stage,
+            "features.https.host.remove_unit": lambda ssh, *units, **_: self.remove(
+                *(f"/etc/systemd/system/{unit}" for unit in units)
+            ),
             "features.images.host.ensure_active": lambda *_, **__: self.write(TIMER, "yes"),
             "features.images.host.observe_unit": lambda *_: SimpleNamespace(up=self.read(TIMER), enabled=True),
             "features.images.host.remove_unit": lambda ssh, *units, **_: self.remove(
@@ -224,6 +228,9 @@ class Machine:
             "features.floating.host.install_packages": None,
             "features.floating.host.remove_unit": None,
             "features.floating.host.resume": None,
+            "features.https.host.ensure_active": None,
+            "features.https.host.missing_programs": [],
+            "features.https.host.observe_units": {},
             "features.network.host.observe_facts": SimpleNamespace(nics=()),
             "features.network.trial.refuse_removal": None,
             "features.timers.host.ensure_active": None,

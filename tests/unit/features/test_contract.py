@@ -70,6 +70,16 @@ CASES = {
         file("/var/lib/metalswarm-notify/settings.json"),
         lambda machine: machine.remove("/etc/systemd/system/metalswarm-notify.timer"),
     ),
+    "https": Case(
+        lambda value: {
+            "clusters": {
+                "blue": {"managers": ["n2"], "https": {"email": "ops@example.net", "server": f"https://{value}/"}}
+            }
+        },
+        ("one.example.net", "two.example.net"),
+        file("/var/lib/metalswarm-https/settings.json"),
+        lambda machine: machine.remove("/etc/systemd/system/metalswarm-https-renew.timer"),
+    ),
     "network": Case(
         lambda value: pool(network={"mtu": value}),
         (9000, 4000),

@@ -1,0 +1,87 @@
+"""The Docker stack of the key `https`: Traefik on each manager."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from metalswarm.compose.document import write_document
+from metalswarm.compose.names import HTTPS
+from metalswarm.compose.routes import NETWORK
+from metalswarm.compose.source import Source
+from metalswarm.compose.variables import escape
+from metalswarm.settings.https import HttpsSpec
+from metalswarm.settings.problems import Problems
+from metalswarm.settings.spec import ClusterSpec
+
+PROXY_DIRECTORY = "/var/lib/metalswarm-proxy"
+"""Directory of a manager with Traefik's copy of the certificates."""
+
+_SOCKET = "/var/run/docker.sock"
+_OPTIONS = (
+    "--global.checknewversion=false",
+    "--entrypoints.web.address=:80",
+    "--entrypoints.web.http.redirections.entrypoint.to=websecure",
+    # ACME challenges and the users' own routers on port 80 come before the redirection.
+    "--entrypoints.web.http.redirections.entrypoint.priority=1",
+    "--entrypoints.websecure.address=:443",
+    "--entrypoints.websecure.asdefault=true",
+    "--entrypoints.websecure.http.tls=true",
+    "--ping.manualrouting=true",
+    "--providers.file.directory=/certificates",
+    "--providers.swarm.exposedbydefault=false",
+    f"--providers.swarm.network={NETWORK}",
+    # Docker signals a task 2 s after Swarm has decided to stop it. By then, it must get no more requests.
+    "--providers.swarm.refreshseconds=1s",
+    "--providers.providersthrottleduration=100ms",
+    # Swarm lists the tasks of a dead host for some time. Requests are retried only if no connection is made.
+    "--serverstransport.forwardingtimeouts.dialtimeout=1s",
+    "--serverstransport.forwardingtimeouts.idleconntimeout=1s",
+)
+
+
+def proxy_stack(cluster: ClusterSpec, root: Path, values: Mapping[str, str], problems: Problems) -> Source | None:
+    """Return None for a cluster without `https`.
+
+    :param values: secrets by profile.
+    """
+    https = cluster.https
+    if https is None:
+        return None
+    # The file uses none of these, but a change must start a release, whose last step renews the certificates.
+    inputs = {"issuer": f"{https.server} {https.email} {https.ca}"}
+    notes = []
+    if https.certificates:
+        from metalswarm.compose.own_certificates import read_own_certificates  # cryptography is slow to load
+
+        for number, certificate in enumerate(read_own_certificates(cluster, root, values, problems)):
+            inputs[f"certificate-{number}"] = certificate.chain + certificate.key
+            names = ", ".join(certificate.names)
+            notes.append(f"{HTTPS}: your certificate for {names} is served; it expires on {certificate.ends:%Y-%m-%d}")
+    document = {
+        "version": "3.8",
+        "services": {"proxy": proxy_service(https)},
+        "networks": {"proxy": {"name": NETWORK}},
+    }
+    files = {"https.yml": write_document(escape(document))}
+    return Source(HTTPS, files, secrets=inputs, place=f"clusters.{cluster.name}.https", notes=tuple(notes))
+
+
+def proxy_service(https: HttpsSpec) -> dict[str, Any]:
+    return {
+        "image": https.image,
+        "command": [*_OPTIONS, *https.options],
+        # Host mode keeps the client's address.
+        "ports": [{"target": port, "published": port, "mode": "host"} for port in (80, 443)],
+        "volumes": [f"{_SOCKET}:{_SOCKET}:ro", f"{PROXY_DIRECTORY}:/certificates:ro"],
+        "networks": ["proxy"],
+        # Traefik gives open requests 10 s.
+        "stop_grace_period": "15s",
+        "deploy": {
+            "mode": "global",
+            "endpoint_mode": "dnsrr",
+            "placement": {"constraints": ["node.role == manager"]},
+            "update_config": {"delay": "10s", "failure_action": "rollback"},
+        },
+    }

@@ -1,0 +1,117 @@
+"""Services behind the HTTPS proxy: their domains, and the labels and network through which Traefik finds them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from metalswarm.compose.source import Source
+
+DOMAIN = "metalswarm.domain"
+CERTIFICATES = "metalswarm.certificates"
+"""Label with the domains for which the managers keep a certificate."""
+NETWORK = "zz-metalswarm-https"
+"""Docker's DNS searches a task's networks by name. With this one last, `web` still means that of its own stack."""
+
+_DOMAIN_NAME = re.compile(r"(?=.{4,253}$)(?:[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z][a-z0-9-]{0,61}[a-z0-9]")
+_HOST_MATCHER = re.compile(r"""(?<![!\w])Host\(\s*[`"]([^`"]*)[`"]""")
+_NETWORK_LABELS = ("traefik.docker.network", "traefik.swarm.network")
+# Concurrent requests share one round robin, so a retry can meet the same dead task again.
+_ATTEMPTS = 8
+
+_Settings = Mapping[str, Any]
+
+
+@dataclass(frozen=True)
+class Route:
+    """A domain, and the container's port that serves it."""
+
+    domain: str
+    port: int
+
+
+def is_domain(text: str) -> bool:
+    return bool(_DOMAIN_NAME.fullmatch(text))
+
+
+def split_list(label: str) -> list[str]:
+    return label.lower().replace(",", " ").split()
+
+
+def parse_routes(label: str) -> list[Route]:
+    """Return the routes in a value of :data:`DOMAIN`; none if any part of it is invalid."""
+    routes = []
+    for entry in split_list(label):
+        domain, _, port = entry.partition(":")
+        if not (is_domain(domain) and re.fullmatch("[1-9][0-9]{0,4}", port) and int(port) <= 65535):
+            return []
+        routes.append(Route(domain, int(port)))
+    return routes
+
+
+def service_labels(service: _Settings) -> dict[str, str]:
+    """Return `deploy.labels` with lower-case keys, because Traefik ignores their case."""
+    return {key.lower(): str(value) for key, value in ((service.get("deploy") or {}).get("labels") or {}).items()}
+
+
+def is_routed(service: _Settings) -> bool:
+    labels = service_labels(service)
+    return DOMAIN in labels or labels.get("traefik.enable", "").lower() in ("true", "t", "1")
+
+
+def may_have_routes(source: Source) -> bool:
+    """Decide from the text, because a stack's digest must be the same on machines without a `docker` command."""
+    return any(label in text.lower() for text in source.files.values() for label in (DOMAIN, "traefik.enable"))
+
+
+def with_routes(sources: Sequence[Source], normal: Mapping[str, _Settings]) -> dict[str, _Settings]:
+    """Connect the services with a domain or with Traefik labels to the proxy.
+
+    :param normal: results of `docker stack config` by stack.
+    """
+    proxied = normal.keys() & {source.name for source in sources if source.is_proxied}
+    return {**normal, **{stack: _connect_stack(stack, normal[stack]) for stack in proxied}}
+
+
+def _connect_stack(stack: str, normal: _Settings) -> _Settings:
+    services = normal.get("services") or {}
+    routed = {name: _connect(f"{stack}_{name}", service) for name, service in services.items() if is_routed(service)}
+    if not routed:
+        return normal
+    networks = {**(normal.get("networks") or {}), NETWORK: {"name": NETWORK, "external": True}}
+    return {**normal, "services": {**services, **routed}, "networks": networks}
+
+
+def _connect(name: str, service: _Settings) -> _Settings:
+    labels = service_labels(service)
+    generated = dict(_traefik_labels(name, parse_routes(labels.get(DOMAIN, ""))))
+    generated[CERTIFICATES] = ",".join(sorted({*_secure_domains(generated | labels)}))
+    written = {key: value for key, value in service["deploy"]["labels"].items() if key.lower() not in _NETWORK_LABELS}
+    added = {key: value for key, value in generated.items() if key not in labels}
+    return {
+        **service,
+        "deploy": {**service["deploy"], "labels": added | written},
+        "networks": {NETWORK: None, **(service.get("networks") or {"default": None})},
+    }
+
+
+def _traefik_labels(service: str, routes: list[Route]) -> Iterator[tuple[str, str]]:
+    yield "traefik.enable", "true"
+    for port in sorted({route.port for route in routes}):
+        name = f"{service.lower().replace('.', '_')}-{port}"
+        rule = " || ".join(f"Host(`{route.domain}`)" for route in routes if route.port == port)
+        yield f"traefik.http.routers.{name}.rule", rule
+        yield f"traefik.http.routers.{name}.service", name
+        yield f"traefik.http.routers.{name}.middlewares", f"{name}-retry"
+        yield f"traefik.http.middlewares.{name}-retry.retry.attempts", str(_ATTEMPTS)
+        yield f"traefik.http.services.{name}.loadbalancer.server.port", str(port)
+
+
+def _secure_domains(labels: Mapping[str, str]) -> Iterator[str]:
+    """Yield the domains in the rules of the routers on port 443."""
+    for key, rule in labels.items():
+        router = re.fullmatch(r"(traefik\.http\.routers\.[^.]+)\.rule", key)
+        if router and "websecure" in split_list(labels.get(f"{router[1]}.entrypoints", "websecure")):
+            yield from filter(is_domain, map(str.lower, _HOST_MATCHER.findall(rule)))

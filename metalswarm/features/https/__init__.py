@@ -1,0 +1,1 @@
+"""Certificates for the HTTPS proxies on the managers. `metalswarm.compose.proxy` has the proxies themselves."""

@@ -1,0 +1,143 @@
+"""The domains and Traefik labels in the Compose files, compared with each other and with `https`. No I/O."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from itertools import permutations
+
+from metalswarm.compose.checked import CheckedCluster, CheckedService
+from metalswarm.compose.objects import object_name, used_networks
+from metalswarm.compose.routes import (
+    CERTIFICATES,
+    DOMAIN,
+    NETWORK,
+    is_domain,
+    is_routed,
+    parse_routes,
+    service_labels,
+    split_list,
+)
+from metalswarm.features.firewall.published import firewalls_of
+from metalswarm.features.https.program.settings import CHALLENGE_PORT
+from metalswarm.settings.https import LETS_ENCRYPT, HttpsSpec
+
+_LABELS = ("deploy", "labels")
+
+
+def check_services(checked: CheckedCluster) -> Iterator[str]:
+    https = checked.cluster.https
+    if https is None:
+        yield from _unserved_domains(checked)
+        return
+    for service in checked.services:
+        _check_challenge_port(service, checked.cluster.managers)
+        yield from _check_container_labels(service)
+    routed = [service for service in checked.services if is_routed(service.settings)]
+    _check_domains(routed)
+    _check_names(routed, checked.services)
+    for service in routed:
+        _check_reachable(service)
+        _check_entry_points(service, https)
+        yield from _certificates(service)
+    yield from _closed_to_issuer(checked, https)
+
+
+def _unserved_domains(checked: CheckedCluster) -> Iterator[str]:
+    for service in checked.services:
+        if DOMAIN in service_labels(service.settings):
+            yield (
+                f"{service.stack.name}: warning: no proxy serves the domain of {service.name}. "
+                f"Set `clusters.{checked.cluster.name}.https.email` in the stack file"
+            )
+
+
+def _check_challenge_port(service: CheckedService, managers: Sequence[str]) -> None:
+    for port in service.ports:
+        is_on_manager = port.get("mode") != "host" or not service.fitting.isdisjoint(managers)
+        if str(port.get("published")) == str(CHALLENGE_PORT) and port.get("protocol") != "udp" and is_on_manager:
+            service.refuse(("ports",), "is in use by `https`", "a free port", value=CHALLENGE_PORT)
+
+
+def _check_container_labels(service: CheckedService) -> Iterator[str]:
+    labels = service.settings.get("labels") or {}
+    if DOMAIN in labels:
+        service.refuse(("labels", DOMAIN), "has no effect on a container", "the same label in `deploy.labels`")
+    if any(label.startswith("traefik.http.") for label in labels) and not is_routed(service.settings):
+        yield (
+            f"{service.stack.name}: warning: the proxy does not see the Traefik labels of {service.name}. "
+            "Move them from `labels` to `deploy.labels`"
+        )
+
+
+def _check_domains(services: Sequence[CheckedService]) -> None:
+    owners: dict[str, CheckedService] = {}
+    for service in services:
+        label = service_labels(service.settings).get(DOMAIN)
+        if label is None:
+            continue
+        if not (routes := parse_routes(label)):
+            allowed = "shop.example.net:8000 with the container's port, or several with commas; no wildcards"
+            service.refuse((*_LABELS, DOMAIN), "is not a domain with a port", allowed, value=label)
+        for route in routes:
+            if owner := owners.get(route.domain):
+                service.refuse((*_LABELS, DOMAIN), f"is already a domain of {owner}", "each once", value=route.domain)
+            owners[route.domain] = service
+
+
+def _check_names(routed: Sequence[CheckedService], services: Sequence[CheckedService]) -> None:
+    """Refuse a name that would lead into another stack. Docker's DNS searches internal networks after all others."""
+    by_name = {(service.stack.name, service.name): service for service in services}
+    for client, stranger in permutations(routed, 2):
+        namesake = by_name.get((client.stack.name, stranger.name))
+        if namesake is None or namesake in (client, stranger):
+            continue
+        shared = {*used_networks(client.settings)} & {*used_networks(namesake.settings)} - {NETWORK}
+        if shared and not any(_precedes_proxy_network(client, network) for network in shared):
+            what = f"would reach {stranger} under the name {stranger.name}, through the proxy's network"
+            client.refuse(("networks",), what, f"another name for {stranger} or {namesake}")
+
+
+def _precedes_proxy_network(service: CheckedService, network: str) -> bool:
+    stack = service.stack
+    is_internal = ((stack.normal.get("networks") or {}).get(network) or {}).get("internal")
+    return not is_internal and object_name(stack.name, "networks", network, stack.normal) < NETWORK
+
+
+def _check_reachable(service: CheckedService) -> None:
+    stack, labels = service.stack, service_labels(service.settings)
+    if "host" in (object_name(stack.name, "networks", name, stack.normal) for name in used_networks(service.settings)):
+        service.refuse(("networks",), "has the host's network, so it cannot join that of the proxy", "overlay networks")
+    if service.mode.endswith("-job"):
+        service.refuse(_LABELS, "sends requests to a job", "a domain on a service that keeps running")
+    if DOMAIN not in labels and not any(re.search(r"\.loadbalancer\.server\.(port|url)$", key) for key in labels):
+        allowed = f"traefik.http.services.{service.name}.loadbalancer.server.port, or {DOMAIN}"
+        service.refuse(_LABELS, "lacks the container's port, which Traefik needs in a swarm", allowed)
+
+
+def _check_entry_points(service: CheckedService, https: HttpsSpec) -> None:
+    known = {"web", "websecure", *re.findall(r"--entrypoints\.([^.]+)\.address", " ".join(https.options).lower())}
+    for key, value in service_labels(service.settings).items():
+        if re.fullmatch(r"traefik\.\w+\.routers\.[^.]+\.entrypoints", key) and not known.issuperset(split_list(value)):
+            allowed = "web (port 80), websecure (port 443)"
+            service.refuse((*_LABELS, key), "is not an entry point of the proxy", allowed, value=value)
+
+
+def _certificates(service: CheckedService) -> Iterator[str]:
+    domains = split_list(service_labels(service.settings).get(CERTIFICATES, ""))
+    for domain in domains:
+        if not is_domain(domain):
+            service.refuse((*_LABELS, CERTIFICATES), "is not a domain", "domains without wildcards", value=domain)
+    if domains:
+        yield f"{service.stack.name}: {service.name} serves {', '.join(f'https://{domain}' for domain in domains)}"
+
+
+def _closed_to_issuer(checked: CheckedCluster, https: HttpsSpec) -> Iterator[str]:
+    if https.server != LETS_ENCRYPT or https.certificates:
+        return
+    firewalls = firewalls_of(checked.fleet, checked.cluster.id)
+    if closed := [name for name in checked.cluster.managers if name in firewalls and firewalls[name].limits("80/tcp")]:
+        yield (
+            f"Let's Encrypt cannot validate domains, because the firewall of {', '.join(closed)} restricts port 80. "
+            "Set `80: all` in `firewall.ports`"
+        )

@@ -1,0 +1,113 @@
+"""The certificate service on a manager."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import asdict
+
+from metalswarm.compose.proxy import PROXY_DIRECTORY
+from metalswarm.consul import spec as consul
+from metalswarm.errors import HostError
+from metalswarm.features.contract import OnHost
+from metalswarm.features.https.files import COMMAND, FOLLOWER, HOME, PROGRAM, TIMER, UNITS
+from metalswarm.features.https.plan import State
+from metalswarm.features.https.program.settings import Settings
+from metalswarm.features.https.spec import HttpsRole
+from metalswarm.host.package_managers import packages_of
+from metalswarm.host.service import UNIT_FOLDER, ensure_active, ensure_units, observe_units, remove_unit
+from metalswarm.pki.secrets import derive
+from metalswarm.ssh.session import File, Ssh
+from metalswarm.wait import Deadline
+
+# The proxy's directory itself stays: a proxy that still runs would not see a new one.
+_REMOVE = f"rm -rf {HOME} {PROXY_DIRECTORY}/*"
+_ALWAYS_ACTIVE = (FOLLOWER, TIMER)
+
+
+class Host(OnHost[HttpsRole, State]):
+    def observe(self) -> State:
+        if self.spec is None:
+            is_left = self.change.expected and self.ssh.read(COMMAND.installed) is not None
+            return State.INSTALLED if is_left else State.MISSING
+        wanted = self._files(self.spec) | {f"{UNIT_FOLDER}/{name}": text for name, text in UNITS.items()}
+        contents = self.ssh.read_all(*wanted)
+        if not any(contents):
+            return State.MISSING
+        if contents != [text.encode() for text in wanted.values()]:
+            return State.OTHER_FILES
+        if missing_programs(self.ssh):
+            return State.NO_PROGRAM
+        units = observe_units(self.ssh, *_ALWAYS_ACTIVE).values()
+        return State.INSTALLED if all(unit.up and unit.enabled for unit in units) else State.STOPPED
+
+    def prepare(self) -> None:
+        deadline = self.ctx.run.deadline(self.ctx.fleet.deadlines.packages)
+        for name in missing_programs(self.ssh) if self.spec else ():
+            try:
+                packages_of(self.ssh).ensure(name, "*", deadline, pin=False)
+            except HostError as error:
+                if name == "lego":
+                    error.next_step += ". If the distribution has no such package, install lego 4 as /usr/bin/lego"
+                raise
+
+    def apply(self) -> str:
+        if self.spec:
+            self._install(self.spec)
+        else:
+            self._remove()
+        return ""
+
+    def _install(self, role: HttpsRole) -> None:
+        ssh = self.ssh
+        ssh.run(["install", "-d", "-m", "700", HOME, PROXY_DIRECTORY])
+        modes = {COMMAND.installed: 0o755}
+        files = [File(path, text, modes.get(path, 0o600)) for path, text in self._files(role).items()]
+        ensure_units(ssh, UNITS, files, enabled=_ALWAYS_ACTIVE)
+        for unit in _ALWAYS_ACTIVE:
+            ensure_active(ssh, unit, deadline=self._deadline(), restarted=True)
+
+    def _remove(self) -> None:
+        remove_unit(self.ssh, *UNITS, deadline=self._deadline())
+        cluster = self.ctx.fleet.clusters.get(self.change.old.cluster) if self.change.old else None
+        if cluster and not cluster.https:
+            try:
+                COMMAND.run(self.ssh, "forget")
+            except HostError as error:
+                self.warnings = [f"Consul may keep encrypted certificates under {consul.HTTPS_PREFIX}: {error.brief}"]
+        self.ssh.script(_REMOVE)
+        self.ssh.remove(COMMAND.installed)
+
+    def _files(self, role: HttpsRole) -> dict[str, str]:
+        return {
+            COMMAND.installed: COMMAND.text,
+            f"{HOME}/settings.json": json.dumps(asdict(settings_of(role)), indent=2),
+            f"{HOME}/key": derive(self.ctx.credentials.seed(role.seed_number), role.cluster, "https").hex(),
+            **PROGRAM,
+        }
+
+    def _deadline(self) -> Deadline:
+        return self.ctx.run.deadline(self.ctx.fleet.deadlines.ready)
+
+
+def missing_programs(ssh: Ssh) -> list[str]:
+    return ssh.script(
+        "for name in lego openssl python3; do command -v $name >/dev/null || echo $name; done"
+    ).stdout.split()
+
+
+def settings_of(role: HttpsRole) -> Settings:
+    return Settings(
+        email=role.email,
+        server=role.server,
+        ca=role.ca,
+        address=role.address,
+        proxies=list(role.proxies),
+        seed_number=role.seed_number,
+        home=HOME,
+        proxy_directory=PROXY_DIRECTORY,
+        prefix=consul.HTTPS_PREFIX,
+        consul_binary=consul.BINARY,
+        consul_port=consul.HTTPS_PORT,
+        consul_ca=f"{consul.TLS_FOLDER}/ca.pem",
+        token_header=consul.TOKEN_HEADER,
+    )

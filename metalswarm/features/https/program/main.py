@@ -1,0 +1,123 @@
+"""Usage: metalswarm-https COMMAND
+
+renew            order the certificates that are missing or due; a timer does this every minute
+renew DOMAIN...  order these now, without regard to the ACME server's rate limits
+report           print the state of each domain as JSON
+sync             exchange certificates with Consul
+follow           do that at each change
+own              replace the user's own certificates with those on standard input
+forget           delete everything in Consul
+"""
+
+from __future__ import annotations
+
+import json
+import sys
+import time
+from collections.abc import Callable
+from dataclasses import asdict
+from pathlib import Path
+
+from .orders import attract_challenges, due_domains, order
+from .plan import OWN, DomainReport, day
+from .proxy import serves_another
+from .settings import HttpsError, Settings
+from .store import Store, write_file
+from .swarm import wanted_domains
+
+_RETRY_SECONDS = 2
+
+
+def renew(store: Store, *forced: str) -> None:
+    domains = wanted_domains(store.settings)
+    if unknown := sorted({*forced} - {*domains}):
+        raise HttpsError(f"no service has the domain {unknown[0]}; known: {', '.join(domains) or 'none'}")
+    try:
+        store.sync()
+        records = store.records()
+        # Waiting for the lock also awaits the result of another manager's order.
+        is_ordering = any(attempt.failures and not attempt.error for attempt in map(records.attempt, domains))
+        if forced or is_ordering or due_domains(records, domains):
+            store.consul.run_locked(
+                [sys.executable, "-m", f"{__package__}.main", store.settings.home, "order", *forced]
+            )
+    finally:
+        _write_faults(store, domains)
+    if failed := [domain for domain in forced if store.records().attempt(domain).error]:
+        raise HttpsError(f"no new certificate for {', '.join(failed)}")
+
+
+def order_under_lock(store: Store, *forced: str) -> None:
+    store.sync()  # the last holder of the lock may have done the work
+    if domains := forced or due_domains(store.records(), wanted_domains(store.settings)):
+        attract_challenges(store)
+    for domain in domains:
+        _log(f"{domain}: {order(store, domain) or 'has a new certificate'}")
+
+
+def report(store: Store) -> None:
+    records, reports = store.records(), []
+    for domain in wanted_domains(store.settings):
+        fault = records.fault(domain, time.time())
+        if certificates := records.certificates(domain):
+            expires = day(min(certificate.ends for certificate in certificates))
+            is_stale = serves_another(store.settings.address, domain, certificates)
+            reports.append(DomainReport(domain, expires, bool(records.own(domain)), is_stale, fault))
+        else:
+            reports.append(DomainReport(domain, fault=fault))
+    sys.stdout.write(json.dumps([*map(asdict, reports)], indent=2) + "\n")
+
+
+def follow(store: Store) -> None:
+    """Unlike `consul watch`, this reads the token and the CA for each request, so it outlasts their rotation."""
+    index, last_error = 0, ""
+    while True:
+        try:
+            index, last_error = store.sync(index), ""
+        except HttpsError as error:
+            if str(error) != last_error:
+                _log(str(error))
+            index, last_error = 0, str(error)
+            time.sleep(_RETRY_SECONDS)
+
+
+def replace_own(store: Store) -> None:
+    certificates = json.load(sys.stdin)
+    store.sync()
+    if certificates != store.records().entries.get(OWN):
+        store.save(OWN, certificates)
+
+
+def _write_faults(store: Store, domains: list[str]) -> None:
+    """Write the file that `notify` reads."""
+    records = store.records()
+    lines = (f"{domain} {fault}\n" for domain in domains if (fault := records.fault(domain, time.time())))
+    write_file(Path(store.settings.home, "faults"), "".join(lines))
+
+
+def _log(line: str) -> None:
+    sys.stderr.write(f"{line}\n")
+
+
+_COMMANDS: dict[str, Callable[..., object]] = {
+    "renew": renew,
+    "order": order_under_lock,
+    "report": report,
+    "sync": Store.sync,
+    "follow": follow,
+    "own": replace_own,
+    "forget": lambda store: store.consul.delete_all(),
+}
+
+
+def main(home: str, command: str = "", *domains: str) -> None:
+    if command not in _COMMANDS or (domains and command not in ("renew", "order")):
+        sys.exit(__doc__)
+    try:
+        _COMMANDS[command](Store(Settings(**json.loads(Path(home, "settings.json").read_text()))), *domains)
+    except HttpsError as error:
+        sys.exit(str(error))
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

@@ -1,0 +1,141 @@
+"""Decisions: which certificate a domain has, when it is renewed, and what is a fault. No I/O."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+import time
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any
+from urllib.parse import urlsplit
+
+OWN, CHALLENGE = "own", "challenge"
+"""Entries with the user's certificates, and with the route to the host on which lego runs."""
+
+# Let's Encrypt allows 5 failed validations of a domain per hour, and pauses a domain that fails often for months.
+_PAUSE_MINUTES = (5, 5, 15, 45, 135, 360)
+_PAUSE_MINUTES_AFTER_NEW_DNS = 15
+_WARNING_SECONDS = 14 * 86400
+_RESERVED = re.compile(r"(^|\.)(test|example|invalid|localhost|local|internal|home\.arpa|example\.(com|net|org))$")
+
+
+@dataclass(frozen=True)
+class Certificate:
+    """A chain and its key in PEM format. Times are seconds since 1970."""
+
+    chain: str
+    key: str = field(repr=False)
+    names: list[str]
+    begins: float
+    ends: float
+
+    def covers(self, domain: str) -> bool:
+        return domain in self.names or f"*.{domain.partition('.')[2]}" in self.names
+
+    @property
+    def renews(self) -> float:
+        return self.ends - (self.ends - self.begins) / 3
+
+    @property
+    def warns(self) -> float:
+        return self.ends - min(_WARNING_SECONDS, (self.ends - self.begins) / 6)
+
+
+@dataclass(frozen=True)
+class Attempt:
+    """The last order for a domain.
+
+    :ivar failures: orders since the last success. One counts from its start, so that a crash does not repeat it.
+    :ivar addresses: of the domain in DNS at that time.
+    """
+
+    began: float = 0
+    failures: int = 0
+    addresses: str = ""
+    error: str = ""
+
+    def next_time(self, addresses: str) -> float:
+        """Return the earliest time of the next order, for the addresses that the domain has now."""
+        minutes = _PAUSE_MINUTES[min(self.failures, len(_PAUSE_MINUTES) - 1)]
+        if addresses != self.addresses:
+            minutes = min(minutes, _PAUSE_MINUTES_AFTER_NEW_DNS)
+        return self.began + 60 * minutes
+
+
+@dataclass(frozen=True)
+class Records:
+    """The entries that the managers share, as one with this ACME server reads them."""
+
+    entries: Mapping[str, Any]
+    server: str
+
+    def name(self, kind: str, subject: str) -> str:
+        """Return an entry's name. Managers that disagree about the server must not undo each other's work."""
+        return f"{kind}/{subject}/{hashlib.sha256(self.server.encode()).hexdigest()[:12]}"
+
+    def attempt(self, domain: str) -> Attempt:
+        return Attempt(**self.entries.get(self.name("attempt", domain), {}))
+
+    def own(self, domain: str) -> list[Certificate]:
+        return [certificate for certificate in self._all_own() if certificate.covers(domain)]
+
+    def certificates(self, domain: str) -> list[Certificate]:
+        """Return those that a proxy may serve. That of a former server stays until it has a successor."""
+        if own := self.own(domain):
+            return own
+        if issued := self._issued(domain):
+            return [issued]
+        former = [entry for name, entry in self.entries.items() if name.startswith(f"certificate/{domain}/")]
+        return sorted((Certificate(**entry) for entry in former), key=lambda certificate: certificate.begins)[-1:]
+
+    def served(self) -> list[Certificate]:
+        domains = sorted({name.split("/")[1] for name in self.entries if name.startswith("certificate/")})
+        return self._all_own() + [self.certificates(domain)[0] for domain in domains if not self.own(domain)]
+
+    def needs_order(self, domain: str, now: float) -> bool:
+        issued = self._issued(domain)
+        return not self.own(domain) and (issued is None or now >= issued.renews)
+
+    def fault(self, domain: str, now: float) -> str:
+        """Return an empty text if all is well, or if the first order has no result yet."""
+        certificates, error = self.certificates(domain), self.attempt(domain).error
+        if not certificates:
+            return error and f"{domain} has no certificate: {error}"
+        first = min(certificates, key=lambda certificate: certificate.ends)
+        tense = "expires" if now < first.ends else "expired"
+        expiry = f"the certificate for {domain} {tense} on {day(first.ends)}"
+        if error and self.needs_order(domain, now):
+            return f"{expiry}, and was not renewed: {error}"
+        return expiry if now >= first.warns else ""
+
+    def _all_own(self) -> list[Certificate]:
+        return [Certificate(**entry) for entry in self.entries.get(OWN, ())]
+
+    def _issued(self, domain: str) -> Certificate | None:
+        entry = self.entries.get(self.name("certificate", domain))
+        return Certificate(**entry) if entry else None
+
+
+@dataclass(frozen=True)
+class DomainReport:
+    """A domain, as one manager sees it.
+
+    :ivar expires: the last day of its certificate; empty without one.
+    :ivar is_stale: the host's proxy serves another certificate.
+    """
+
+    domain: str
+    expires: str = ""
+    is_own: bool = False
+    is_stale: bool = False
+    fault: str = ""
+
+
+def is_refused_by(server: str, domain: str) -> bool:
+    """Return True for a reserved name and Let's Encrypt, which is then not asked."""
+    return (urlsplit(server).hostname or "").endswith(".letsencrypt.org") and bool(_RESERVED.search(domain))
+
+
+def day(seconds: float) -> str:
+    return time.strftime("%Y-%m-%d", time.gmtime(seconds))

@@ -1,0 +1,79 @@
+"""The last step of a release: the proxies get the certificates of its domains, without waiting for the timer."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterable
+from dataclasses import asdict
+from pathlib import Path
+
+from metalswarm.compose.own_certificates import KeyPair, read_own_certificates
+from metalswarm.context import Context
+from metalswarm.errors import HostError
+from metalswarm.features.https.files import COMMAND
+from metalswarm.features.https.managers import ask_managers, connect, read_log, usable_managers
+from metalswarm.features.https.program.plan import Certificate
+from metalswarm.features.https.status import HttpsStatus
+from metalswarm.settings.problems import Problems
+from metalswarm.settings.spec import ClusterSpec
+from metalswarm.wait import Pending, wait_until
+
+
+def provide_certificates(ctx: Context, cluster: str, *, root: Path, warn: Callable[[str], None]) -> None:
+    """Deliver the user's certificates, and order the others. A failed order is a warning, because it is retried.
+
+    :param root: the project's directory.
+    """
+    spec = ctx.fleet.clusters[cluster]
+    if spec.https is None:
+        return
+    problems = Problems()
+    keys = {own.key: ctx.credentials.secret(own.key) for own in spec.https.certificates}
+    own = encode_pairs(read_own_certificates(spec, root, keys, problems))
+    problems.raise_if_any()
+    _order(ctx, spec, own)
+    status = _await_proxies(ctx, spec)
+    for line in status.lines():
+        ctx.run.progress(line)
+    for problem in status.problems():
+        warn(f"{problem.what}\n  next: {problem.next_step}")
+
+
+def encode_pairs(pairs: Iterable[KeyPair]) -> str:
+    """Return the input of `metalswarm-https own`."""
+    certificates = (
+        Certificate(pair.chain, pair.key, list(pair.names), pair.begins.timestamp(), pair.ends.timestamp())
+        for pair in pairs
+    )
+    return json.dumps([*map(asdict, certificates)])
+
+
+def _order(ctx: Context, cluster: ClusterSpec, own: str) -> None:
+    """Use the first manager that works. Consul may refuse for half a minute, until it knows a host's new rights."""
+
+    def attempt() -> bool | Pending:
+        failures = []
+        for host in usable_managers(ctx, cluster):
+            try:
+                COMMAND.run(connect(ctx, host), "own", stdin=own)
+                COMMAND.run(connect(ctx, host), "renew", timeout=ctx.fleet.deadlines.job)
+                return True
+            except HostError as error:
+                failures.append(f"{host}: {error.brief}")
+        return Pending("; ".join(failures))
+
+    ctx.run.progress(f"{cluster.name}: ordering the HTTPS certificates that are missing or due")
+    deadline, next_step = ctx.run.deadline(ctx.fleet.deadlines.swarm), read_log(cluster.managers[0])
+    wait_until("a manager has ordered the HTTPS certificates", attempt, deadline=deadline, next_step=next_step)
+
+
+def _await_proxies(ctx: Context, cluster: ClusterSpec) -> HttpsStatus:
+    def served() -> HttpsStatus | Pending:
+        status = HttpsStatus(cluster.name, ask_managers(ctx, cluster))
+        late = [
+            f"{host} lacks that of {domain.report.domain}" for domain in status.domains() for host in domain.lagging
+        ]
+        return Pending("; ".join(late)) if late else status
+
+    deadline, next_step = ctx.run.deadline(ctx.fleet.deadlines.swarm), "run `metalswarm status`, and follow its advice"
+    return wait_until("all proxies serve the current certificates", served, deadline=deadline, next_step=next_step)

@@ -1,0 +1,74 @@
+"""Settings of a cluster's HTTPS proxy and its certificates."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+from typing import Annotated
+
+from metalswarm.settings.fields import Line, Profile, Url
+from metalswarm.settings.rules import Rules, Setting, problem
+
+__all__ = ["LETS_ENCRYPT", "HttpsSpec", "OwnCertificate"]
+
+LETS_ENCRYPT = "https://acme-v02.api.letsencrypt.org/directory"
+
+
+def _email(value: str) -> str:
+    if not re.fullmatch(r"\w[\w.+'-]*@[\w-]+(\.[\w-]+)+", value, re.ASCII):
+        raise problem("is not an email address", "one address, like ops@example.net")
+    return value
+
+
+def _encrypted(url: str) -> str:
+    if not url.startswith("https://"):
+        raise problem("is not an HTTPS URL", "the directory of an ACME server, like https://ca.example.net/directory")
+    return url
+
+
+def _authority(text: str) -> str:
+    import ssl  # most stacks do not need it
+
+    try:
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=text)
+    except (ssl.SSLError, TypeError, ValueError):
+        raise problem("is not a certificate", "its text in PEM format", shown=False) from None
+    return text
+
+
+def _option(value: str) -> str:
+    if not re.match(r"--[A-Za-z]", value):
+        raise problem("is not an option of Traefik", "options like --accesslog=true")
+    return value
+
+
+@dataclass(frozen=True)
+class OwnCertificate(Setting):
+    """A certificate that you obtain and renew yourself.
+
+    :ivar file: certificate chain in PEM format, relative to the project's directory.
+    :ivar key: profile of the secret with its private key, in PEM format without a passphrase.
+    """
+
+    file: Line
+    key: Profile
+
+
+@dataclass(frozen=True)
+class HttpsSpec(Setting):
+    """Traefik on the managers, with automatic certificates.
+
+    :ivar email: contact of the ACME account. By setting it, you accept the terms of the ACME server.
+    :ivar server: directory URL of the ACME server.
+    :ivar ca: text of the CA certificate for connections to `server`; default: the CAs that the hosts trust.
+    :ivar certificates: your own certificates. The domains that they cover get none from `server`.
+    :ivar image: image of Traefik 3.3 or newer.
+    :ivar options: more options for Traefik, like `--accesslog=true`.
+    """
+
+    email: Annotated[str, Rules(_email)]
+    server: Annotated[Url, Rules(_encrypted)] = LETS_ENCRYPT
+    ca: Annotated[str, Rules(_authority)] | None = None
+    certificates: tuple[OwnCertificate, ...] = ()
+    image: Annotated[str, Rules(pattern=r"^[a-z0-9][A-Za-z0-9_./:@-]*$")] = "traefik:v3.7.1"
+    options: tuple[Annotated[Line, Rules(_option)], ...] = ()

@@ -1,0 +1,232 @@
+"""Two managers on loopback addresses, with the real lego, Traefik and Consul. Only Docker's API is imitated."""
+
+from __future__ import annotations
+
+import ctypes
+import json
+import os
+import re
+import socketserver
+import ssl
+import subprocess
+import sys
+import threading
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from dataclasses import asdict, replace
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+from types import SimpleNamespace
+
+import httpx
+
+from metalswarm.compose.proxy import proxy_service
+from metalswarm.compose.routes import NETWORK, with_routes
+from metalswarm.compose.source import Source
+from metalswarm.consul.register import render_swarm_policy
+from metalswarm.features.https.files import HOME, PROGRAM
+from metalswarm.features.https.host import settings_of
+from metalswarm.features.https.program.plan import DomainReport
+from metalswarm.features.https.program.store import Store, write_file
+from metalswarm.features.https.spec import HttpsRole
+from metalswarm.features.notify.tick import CERTIFICATE_FAULTS
+from metalswarm.settings.https import HttpsSpec
+from tests.acme import Page, Pebble, listens, running, self_signed, visit
+from tests.waiting import wait_for
+
+ADDRESSES, APP_PORT = ("127.0.0.11", "127.0.0.12"), 8000
+_CLONE_NEWNET = 0x40000000
+_MANAGEMENT = "00000000-0000-4000-8000-00000000000a"
+
+
+@contextmanager
+def own_network() -> Iterator[None]:
+    """Give this thread, and all that it starts, a network with only loopback. No real ACME server is in reach."""
+    libc = ctypes.CDLL(None)
+    with open("/proc/thread-self/ns/net") as former:
+        assert libc.unshare(_CLONE_NEWNET) == 0
+        try:
+            subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+            yield
+        finally:
+            assert libc.setns(former.fileno(), _CLONE_NEWNET) == 0
+
+
+class _Swarm(BaseHTTPRequestHandler):
+    """Docker's API, and at `/` the application. Each service has a second task that refuses connections."""
+
+    def do_GET(self):
+        network = {"ID": "net", "Id": "net", "Name": NETWORK, "Scope": "swarm"}
+        attachments = ([{"Network": network, "Addresses": [f"127.0.0.{last}/8"]}] for last in (1, 2))
+        tasks = [
+            {"ID": str(slot), "Slot": slot, "Status": {"State": "running"}, "NetworksAttachments": attached}
+            for slot, attached in enumerate(attachments)
+        ]
+        answers = {"/services": self.server.services, "/tasks": tasks, "/networks": [network], "/": "hello"}
+        self.do_HEAD()
+        self.wfile.write(
+            json.dumps(answers.get(re.sub(r"^/v[\d.]+|\?.*", "", self.path), {"ApiVersion": "1.45"})).encode()
+        )
+
+    def do_HEAD(self):
+        self.send_response(200)
+        self.send_header("Api-Version", "1.45")
+        self.end_headers()
+
+    def log_message(self, *_):
+        pass
+
+
+class Manager:
+    def __init__(self, cluster: Cluster, address: str) -> None:
+        self.cluster, self.address, self.home = cluster, address, cluster.folder / address
+        role = HttpsRole(
+            "blue", "ops@shop.test", **cluster.pebble.settings, address=address, proxies=ADDRESSES, seed_number=1
+        )
+        self.settings = replace(
+            settings_of(role),
+            home=str(self.home),
+            proxy_directory=str(self.home / "proxy"),
+            token_header=str(self.home / "token"),
+            consul_binary=str(cluster.programs.consul),
+            consul_ca=str(cluster.folder / "consul.pem"),
+            docker_socket=str(cluster.folder / "docker.sock"),
+        )
+        for path, text in PROGRAM.items():
+            write_file(self.home / Path(path).relative_to(HOME), text)
+        (self.home / "proxy").mkdir()
+        (self.home / "token").write_text(f"X-Consul-Token: {cluster.token(https=True)}\n")
+        # -S leaves only the standard library, as on a host.
+        self._command = [sys.executable, "-S", "-m", "program.main", str(self.home)]
+        self.follower = self._proxy = None
+        self.configure()
+        self.restart_proxy()
+
+    def configure(self, **changes) -> None:
+        self.settings = replace(self.settings, **changes)
+        _stop(self.follower)
+        (self.home / "settings.json").write_text(json.dumps(asdict(self.settings)))
+        (self.home / "key").write_text(str(self.settings.seed_number) * 64)
+        self.follower = self.cluster.enter_context(running(self.home / "follow.log", *self._command, "follow"))
+
+    def restart_proxy(self) -> None:
+        _stop(self._proxy)
+        options = (
+            f"--entrypoints.web.address={self.address}:80",
+            f"--entrypoints.websecure.address={self.address}:443",
+            f"--providers.file.directory={self.settings.proxy_directory}",
+            f"--providers.swarm.endpoint=unix://{self.settings.docker_socket}",
+        )
+        command = [self.cluster.programs.traefik, *proxy_service(HttpsSpec("", options=options))["command"]]
+        self._proxy = self.cluster.enter_context(running(self.home / "traefik.log", *command))
+        wait_for("Traefik listens", lambda: listens(self.address, 443))
+
+    def run(self, *arguments: str, stdin: str = "", fails: bool = False) -> str:
+        environment = os.environ | {"PATH": f"{self.cluster.programs.lego}:{os.environ['PATH']}"}
+        command = [*self._command, *arguments]
+        done = subprocess.run(
+            command, cwd=self.home, env=environment, input=stdin, capture_output=True, text=True, timeout=300
+        )
+        assert bool(done.returncode) == fails and "Traceback" not in done.stderr, done.stderr  # noqa: PT018
+        return done.stderr if fails else done.stdout
+
+    def report(self) -> list[DomainReport]:
+        return [DomainReport(**row) for row in json.loads(self.run("report"))]
+
+    def faults(self) -> str:
+        return (self.home / Path(CERTIFICATE_FAULTS).relative_to(HOME)).read_text()
+
+    def visit(self, domain: str, root: Path | None = None) -> Page:
+        return visit(self.address, domain, root or self.cluster.pebble.root)
+
+    def pass_time(self, domain: str, seconds: float) -> None:
+        """Make the records of a domain older."""
+        store = Store(self.settings)
+        for name, entry in store.records().entries.items():
+            if f"/{domain}/" in name:
+                store.save(
+                    name, entry | {key: entry[key] - seconds for key in ("began", "begins", "ends") if key in entry}
+                )
+
+
+class Cluster(ExitStack):
+    def start(self, folder: Path, programs: SimpleNamespace) -> Cluster:
+        self.folder, self.programs, self._services = folder, programs, []
+        self.enter_context(own_network())
+        self._serve(socketserver.ThreadingUnixStreamServer(str(folder / "docker.sock"), _Swarm))
+        self._serve(ThreadingHTTPServer(("127.0.0.1", APP_PORT), _Swarm))
+        self.pebble = self.enter_context(Pebble(folder / "pebble", "127.0.0.1")).start()
+        certificate, _ = self_signed(folder, "consul", "DNS:localhost")
+        tls, headers = ssl.create_default_context(cafile=certificate), {"X-Consul-Token": _MANAGEMENT}
+        client = httpx.Client(
+            base_url="https://localhost:8501/v1", verify=tls, headers=headers, trust_env=False, timeout=30
+        )
+        self.consul = self.enter_context(client)
+        self._start_consul()
+        self.managers = [Manager(self, address) for address in ADDRESSES]
+        return self
+
+    def deploy(self, **labels: dict[str, str]) -> None:
+        """Replace all services. Each argument has the `deploy.labels` of one."""
+        normal = {"services": {name: {"deploy": {"labels": given}} for name, given in labels.items()}}
+        services = with_routes([Source("shop", {}, is_proxied=True)], {"shop": normal})["shop"]["services"]
+        specs = ({"Name": name, "Labels": service["deploy"]["labels"]} for name, service in services.items())
+        self._services[:] = [{"ID": spec["Name"], "Spec": spec} for spec in specs]
+
+    def await_site(self, domain: str, *, root: Path | None = None, former: str = "") -> str:
+        """Wait until both proxies serve the application with one certificate, and return its serial number."""
+
+        def is_served() -> bool:
+            first, second = (manager.visit(domain, root) for manager in self.managers)
+            return first == second and first.text == '"hello"' and first.serial != former
+
+        wait_for(f"both proxies serve {domain}", is_served)
+        return self.managers[0].visit(domain, root).serial
+
+    def token(self, *, https: bool) -> str:
+        """Return a token with the rights that a member gets."""
+        rules = render_swarm_policy(SimpleNamespace(host="n1", address="127.0.0.1", https=https))
+        policy = self.consul.put("acl/policy", json={"Name": os.urandom(4).hex(), "Rules": rules}).json()
+        return self.consul.put("acl/token", json={"Policies": [{"ID": policy["ID"]}]}).json()["SecretID"]
+
+    @contextmanager
+    def without_consul(self) -> Iterator[None]:
+        _stop(self._agent)
+        try:
+            yield
+        finally:
+            self._start_consul()
+
+    def _start_consul(self) -> None:
+        config = {
+            "disable_update_check": True,
+            "connect": {"enabled": False},
+            "performance": {"raft_multiplier": 1},
+            "ports": {"http": -1, "https": 8501, "grpc": -1, "grpc_tls": -1, "dns": -1},
+            "tls": {"https": {"cert_file": "consul.pem", "key_file": "consul.key"}},
+            "acl": {"enabled": True, "default_policy": "deny", "tokens": {"initial_management": _MANAGEMENT}},
+        }
+        (self.folder / "consul.json").write_text(json.dumps(config))
+        options = [
+            "-server",
+            "-bootstrap",
+            "-node=n1",
+            "-bind=127.0.0.1",
+            "-data-dir=consul",
+            "-config-file=consul.json",
+        ]
+        self._agent = self.enter_context(running(self.folder / "consul.log", self.programs.consul, "agent", *options))
+        wait_for(
+            "Consul leads", lambda: listens("127.0.0.1", 8501) and "passing" in self.consul.get("health/node/n1").text
+        )
+
+    def _serve(self, server: socketserver.BaseServer) -> None:
+        server.services = self._services
+        threading.Thread(target=self.enter_context(server).serve_forever).start()
+        self.callback(server.shutdown)
+
+
+def _stop(process: subprocess.Popen | None) -> None:
+    if process:
+        process.kill()
+        process.wait()

@@ -1,0 +1,57 @@
+"""The times of orders, and the faults of certificates."""
+
+from __future__ import annotations
+
+import ast
+from dataclasses import asdict
+
+import pytest
+
+from metalswarm.features.https.files import PROGRAM
+from metalswarm.features.https.program.plan import OWN, Attempt, Certificate, Records, is_refused_by
+from metalswarm.settings.https import LETS_ENCRYPT
+
+HOUR, DAY = 3600, 86400
+CERTIFICATE = asdict(Certificate("chain", "key", ["shop.test"], 0, 90 * DAY))
+
+
+def failing_orders(*, dns_changes: bool) -> list[float]:
+    times = [0.0]
+    while times[-1] < 30 * DAY:
+        times.append(Attempt(times[-1], len(times), "old").next_time("new" if dns_changes else "old"))
+    return times
+
+
+@pytest.mark.parametrize("dns_changes", [False, True])
+def test_a_failing_domain_gets_at_most_five_orders_in_any_hour(dns_changes):
+    times = failing_orders(dns_changes=dns_changes)
+    assert all(sixth - first > HOUR for first, sixth in zip(times, times[5:], strict=False))
+
+
+def test_a_forgotten_domain_is_retried_four_times_a_day_and_soon_after_its_dns_changes():
+    assert len([time for time in failing_orders(dns_changes=False) if 9 * DAY <= time < 10 * DAY]) == 4
+    assert Attempt(0, 100, "").next_time("10.0.0.100") == HOUR / 4
+
+
+@pytest.mark.parametrize(
+    ("days", "is_due", "fault"), [(59, False, ""), (60, True, ""), (77, True, "expires"), (91, True, "expired")]
+)
+def test_a_renewal_that_never_runs_becomes_a_fault_before_the_expiry(days, is_due, fault):
+    issued = Records({Records({}, "ca").name("certificate", "shop.test"): CERTIFICATE}, "ca")
+    own = Records({OWN: [CERTIFICATE]}, "ca")
+    assert [records.needs_order("shop.test", days * DAY) for records in (issued, own)] == [is_due, False]
+    for records in (issued, own):
+        assert records.fault("shop.test", days * DAY) == (
+            fault and f"the certificate for shop.test {fault} on 1970-04-01"
+        )
+
+
+def test_lets_encrypt_is_never_asked_for_the_domains_of_examples_and_tests():
+    assert all(is_refused_by(LETS_ENCRYPT, domain) for domain in ("shop.example.net", "example.com", "shop.test"))
+    assert not is_refused_by(LETS_ENCRYPT, "test.unreserved")
+    assert not is_refused_by("https://ca.test/directory", "shop.test")
+
+
+def test_the_program_has_the_syntax_of_the_oldest_python_on_hosts():
+    for path, text in PROGRAM.items():
+        ast.parse(text, path, feature_version=(3, 9))
