@@ -440,8 +440,7 @@ def _under_way(props: dict[str, Any]) -> AbstractContextManager[None]:
 def _note_failure(props: dict[str, Any], error: BaseException) -> None:
     from metalswarm.rollout.reinstall import note_failure
 
-    ctx = _open_context(props)
-    note_failure(process.slots, ctx.fleet.hosts if ctx else {}, props, error)
+    note_failure(process.slots, props, error)
 
 
 @contextmanager

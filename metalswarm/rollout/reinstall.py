@@ -6,7 +6,7 @@ of many operations of the engine, and the slot outlasts each of them.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from dataclasses import replace
 from typing import Any
 
@@ -21,7 +21,7 @@ from metalswarm.rollout.node import RolledNode
 from metalswarm.rollout.plan import edits_of
 from metalswarm.rollout.slots import await_slot, read_neighbours
 from metalswarm.rollout.unchecked import end_trial, sync_marks
-from metalswarm.settings.spec import HostSpec, Moment, Purpose
+from metalswarm.settings.spec import Moment, Purpose
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.returning import is_global
 from metalswarm.swarm.steady import read_steady
@@ -55,7 +55,7 @@ def await_replacement(ctx: Context, link: str, props: dict[str, Any], reinstalle
     with ctx.slots.guard(host):
         if host not in ctx.slots.reinstalling:
             await_host(ctx, host, reinstalled)
-            ctx.slots.reinstalling.add(host)
+            ctx.slots.reinstalling[host] = spec.cluster
 
 
 def note_made(ctx: Context, link: str, props: dict[str, Any]) -> None:
@@ -76,21 +76,16 @@ def note_made(ctx: Context, link: str, props: dict[str, Any]) -> None:
             check = check_reinstalled if ctx.slots.trials.is_unchecked(host, Layer.INSTALL) else check_joined
             check(ctx, host)
     if is_last and host in ctx.slots.reinstalling:
-        ctx.slots.reinstalling.discard(host)
+        ctx.slots.reinstalling.pop(host, None)
         ctx.slots.done(host)
 
 
-def note_failure(
-    slots: RolloutSlots, hosts: Mapping[str, HostSpec], props: dict[str, Any], error: BaseException
-) -> None:
-    """Record a failed operation, so that no other host waits for this one or its cluster.
-
-    :param hosts: those of the settings. May be empty until a host is reinstalled.
-    """
+def note_failure(slots: RolloutSlots, props: dict[str, Any], error: BaseException) -> None:
+    """Record a failed operation, so that no other host waits for this one or its cluster."""
     if isinstance(error, Cancelled):
         return
     why, cure = (error.brief, error.next_step) if isinstance(error, MetalError) else (str(error), "")
-    for host in _concerned(slots, hosts, props):
+    for host in _concerned(slots, props):
         slots.fail(host, why, cure)
         if host in slots.reinstalling:
             slots.stop(host, why, cure)
@@ -153,12 +148,12 @@ def check_joined(ctx: Context, host: str) -> None:
         await_first_tasks(RolledNode(ctx, host, ctx.access(host), Layer.SWARM), services)
 
 
-def _concerned(slots: RolloutSlots, hosts: Mapping[str, HostSpec], props: dict[str, Any]) -> list[str]:
+def _concerned(slots: RolloutSlots, props: dict[str, Any]) -> list[str]:
     if "host" in props:
         return [str(props["host"])]
     # A failed barrier also stops the hosts that depend on it, and the engine does not report these.
     cluster = str(props.get("cluster", ""))
-    return [host for host in tuple(slots.reinstalling) if (spec := hosts.get(host)) and spec.cluster == cluster]
+    return [host for host, its_cluster in slots.reinstalling.copy().items() if its_cluster == cluster]
 
 
 def assignment_of(props: dict[str, Any]) -> str:

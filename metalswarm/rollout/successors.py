@@ -42,7 +42,7 @@ def await_new_servers(ctx: Context, cluster: str, host: str) -> None:
             try:
                 with member_api(ctx, spec, name, deadline=look, explained=False) as api:
                     # Hosts that are being reinstalled have their slots already.
-                    missing = read_missing(api) - ctx.slots.reinstalling
+                    missing = read_missing(api) - set(ctx.slots.reinstalling)
                 break
             except (HostError, ClusterError) as error:
                 silent.append(f"{name}: {error.brief}")

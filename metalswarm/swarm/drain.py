@@ -31,7 +31,7 @@ from metalswarm.swarm.placement import (
 from metalswarm.swarm.replicas import Replicas
 from metalswarm.swarm.services import replace_tasks
 from metalswarm.swarm.spec import DRAINED_LABEL, HOST_LABEL, NodeSpec, SwarmRecord
-from metalswarm.swarm.state import observe_view, read_node
+from metalswarm.swarm.state import node_of, observe_view, read_node
 from metalswarm.swarm.steady import read_replicas
 from metalswarm.wait import Deadline, Pending, wait_until
 
@@ -325,7 +325,7 @@ def drain_replaced(
             changing = {name for each in found for name in each.closed if ctx.slots.holds(name)}
             closed = {name for each in found if not each.others for name in each.closed}
             # After a restart of the leader, nodes are unknown until they report to it or count as down.
-            if closed and any(entry["Status"]["State"] == "unknown" for entry in manager.nodes()):
+            if closed and any(node_of(entry).unheard for entry in manager.nodes()):
                 changing |= closed
             updates = {service: _update_state(manager, service) for service in placed}
             last = [each for each in found if each.are_last(changing) and updates.get(each.service.id) != "completed"]

@@ -72,7 +72,7 @@ def await_new_managers(ctx: Context, cluster: str, host: str) -> None:
         view = found[1]
         is_manager = any(node.role is Role.MANAGER for node in view.incarnations_of(host))
         managing = {name for name in wanted if any(node.role is Role.MANAGER for node in view.incarnations_of(name))}
-        if host in wanted and wanted <= managing | ctx.slots.reinstalling:
+        if host in wanted and wanted <= managing | set(ctx.slots.reinstalling):
             return True  # none is new, and managers that are reinstalled must not wait for each other
         if is_manager and (reason := before_demotion(ctx, cluster, view, host=host, node=None, asked="")):
             failures.among(missing_managers(ctx, cluster, view, but=host))

@@ -17,7 +17,7 @@ from metalswarm.swarm.plan import LocalState, Role
 from metalswarm.swarm.spec import HOST_LABEL
 from metalswarm.wait import Run
 
-__all__ = ["Local", "Node", "OwnEngine", "SwarmState", "View", "observe_local", "observe_view", "read_node"]
+__all__ = ["Local", "Node", "OwnEngine", "SwarmState", "View", "node_of", "observe_local", "observe_view", "read_node"]
 
 
 @dataclass(frozen=True)
@@ -186,7 +186,7 @@ def observe_view(api: DockerApi, settings: SwarmState | None = None) -> View:
     :raises EngineRefused: the engine is no manager, or there is no leader.
     """
     settings = settings or SwarmState.of(api.swarm())
-    return View(settings.id, tuple(_node(entry) for entry in api.nodes()), settings)
+    return View(settings.id, tuple(node_of(entry) for entry in api.nodes()), settings)
 
 
 def read_node(api: DockerApi, node: str) -> Node | None:
@@ -195,7 +195,7 @@ def read_node(api: DockerApi, node: str) -> Node | None:
     :raises EngineRefused: see :func:`observe_view`.
     """
     entry = api.node(node) if node else None
-    return _node(entry) if entry else None
+    return node_of(entry) if entry else None
 
 
 def _local(info: Mapping[str, Any], certificate: bytes | None = None) -> Local:
@@ -239,7 +239,7 @@ def _subject(certificate: bytes) -> tuple[str | None, str | None, str | None]:
     return name, organisation, unit
 
 
-def _node(entry: Mapping[str, Any]) -> Node:
+def node_of(entry: Mapping[str, Any]) -> Node:
     spec, manager = entry["Spec"], entry.get("ManagerStatus")
     status = entry.get("Status") or {}
     raft = manager or {}

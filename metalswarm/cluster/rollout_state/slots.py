@@ -242,12 +242,12 @@ class RolloutSlots:
     however many operations disrupt it. The slot is released after the last of them.
 
     :ivar global_services: IDs of the global services that a reinstalled or new host has to run.
-    :ivar reinstalling: hosts that keep their slot over all operations of a reinstall.
+    :ivar reinstalling: hosts that keep their slot over all operations of a reinstall, with their clusters.
     """
 
     trials: Trials = field(default_factory=Trials)
     global_services: dict[str, tuple[str, ...]] = field(default_factory=dict)
-    reinstalling: set[str] = field(default_factory=set)
+    reinstalling: dict[str, str | None] = field(default_factory=dict)
     _lock: threading.RLock = field(default_factory=threading.RLock)
     _held: dict[str, _Held] = field(default_factory=dict)
     _waiting: dict[str, Slot] = field(default_factory=dict)

@@ -133,19 +133,15 @@ def test_a_failure_stops_the_waves_that_the_host_is_in(taken, link, monkeypatch)
 
 def test_a_failed_barrier_stops_the_chains_of_its_cluster(taken, fleet) -> None:
     Taken().delete("x", props("n1"))
-    note_failure(
-        taken, fleet.hosts, {"owner": OWNER, "cluster": "green"}, HostError("no leader", fault=HostFault.TIMEOUT)
-    )
+    note_failure(taken, {"owner": OWNER, "cluster": "green"}, HostError("no leader", fault=HostFault.TIMEOUT))
     assert not taken.has_stopped("n1")
-    note_failure(
-        taken, fleet.hosts, {"owner": OWNER, "cluster": "blue"}, HostError("no leader", fault=HostFault.TIMEOUT)
-    )
+    note_failure(taken, {"owner": OWNER, "cluster": "blue"}, HostError("no leader", fault=HostFault.TIMEOUT))
     assert taken.has_stopped("n1")
 
 
 def test_an_interrupt_is_nobodys_failure(taken, fleet) -> None:
     Taken().delete("x", props("n1"))
-    note_failure(taken, fleet.hosts, props("n1"), Cancelled("cancelled"))
+    note_failure(taken, props("n1"), Cancelled("cancelled"))
     assert not taken.failures()
 
 

@@ -16,7 +16,7 @@ from metalswarm.settings.spec import SwarmSpec
 from metalswarm.swarm.engine import control_listen, join_addresses
 from metalswarm.swarm.plan import LocalState, Role
 from metalswarm.swarm.spec import NodeSpec, merged_labels
-from metalswarm.swarm.state import Local, View, _local, _node
+from metalswarm.swarm.state import Local, View, _local, node_of
 from metalswarm.wait import Run
 
 
@@ -33,7 +33,7 @@ def entry(node: str, host: str, *, role: str = "worker", raft: str | None = None
 
 
 def view(*entries: dict[str, object]) -> View:
-    return View("swarm", tuple(_node(one) for one in entries))
+    return View("swarm", tuple(node_of(one) for one in entries))
 
 
 def test_who_votes_counts_as_a_manager_and_who_is_only_wanted_does_not() -> None:
