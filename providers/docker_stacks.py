@@ -55,7 +55,7 @@ class DockerStacksProvider(HostResource):
 
         if before.get("condition") == OFF:
             wait_formed(process.ctx(str(props["owner"])), str(props["cluster"]))
-        volumes = ClusterVolumes(process.ctx(str(props["owner"])), str(props["cluster"]), Path.cwd(), process.warn)
+        volumes = ClusterVolumes(process.ctx(str(props["owner"])), str(props["cluster"]), process.warn)
         last = self._record(before, props)
         record = last.beginning(props)
 
@@ -97,7 +97,7 @@ class DockerStacksProvider(HostResource):
         ctx, cluster = process.ctx(str(props["owner"])), str(props["cluster"])
         services = observe_services(ctx, cluster, props["stacks"])
         faults = {
-            "unsettled": ClusterVolumes(ctx, cluster, Path.cwd(), process.warn).unsettled(),
+            "unsettled": ClusterVolumes(ctx, cluster, process.warn).unsettled(),
             "unsupplied": hosts_without_images(ctx, cluster),
             "leftovers": sorted(own_services(ctx, cluster) - {*(props.get("deployed") or ())}),
         }
@@ -125,7 +125,7 @@ class DockerStacksProvider(HostResource):
         ctx, cluster = process.ctx(str(props["owner"])), str(props["cluster"])
         remove_stacks(ctx, cluster, props.get("deployed") or ())
         if cluster in ctx.fleet.clusters:
-            ClusterVolumes(ctx, cluster, Path.cwd(), process.warn).refresh(ctx.fleet.clusters[cluster].managers)
+            ClusterVolumes(ctx, cluster, process.warn).refresh(ctx.fleet.clusters[cluster].managers)
 
 
 class DockerStacks(Resource, module="metalswarm", name="DockerStacks"):

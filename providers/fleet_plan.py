@@ -133,7 +133,7 @@ class FleetPlanProvider(HostResource):
         _refuse_held_rotation(ctx, old.fleet)
         reinstalled = reinstalled_hosts(old, new)
         for cluster in sorted(old.fleet.clusters.keys() & ctx.fleet.clusters.keys()):
-            ClusterVolumes(ctx, cluster, Path.cwd(), process.warn).check(
+            ClusterVolumes(ctx, cluster, process.warn).check(
                 old.fleet.clusters[cluster].hosts, reinstalled, old.stacks.get(cluster, ())
             )
         for feature in used_features(ctx.fleet.hosts.values()).values():
@@ -155,7 +155,7 @@ class FleetPlanProvider(HostResource):
             fleet = with_cluster(fleet, last, cluster.id)
         living = observe_contents(replace(ctx, fleet=fleet))
         for name in sorted(living.keys() & last.clusters.keys() & ctx.fleet.clusters.keys()):
-            ClusterVolumes(ctx, name, Path.cwd(), process.warn).refresh(last.clusters[name].hosts)
+            ClusterVolumes(ctx, name, process.warn).refresh(last.clusters[name].hosts)
         return _contents(props, living, kept=last.clusters)
 
     def delete_remote(self, props: dict[str, Any]) -> None:

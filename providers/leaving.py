@@ -102,7 +102,7 @@ def leave_swarm(
         if not gone:
             handed.enter_context(returning_on_failure(ctx, access, cluster))
             leave_service(ctx, access, cluster)
-        ClusterVolumes(ctx, cluster, Path.cwd(), process.warn).vacate(host, swarm)
+        ClusterVolumes(ctx, cluster, process.warn).vacate(host, swarm)
 
     with ExitStack() as handed:
         ensure_removed(

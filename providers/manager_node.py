@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from pathlib import Path
 from typing import Any
 
 import pulumi
@@ -56,7 +55,7 @@ class ManagerNodeProvider(HostResource):
         abandoned = last_is_given_up(ctx, props, lambda cluster: cluster.container_managers)
         if not destroyed:
             # This resource is deleted first, so a refusal here leaves the host unchanged.
-            wanted = ClusterVolumes(ctx, str(props["cluster"]), Path.cwd(), process.warn).wanted_constraints
+            wanted = ClusterVolumes(ctx, str(props["cluster"]), process.warn).wanted_constraints
             refuse_needed_host(ctx, str(props["cluster"]), str(props["host"]), wanted)
         remove_manager_node(ctx, spec_of(ManagerNodeSpec, props), destroying_cluster=destroyed or abandoned)
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
 from dataclasses import replace
-from pathlib import Path
 from typing import Any
 
 import pulumi
@@ -64,7 +63,7 @@ class SwarmNodeProvider(HostResource):
             with rolling(ctx, spec.host, spec.access, Layer.SWARM) as begin, begin(why):
                 yield
 
-        volumes = ClusterVolumes(ctx, spec.cluster, Path.cwd(), process.warn)
+        volumes = ClusterVolumes(ctx, spec.cluster, process.warn)
         is_edited = any(before.get(key) != props.get(key) for key in ("availability", "labels", "role"))
         if known and not former and (is_edited or may_displace_tasks(before.get("membership") or "")):
             volumes.refit(spec.host, before.get("swarm_id"))

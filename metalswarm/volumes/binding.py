@@ -15,7 +15,7 @@ from metalswarm.volumes.census import measure_copies
 from metalswarm.volumes.census_spec import DATA, Census, Copy, Kind, Marker
 from metalswarm.volumes.copies import Volume
 from metalswarm.volumes.doubts import describe_copy, is_abandoned
-from metalswarm.volumes.hosts import RunNotes, idle_services, wanted_services
+from metalswarm.volumes.hosts import RunNotes, read_declared
 from metalswarm.volumes.locate import Found, older_copies
 from metalswarm.volumes.lock import lock_for_update
 from metalswarm.volumes.move import await_running, finish_moves
@@ -69,7 +69,7 @@ def _stop_replaced(record: Record, before: Review) -> None:
     for volume, found in before.found.items():
         if not (joining := _joining_writers(before, volume)):
             continue
-        wanted = wanted_services(record.ctx, record.cluster, record.ctx.folder)
+        wanted = read_declared(record.ctx, record.cluster).services
         for service in sorted(joining - {consumer.name for consumer in wanted}):
             record.stop(service)
             _warn(
@@ -169,7 +169,7 @@ def restart(
     kept = "".join(f"\n  an older copy stays on {describe_copy(one, usage)}" for one in others)
     _warn(record, f"{host}: {group.describe([name])} {how} (limits.abandon){kept}")
     # The deployment comes later. Until then, a service that waits for a restore would accept writes.
-    for service in sorted(idle_services(ctx, record.cluster) & {one.name for one in group.consumers}):
+    for service in sorted(read_declared(ctx, record.cluster).idle & {one.name for one in group.consumers}):
         record.stop(service)
     if census.usable(name, host):
         volume.set_aside(DATA, Kind.KEPT)

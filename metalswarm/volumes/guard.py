@@ -1,9 +1,8 @@
-"""The guard before each drain, departure and erase of a host. It asks the host and the live swarm, never the state."""
+"""The guards before an update, a drain, a departure and an erase. They ask the hosts and the swarm, never the state."""
 
 from __future__ import annotations
 
-from collections.abc import Collection
-from pathlib import Path
+from collections.abc import Collection, Iterator
 
 from metalswarm.compose.volumes import Consumer
 from metalswarm.context import Context
@@ -17,16 +16,101 @@ from metalswarm.volumes.census import take_census
 from metalswarm.volumes.census_spec import Census, Kind, Stock
 from metalswarm.volumes.copies import off_limits, read_stock
 from metalswarm.volumes.doubts import Doubt
-from metalswarm.volumes.hosts import RunNotes, wanted_services
+from metalswarm.volumes.hosts import RunNotes, loses_member, read_declared
 from metalswarm.volumes.lock import lock_for_update
 from metalswarm.volumes.observe import Seen, observe
+from metalswarm.volumes.placing import stranded
+from metalswarm.volumes.plan import released
 from metalswarm.volumes.record import Record
 from metalswarm.volumes.review import Review, groups_of, refuse
-from metalswarm.volumes.risks import Erasure, at_risk
+from metalswarm.volumes.risks import Erasure, at_risk, left_behind, redefined
+from metalswarm.volumes.spec import Group
 from metalswarm.volumes.unasked import unseen_copies
 from metalswarm.volumes.witnesses import recall, witnesses_of
 
-__all__ = ["before_drain", "before_erase", "erased_data", "roaming"]
+__all__ = [
+    "before_departure",
+    "before_drain",
+    "before_erase",
+    "before_update",
+    "erased_data",
+    "refuse_redefined",
+    "roaming",
+]
+
+
+def before_update(record: Record, now: Review, groups: Collection[Group], losing: Collection[str]) -> None:
+    """Raise one error for all data that cannot move, would be forgotten, or would be left behind.
+
+    :param losing: members that the update takes out of the swarm.
+    """
+    homes = recall(record.ctx, record.cluster).homes
+    if now.seen.bindings or homes:  # spares other clusters the reading of the Compose files
+        refuse_redefined(record, now)
+    stuck = [doubt for group in groups for doubt in stranded(record, now, group)]
+    stuck += _losing_their_trace(record, now)
+    stuck += _unseen_copies(record, now, losing)
+    # Hosts that are not suspected are asked when they leave.
+    suspected = {host for hosts in homes.values() for host in hosts if host in losing}
+    refuse(record.ctx, [*dict.fromkeys(stuck), *_left_behind(record, now, suspected, deploys=True)])
+
+
+def before_departure(record: Record, now: Review, groups: Collection[Group], host: str) -> None:
+    """Raise one error for all data that would stay on a host that leaves the swarm."""
+    doubts = [doubt for group in groups for doubt in stranded(record, now, group, leaving=host)]
+    doubts += _left_behind(record, now, [host])
+    if loses_member(record.ctx, record.cluster, host):
+        doubts += _unseen_copies(record, now, [host])
+    refuse(record.ctx, doubts)
+
+
+def refuse_redefined(record: Record, now: Review) -> None:
+    """Refuse Compose files that give a volume with local data another driver or mount options."""
+    if custom := read_declared(record.ctx, record.cluster).custom:
+        census = now.census if now.groups else take_census(record.ctx, [node.host for node in now.seen.nodes])
+        refuse(record.ctx, redefined(custom, now.seen, census))
+
+
+def _losing_their_trace(record: Record, now: Review) -> Iterator[Doubt]:
+    """Yield the doubts about unbound volumes on silent hosts, if this update removes their services.
+
+    Without a binding, the tasks of a service are the only trace of such a copy.
+    """
+    for name in sorted(now.doubts.keys() - now.seen.bindings.keys()):
+        doubt = now.doubts[name]
+        if any(host in now.census.silent for host in doubt.hosts):
+            wanted = read_declared(record.ctx, record.cluster).services
+            if not any(name in service.volumes for service in wanted):
+                yield doubt
+
+
+def _unseen_copies(record: Record, now: Review, leaving: Collection[str]) -> list[Doubt]:
+    """Return the doubts about hosts that leave a restored swarm, and cannot be asked."""
+    ctx, doubts = record.ctx, []
+    for host in take_census(ctx, now.seen.unasked.intersection(leaving)).silent:
+        if unseen := unseen_copies(host, now.seen, read_declared(ctx, record.cluster).services, ctx.fleet.limits):
+            doubts += now.doubts_about(host) or unseen  # the former name the other copies too
+    return doubts
+
+
+def _left_behind(record: Record, now: Review, hosts: Collection[str], *, deploys: bool = False) -> list[Doubt]:
+    """Return the volumes of leaving hosts that have lost their binding.
+
+    :param deploys: a deployment may still bind those of the Compose files.
+    """
+    ctx = record.ctx
+    census = now.census if now.groups else take_census(ctx, hosts)
+    homes = recall(ctx, record.cluster).homes
+
+    def doubts(settled: Collection[str]) -> list[Doubt]:
+        return [doubt for host in sorted(hosts) for doubt in left_behind(host, census, homes, settled, ctx.fleet)]
+
+    settled = {*now.seen.bindings, *(() if deploys else released(now.seen.consumers))}
+    if not doubts(settled):  # spares the reading of the Compose files
+        return []
+    wanted = read_declared(ctx, record.cluster).services
+    coming = (*wanted, *now.seen.foreign(beside=())) if deploys else ()
+    return doubts(settled | released(wanted) | {name for service in coming for name in service.written})
 
 
 def before_drain(ctx: Context, cluster: str, host: str, swarm: str | None) -> None:
@@ -62,11 +146,10 @@ def roaming(now: Review, host: str) -> list[Doubt]:
     return doubts
 
 
-def before_erase(ctx: Context, host: str, access: Access | None, root: Path) -> None:
+def before_erase(ctx: Context, host: str, access: Access | None) -> None:
     """Refuse to install a host that has data which no other host has.
 
     :param access: None if the host is off or silent. Then only the swarms can be asked.
-    :param root: the project's folder.
     :raises PlanRefused: `limits.abandon` does not name that data.
     """
     if host in ctx.shared(RunNotes).cleared:
@@ -74,14 +157,14 @@ def before_erase(ctx: Context, host: str, access: Access | None, root: Path) -> 
     swarms = _swarms(ctx)
     for cluster, (_, seen) in swarms.items():
         recall(ctx, cluster, witnesses_of(seen))
-    refuse(ctx, erased_data(ctx, host, access, root, [seen for _, seen in swarms.values()]))
+    refuse(ctx, erased_data(ctx, host, access, [seen for _, seen in swarms.values()]))
     for cluster, (swarm, seen) in swarms.items():
         if seen.node_of(host):  # it has not left, so Swarm will start its tasks elsewhere
             before_drain(ctx, cluster, host, swarm)
 
 
 def erased_data(
-    ctx: Context, host: str, access: Access | None, root: Path, swarms: Collection[Seen], *, leaving: bool = False
+    ctx: Context, host: str, access: Access | None, swarms: Collection[Seen], *, leaving: bool = False
 ) -> list[Doubt]:
     """Return the data that an installation of a host would destroy.
 
@@ -90,13 +173,13 @@ def erased_data(
     """
     if stock := _ask_host(ctx, host, access):
         census = _with_other_ends_of_moves(ctx, host, stock)
-        wanted = _wanted(ctx, root) if stock.copies else []
+        wanted = _wanted(ctx) if stock.copies else []
         return at_risk(Erasure(host, census, swarms, wanted, leaving), ctx.fleet)
     recalled = () if leaving else _last_seen_on(ctx, host)
     doubts = at_risk(Erasure(host, Census(), swarms, leaving=leaving, recalled=recalled), ctx.fleet)
     for swarm in swarms:
         if host in swarm.unasked:
-            doubts += unseen_copies(host, swarm, _wanted(ctx, root) or (), ctx.fleet.limits)
+            doubts += unseen_copies(host, swarm, _wanted(ctx) or (), ctx.fleet.limits)
     return doubts
 
 
@@ -132,10 +215,10 @@ def _last_seen_on(ctx: Context, host: str) -> set[str]:
     }
 
 
-def _wanted(ctx: Context, root: Path) -> list[Consumer] | None:
+def _wanted(ctx: Context) -> list[Consumer] | None:
     """Return the services of all Compose files; None if only a manager can read them, and none answers."""
     try:
-        return [one for cluster in ctx.fleet.clusters for one in wanted_services(ctx, cluster, root)]
+        return [one for cluster in ctx.fleet.clusters for one in read_declared(ctx, cluster).services]
     except ClusterError:
         return None
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, field, replace
-from pathlib import Path
 
 from metalswarm.compose.constraints import facts_of
 from metalswarm.compose.volumes import Consumer, consumers_in, custom_volumes
@@ -15,7 +14,20 @@ from metalswarm.swarm.spec import merged_labels
 from metalswarm.volumes.observe import Seen
 from metalswarm.volumes.spec import Host
 
-__all__ = ["RunNotes", "idle_services", "is_busy", "list_hosts", "wanted_services"]
+__all__ = ["RunNotes", "is_busy", "list_hosts", "loses_member", "read_declared"]
+
+
+@dataclass(frozen=True)
+class Declared:
+    """The Compose files of a cluster. A host may change before this update has deployed them.
+
+    :ivar custom: volumes with another driver or mount options.
+    :ivar idle: services with `replicas: 0`.
+    """
+
+    services: list[Consumer]
+    custom: set[str]
+    idle: set[str]
 
 
 @dataclass
@@ -26,9 +38,7 @@ class RunNotes:
     :ivar waiting: hosts that hold a rollout slot, but are unchanged until their volumes have moved.
     :ivar vacated: IDs of nodes that are about to leave, and must get no volume.
     :ivar remote: volumes with another driver or mount options, by cluster.
-    :ivar wanted: services of the Compose files, by cluster.
-    :ivar custom: volumes to which those files give another driver or mount options, by cluster.
-    :ivar idle: services to which those files give no replicas, by cluster.
+    :ivar declared: content of the Compose files, by cluster.
     :ivar deployed: services that the state has, by cluster.
     :ivar cleared: hosts that have left their swarm without data that an installation would destroy.
     :ivar silent: clusters whose managers did not answer before an installation.
@@ -39,9 +49,7 @@ class RunNotes:
     waiting: set[str] = field(default_factory=set)
     vacated: set[str] = field(default_factory=set)
     remote: dict[str, set[str]] = field(default_factory=dict)
-    wanted: dict[str, list[Consumer]] = field(default_factory=dict)
-    custom: dict[str, set[str]] = field(default_factory=dict)
-    idle: dict[str, set[str]] = field(default_factory=dict)
+    declared: dict[str, Declared] = field(default_factory=dict)
     deployed: dict[str, Collection[str]] = field(default_factory=dict)
     cleared: set[str] = field(default_factory=set)
     silent: set[str] = field(default_factory=set)
@@ -51,26 +59,28 @@ class RunNotes:
         """Do nothing: the notes hold no connection."""
 
 
-def wanted_services(ctx: Context, cluster: str, root: Path) -> list[Consumer]:
-    """Return the services of the Compose files. A host may change before this update has deployed them."""
-    notes = ctx.shared(RunNotes)
-    if cluster not in notes.wanted:
-        stacks = read_stacks(ctx, cluster, root).normal if ctx.fleet.clusters[cluster].has_stacks else {}
-        notes.custom[cluster] = {name for each in stacks.items() for name in custom_volumes(*each)}
-        notes.idle[cluster] = {
-            f"{stack}_{name}"
-            for stack, normal in stacks.items()
-            for name, service in (normal.get("services") or {}).items()
-            if int((service.get("deploy") or {}).get("replicas", 1)) == 0
-        }
-        notes.wanted[cluster] = [one for each in stacks.items() for one in consumers_in(*each)]
-    return notes.wanted[cluster]
+def read_declared(ctx: Context, cluster: str) -> Declared:
+    """Read the Compose files, once in each update."""
+    declared = ctx.shared(RunNotes).declared
+    if cluster not in declared:
+        stacks = read_stacks(ctx, cluster, ctx.folder).normal if ctx.fleet.clusters[cluster].has_stacks else {}
+        declared[cluster] = Declared(
+            services=[service for stack in stacks.items() for service in consumers_in(*stack)],
+            custom={name for stack in stacks.items() for name in custom_volumes(*stack)},
+            idle={
+                f"{stack}_{name}"
+                for stack, normal in stacks.items()
+                for name, service in (normal.get("services") or {}).items()
+                if int((service.get("deploy") or {}).get("replicas", 1)) == 0
+            },
+        )
+    return declared[cluster]
 
 
-def idle_services(ctx: Context, cluster: str) -> set[str]:
-    """Return the services that have `replicas: 0` in the Compose files."""
-    wanted_services(ctx, cluster, ctx.folder)
-    return ctx.shared(RunNotes).idle[cluster]
+def loses_member(ctx: Context, cluster: str, host: str) -> bool:
+    """Return True if this update takes a member out of the swarm."""
+    spec = ctx.fleet.hosts.get(host)
+    return host in ctx.shared(RunNotes).erased or spec is None or spec.cluster != cluster
 
 
 def is_busy(ctx: Context, host: str) -> bool:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
-from pathlib import Path
 
 from metalswarm.compose.stacks import stack_names
 from metalswarm.compose.volumes import Consumer
@@ -21,21 +20,19 @@ from metalswarm.volumes.binding import bind, volumes_lock
 from metalswarm.volumes.census import take_census
 from metalswarm.volumes.census_spec import DATA
 from metalswarm.volumes.copies import Volume
-from metalswarm.volumes.doubts import Doubt
 from metalswarm.volumes.gaps import gaps_of_images
-from metalswarm.volumes.guard import erased_data, roaming
-from metalswarm.volumes.hosts import RunNotes, is_busy, list_hosts, wanted_services
+from metalswarm.volumes.guard import before_departure, before_update, erased_data, refuse_redefined, roaming
+from metalswarm.volumes.hosts import RunNotes, is_busy, list_hosts, loses_member, read_declared
 from metalswarm.volumes.known import Known, write_known
 from metalswarm.volumes.move import await_running
 from metalswarm.volumes.observe import Seen, read_bindings
-from metalswarm.volumes.placing import place_group, place_new, prepare_restores, stranded
+from metalswarm.volumes.placing import place_group, place_new, prepare_restores
 from metalswarm.volumes.plan import released
 from metalswarm.volumes.record import Record
 from metalswarm.volumes.review import Review, explain, groups_of, refuse, review
-from metalswarm.volumes.risks import left_behind, redefined
 from metalswarm.volumes.spec import Group
 from metalswarm.volumes.survey import survey
-from metalswarm.volumes.unasked import accounted_for, unseen_copies
+from metalswarm.volumes.unasked import accounted_for
 from metalswarm.volumes.witnesses import recall, share, witnesses_of
 from metalswarm.wait import Pending, wait_until
 
@@ -46,11 +43,10 @@ class ClusterVolumes:
     """The volumes of a cluster of the settings, for one operation. Each step raises PlanRefused in place of a loss.
 
     :param cluster: its id.
-    :param root: the project's folder.
     """
 
-    def __init__(self, ctx: Context, cluster: str, root: Path, warn: Callable[[str], None]) -> None:
-        self._ctx, self._cluster, self._root, self._warn = ctx, cluster, root, warn
+    def __init__(self, ctx: Context, cluster: str, warn: Callable[[str], None]) -> None:
+        self._ctx, self._cluster, self._warn = ctx, cluster, warn
         self._record, self._notes = Record(ctx, cluster, None), ctx.shared(RunNotes)
         self._notes.warn = warn
 
@@ -69,11 +65,10 @@ class ClusterVolumes:
                 recall(self._ctx, self._cluster, sorted({*members} - {*erased}))
             return
         with volumes_lock(self._ctx, self._cluster):
-            losing = {name for name in members if self._loses(name)}
+            losing = {name for name in members if loses_member(self._ctx, self._cluster, name)}
             now = self._bind(hosts=losing | self._hosts_of_removed_stacks(stacks))
             groups = self._groups(now.seen) if now.seen.bindings else ()
-            self._refuse_redefined(now)
-            self._refuse_losses(now, groups, members)
+            before_update(self._record, now, groups, losing)
             related = {*members, *(host.name for host in list_hosts(self._ctx, self._cluster, now.seen))}
             self._drop_unasked(now.seen.unasked - related)
             prepare_restores(self._record, now, groups)
@@ -104,7 +99,7 @@ class ClusterVolumes:
             for silent in now.census.silent:
                 if (silent in homes or now.doubts_about(silent)) and is_busy(self._ctx, silent):
                     return Pending(f"{silent} is being changed, and cannot say whether it still has its volumes")
-            self._refuse_redefined(now)
+            refuse_redefined(record, now)
             refuse(self._ctx, [doubt for name, doubt in now.doubts.items() if now.group_of(name).consumers])
             return next(filter(None, (place_group(record, now, group) for group in now.groups)), None)
 
@@ -170,7 +165,7 @@ class ClusterVolumes:
                 if seen.bindings:  # those of a swarm from a backup may be outdated
                     found = review(self._ctx, self._cluster, seen, seen.managed()).found
                     hosts = {**known.hosts, **{name: one.host for name, one in found.items()}}
-                    write_known(self._ctx.fleet, self._cluster, self._root, replace(known, hosts=hosts))
+                    write_known(self._ctx.fleet, self._cluster, self._ctx.folder, replace(known, hosts=hosts))
         except OSError as error:  # unlike an update, a refresh does not need a writable data folder
             self._warn(f"{self._cluster}: the hosts of its volumes were not noted for previews: {error}")
 
@@ -199,7 +194,9 @@ class ClusterVolumes:
         with volumes_lock(self._ctx, self._cluster):
             known = self._remember(ask_hosts=True)
             gaps = [gap.note for gap in gaps_of_images(self._record, known)]
-            write_known(self._ctx.fleet, self._cluster, self._root, replace(known, warned=(*known.unbound, *gaps)))
+            write_known(
+                self._ctx.fleet, self._cluster, self._ctx.folder, replace(known, warned=(*known.unbound, *gaps))
+            )
         for gap in gaps:
             if gap not in known.warned:
                 self._warn(gap)
@@ -219,27 +216,6 @@ class ClusterVolumes:
         seen = self._record.look()
         services = (service for service in seen.by_hand if seen.stack_of(service) in removed)
         return {host for service in services for host in seen.used_on([service])}
-
-    def _refuse_losses(self, now: Review, groups: Collection[Group], members: Collection[str]) -> None:
-        """Raise one error for all data that cannot move, would be forgotten, or would be left behind."""
-        stuck = [doubt for group in groups for doubt in stranded(self._record, now, group)]
-        stuck += self._losing_their_trace(now)
-        stuck += self._unseen_copies(now, members)
-        # Hosts that are not suspected are asked when they leave.
-        suspected = {host for homes in self._homes().values() for host in homes if self._loses(host)}
-        left = self._left_behind(now, suspected.intersection(members), deploys=True)
-        refuse(self._ctx, [*dict.fromkeys(stuck), *left])
-
-    def _losing_their_trace(self, now: Review) -> Iterator[Doubt]:
-        """Yield the doubts about unbound volumes on silent hosts, if this update removes their services.
-
-        Without a binding, the tasks of a service are the only trace of such a copy.
-        """
-        for name in sorted(now.doubts.keys() - now.seen.bindings.keys()):
-            doubt = now.doubts[name]
-            is_silent = any(host in now.census.silent for host in doubt.hosts)
-            if is_silent and not any(name in service.volumes for service in self._wanted()):
-                yield doubt
 
     def _unpin(self, host: str) -> None:
         """Give the services that need a leaving host their new placement. Their deployment may come later."""
@@ -278,7 +254,7 @@ class ClusterVolumes:
             return found is not None
 
     def _wanted(self) -> list[Consumer]:
-        return wanted_services(self._ctx, self._cluster, self._root)
+        return read_declared(self._ctx, self._cluster).services
 
     def _groups(self, seen: Seen) -> list[Group]:
         return groups_of(self._ctx, self._cluster, seen, seen.managed(self._wanted()))
@@ -297,7 +273,7 @@ class ClusterVolumes:
 
     def _note_rivals(self, now: Review) -> None:
         """Remember different copies, so that the death of one host does not decide between them."""
-        place = self._ctx.fleet, self._cluster, self._root
+        place = self._ctx.fleet, self._cluster, self._ctx.folder
         known = recall(self._ctx, self._cluster, witnesses_of(now.seen))
         rivals = {name: hosts for name, hosts in known.rivals.items() if name not in now.found}
         for name, doubt in now.doubts.items():
@@ -312,45 +288,6 @@ class ClusterVolumes:
         if hosts:
             self._record.write_unasked(self._record.look().unasked - hosts)
 
-    def _unseen_copies(self, now: Review, hosts: Collection[str]) -> list[Doubt]:
-        """Return the doubts about those of the hosts that leave a restored swarm, and cannot be asked."""
-        leaving = [host for host in hosts if host in now.seen.unasked and self._loses(host)]
-        silent, limits = take_census(self._ctx, leaving).silent, self._ctx.fleet.limits
-        doubts = []
-        for host in silent:
-            if unseen := unseen_copies(host, now.seen, self._wanted(), limits):
-                doubts += now.doubts_about(host) or unseen  # the former name the other copies too
-        return doubts
-
-    def _refuse_redefined(self, now: Review) -> None:
-        if custom := self._notes.custom.get(self._cluster):
-            census = now.census if now.groups else take_census(self._ctx, [node.host for node in now.seen.nodes])
-            refuse(self._ctx, redefined(custom, now.seen, census))
-
-    def _homes(self) -> Mapping[str, Collection[str]]:
-        return recall(self._ctx, self._cluster).homes
-
-    def _left_behind(self, now: Review, hosts: Collection[str], *, deploys: bool = False) -> list[Doubt]:
-        """Return the volumes of leaving hosts that have lost their binding.
-
-        :param deploys: a deployment may still bind those of the Compose files.
-        """
-        census, homes = now.census if now.groups else take_census(self._ctx, hosts), self._homes()
-
-        def doubts(settled: Collection[str]) -> list[Doubt]:
-            return [one for host in sorted(hosts) for one in left_behind(host, census, homes, settled, self._ctx.fleet)]
-
-        settled = {*now.seen.bindings, *(() if deploys else released(now.seen.consumers))}
-        if not doubts(settled):  # spares the reading of the Compose files
-            return []
-        coming = (*self._wanted(), *now.seen.foreign(beside=())) if deploys else ()
-        return doubts(settled | released(self._wanted()) | {name for one in coming for name in one.written})
-
-    def _loses(self, host: str) -> bool:
-        """Return True if this update takes a member out of the swarm."""
-        spec = self._ctx.fleet.hosts.get(host)
-        return host in self._notes.erased or spec is None or spec.cluster != self._cluster
-
     @contextmanager
     def _placed(self, host: str, *, leaving: str = "") -> Iterator[None]:
         """Place the volumes of a host, then run the block with the lock."""
@@ -362,13 +299,12 @@ class ClusterVolumes:
             here = {name for name, one in now.seen.bindings.items() if one.host == host}
             groups = [group for group in (self._groups(now.seen) if here else ()) if here & {*group.volumes}]
             if leaving:
-                stuck = [doubt for one in groups for doubt in stranded(record, now, one, leaving=leaving)]
-                refuse(ctx, [*stuck, *self._left_behind(now, [host]), *self._unseen_copies(now, [host])])
+                before_departure(record, now, groups, host)
             if pending := next(filter(None, (place_group(record, now, one, leaving=leaving) for one in groups)), None):
                 return pending
             if leaving in self._notes.erased:
                 seen = record.look()
-                doubts = erased_data(ctx, host, ctx.access(host), self._root, [seen], leaving=True)
+                doubts = erased_data(ctx, host, ctx.access(host), [seen], leaving=True)
                 if doubts and (busy := [one.host for one in seen.bindings.values() if is_busy(ctx, one.host)]):
                     return Pending(f"{busy[0]} is being changed, and may have the current copy of a volume")
                 refuse(ctx, doubts)
@@ -424,5 +360,5 @@ class ClusterVolumes:
     def _survey(self, seen: Seen, *, ask_hosts: bool) -> Known:
         last = recall(self._ctx, self._cluster, witnesses_of(seen))
         known = survey(self._ctx, self._cluster, seen, last, ask_hosts=ask_hosts)
-        write_known(self._ctx.fleet, self._cluster, self._root, known)
+        write_known(self._ctx.fleet, self._cluster, self._ctx.folder, known)
         return known

@@ -281,7 +281,7 @@ class ProviderProcess:
         # `on_destroy: reinstall` asks for exactly this, and the volumes have nowhere to go.
         if self.leaving(host) is DeleteReason.DESTROYED:
             return
-        before_erase(ctx, host, access, Path.cwd())
+        before_erase(ctx, host, access)
         if access:
             for feature in used_features(ctx.fleet.hosts.values()).values():
                 feature.before_erase(ctx, access)
