@@ -21,6 +21,7 @@ nav:
       - applications/deploy-service.md
       - applications/build.md
       - applications/releases.md
+      - applications/scheduled-jobs.md
       - applications/logs.md
       - applications/services.md
       - applications/compose.md
@@ -70,6 +71,7 @@ nav:
   - Operations:
       - operations/daily.md
       - operations/status.md
+      - operations/notifications.md
       - operations/alerts.md
       - operations/access.md
       - operations/pull-requests.md

@@ -15,10 +15,9 @@ from metalswarm.cluster.quorum import abandons_data
 from metalswarm.compose.names import secret_name
 from metalswarm.compose.normal_form import has_docker, normalise_here
 from metalswarm.compose.prepare import prepare_stacks
-from metalswarm.compose.schedules import has_schedules
 from metalswarm.deployment.values import digest_logins, read_values
 from metalswarm.errors import SettingsError
-from metalswarm.features.timers.inputs import with_timers
+from metalswarm.features.timer_inputs import has_schedules, with_timers
 from metalswarm.runtime.program.emptied import hosts_registered
 from metalswarm.runtime.program.last_plans import last_plans_of
 from metalswarm.settings.codec import encode

@@ -6,8 +6,6 @@ from collections.abc import Mapping
 from typing import Any
 
 from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
-from metalswarm.compose.document import entries, read_document
-from metalswarm.compose.source import Source
 
 AWAITED_JOB = (
     "keeps a release from running this job, but another service waits for its completion",
@@ -21,12 +19,6 @@ def is_scheduled(service: Mapping[str, Any]) -> bool:
     deploy = service.get("deploy")
     labels = deploy.get("labels") if isinstance(deploy, Mapping) else None
     return any(str(label).partition("=")[0] == SCHEDULE_LABEL for label in labels or ())
-
-
-def has_schedules(source: Source) -> bool:
-    """Read the files themselves, so that a machine without Docker gets the same result."""
-    documents = (read_document(text) for text in source.files.values() if SCHEDULE_LABEL in text)
-    return any(is_scheduled(service) for document in documents for _, service in entries(document, "services"))
 
 
 def with_idle_jobs(normal: Mapping[str, Any]) -> Mapping[str, Any]:

@@ -22,6 +22,7 @@ from metalswarm.settings.requirements import spell_size
 from metalswarm.swarm.listing import read_tasks, service_of
 from metalswarm.swarm.placement import NodeCandidate, Task, cause_of, fits
 from metalswarm.swarm.restarts import is_periodic, without_next_runs
+from metalswarm.swarm.scheduled import await_runs_of
 from metalswarm.volumes.census import take_census
 from metalswarm.volumes.census_spec import DATA, Census, Copy, Kind, Marker
 from metalswarm.volumes.copies import Volume, connect, off_limits
@@ -166,6 +167,7 @@ def stop_services(record: Record, seen: Seen, volumes: Sequence[Volume]) -> None
     ctx, names = record.ctx, [volume.name for volume in volumes]
     binding = seen.bindings[names[0]]
     entries = {name: seen.entries[name] for name in seen.bound_to(names)}
+    await_runs_of(ctx, record.cluster, entries.values())
     specs = (entry["Spec"]["TaskTemplate"]["ContainerSpec"] for entry in entries.values())
     grace = max((int(spec.get("StopGracePeriod") or _GRACE) // 10**9 for spec in specs), default=0)
     deadline = ctx.run.deadline(ctx.fleet.deadlines.drain + grace)

@@ -97,8 +97,18 @@ def status(stack, *flags):
 
 
 def leader(stack):
-    nodes = stack.docker("/nodes", host="n3")
-    return next(node["Description"]["Hostname"] for node in nodes if node["ManagerStatus"].get("Leader"))
+    """Return its name; empty during an election."""
+    nodes = stack.ssh("n1", "timeout 5 docker node ls --format '{{.Hostname}} {{.ManagerStatus}}'", check=False)
+    return "".join(re.findall(r"(\w+) Leader", nodes))
+
+
+def leader_without_data(stack):
+    wait_for("the swarm has a leader", lambda: bool(leader(stack)), interval=1)
+    if leader(stack) == "n3":
+        stack.ssh("n3", "systemctl kill --kill-whom=main -s STOP docker")
+        wait_for("another manager leads", lambda: leader(stack) in ("n1", "n2"), interval=1)
+        stack.ssh("n3", "systemctl kill --kill-whom=main -s CONT docker")
+    return leader(stack)
 
 
 def test_a_run_is_no_drift(stack, webhook):
@@ -120,7 +130,7 @@ def test_a_failed_run_is_a_fault_until_one_succeeds_and_a_webhook_that_is_down_h
     assert "HTTP status 503" in " ".join(answer.stdout.split()), answer.stdout
     webhook.status = 200
     webhook.await_line("blue: job shop_yearly", "failed on n3", "non-zero exit (3)")
-    assert "version 1" in json.dumps(stack.docker("/configs"))
+    assert "version 1" in stack.metalswarm("logs", "--stack", "dev", "shop_yearly").stdout
     stack.ssh("n3", f"touch {DATA}/pass; docker service scale --detach shop_yearly=1")
     webhook.await_line("resolved", "job shop_yearly")
 
@@ -136,8 +146,7 @@ def test_a_long_run_is_not_overlapped_and_a_release_waits_for_it(stack, webhook)
 
 
 def test_a_new_leader_starts_the_job_and_reports_the_dead_one(stack, webhook):
-    dead = leader(stack)
-    assert dead != "n3", "the first manager has founded the swarm"
+    dead = leader_without_data(stack)
     stack.metalswarm("power", dead, "off", "--hard", "--yes", "--stack", "dev").check_returncode()
     await_start(stack)
     webhook.await_line(f"blue: node {dead} is down")

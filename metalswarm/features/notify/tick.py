@@ -163,7 +163,7 @@ class Tick:
 def _certificate_faults() -> Faults:
     lines = (line.partition(" ") for line in _read(Path(CERTIFICATE_FAULTS)).splitlines())
     # Each manager copies the list once a minute, so that of a new leader may be behind.
-    return {f"certificate {domain}": Fault(f"certificate of {domain}: {text}", 70) for domain, _, text in lines}
+    return {f"certificate {domain}": Fault(text, patience=70) for domain, _, text in lines}
 
 
 def _read(file: Path) -> str:

@@ -85,7 +85,7 @@ def _read_output(engine: Engine, job: Job) -> str:
 
 
 def _without_frames(stream: bytes) -> bytes:
-    """Each frame begins with eight bytes, of which the last four are its length. Source: API reference, attach."""
+    """Remove the eight bytes before each frame; the last four are its length. Source: API reference, attach."""
     parts, start = [], 8
     while start <= len(stream):
         length = int.from_bytes(stream[start - 4 : start], "big")

@@ -17,7 +17,7 @@ Description={description}
 Type=oneshot
 # For the proxy of the host.
 EnvironmentFile=-/etc/environment
-ExecStart=/usr/bin/python3 -ISB {folder}
+ExecStart=/usr/bin/python3 -IS {folder}
 TimeoutStartSec=5min
 UMask=0077
 # The journal gets the program's own lines, but not those of systemd about each start.

@@ -156,7 +156,7 @@ def test_a_failed_migration_is_over_when_a_later_one_completes(world, watch):
     [
         ("docker/volumes/data/.backup/error", "disk full\n", False, "backup of volume data on n1 failed: disk full"),
         (f"{STATE}/check.error", "failed: damaged", False, "backup repository on n1 failed: damaged"),
-        (tick.CERTIFICATE_FAULTS, "shop.example.net refused", True, "shop.example.net: refused"),
+        (tick.CERTIFICATE_FAULTS, "shop.example.net was not renewed", True, ": was not renewed"),
     ],
 )
 def test_failed_backups_and_renewals(world, watch, path, text, leads, message):
