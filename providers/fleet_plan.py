@@ -115,7 +115,7 @@ class FleetPlanProvider(HostResource):
         from metalswarm.commands.cluster_backup.backup import back_up_at_risk
         from metalswarm.deployment.deploy import check_stacks, remove_stacks
         from metalswarm.features.service import used_features
-        from metalswarm.machine.eviction import fence_evicted
+        from metalswarm.machine.fencing import fence_evicted
         from metalswarm.settings.credentials import secret_names
         from metalswarm.swarm.contents import observe_contents
         from metalswarm.volumes.update import ClusterVolumes

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from metalswarm.compose.volumes import is_pin
 from metalswarm.context import Context
 from metalswarm.errors import PlanRefused
-from metalswarm.machine.eviction import refuse_running
+from metalswarm.machine.fencing import refuse_running
 from metalswarm.swarm.prefetch import images_before_move
 from metalswarm.volumes.binding import restart, start_copy
 from metalswarm.volumes.census import take_census

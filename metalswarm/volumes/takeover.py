@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from metalswarm.actions import Action, Verb
 from metalswarm.cluster.eviction import undo_heal
 from metalswarm.errors import PlanRefused
-from metalswarm.machine.eviction import ensure_off
+from metalswarm.machine.fencing import ensure_off
 from metalswarm.settings.limits import Limits
 from metalswarm.swarm.placement import NodeCandidate
 from metalswarm.volumes.hosts import RunNotes

@@ -21,7 +21,7 @@ from tests.waiting import wait_for
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
 COVERS = (
     "metalswarm/features/watchdog",
-    "metalswarm/machine/eviction.py",
+    "metalswarm/machine/fencing.py",
     "metalswarm/volumes/takeover.py",
     "metalswarm/commands/proposals",
 )

@@ -22,7 +22,7 @@ MODULES = (
     "metalswarm.features.service",
     "metalswarm.host.ready",
     "metalswarm.machine.boot",
-    "metalswarm.machine.eviction",
+    "metalswarm.machine.fencing",
     "metalswarm.machine.lifecycle",
     "metalswarm.machine.observe",
     "metalswarm.machine.power",

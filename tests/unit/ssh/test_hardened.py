@@ -15,7 +15,7 @@ from metalswarm.errors import HostError
 from metalswarm.features.firewall import silence
 from metalswarm.host.ready import make_ready, observe_ready
 from metalswarm.host.spec import ReadySpec
-from metalswarm.machine.eviction import answers_ssh
+from metalswarm.machine.fencing import answers_ssh
 from metalswarm.ssh.pool import SshPool
 from metalswarm.wait import Run
 from tests.unit.small_fleet import OWNER, document, small_fleet
