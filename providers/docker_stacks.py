@@ -77,6 +77,7 @@ class DockerStacksProvider(HostResource):
                 after={PORTAINER: register, HTTPS: partial(provide_certificates, root=Path.cwd(), warn=process.warn)},
             )
             volumes.warn_of_unbound()
+            volumes.verify()
         except PlanRefused:
             raise
         except MetalError as error:

@@ -40,6 +40,7 @@ class StacksUpdate:
     :ivar tried: services of deployments that did not finish; None if the last one did.
     :ivar logins: the logins of registries have changed, so all stacks are deployed.
     :ivar unfinished: stacks whose last release did not finish, with the image that each service was to get.
+    :ivar unreleased: stacks in `last` of which no release has succeeded.
     """
 
     last: Plans
@@ -50,6 +51,7 @@ class StacksUpdate:
     tried: tuple[str, ...] | None = None
     logins: bool = False
     unfinished: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    unreleased: frozenset[str] = frozenset()
 
     def losses(self) -> Iterator[Line]:
         """Describe what is removed or interrupted."""

@@ -112,7 +112,9 @@ class Record:
         newer = {
             name: plan for name, plan in self.plans.items() if plan["digest"] != update.last.get(name, {}).get("digest")
         }
-        return replace(update, last={**update.last, **newer}, tried=tuple(sorted(self.tried)))
+        # After a failed creation, they are those of that attempt.
+        unreleased = frozenset(update.last.keys() - self.plans.keys())
+        return replace(update, last={**update.last, **newer}, unreleased=unreleased, tried=tuple(sorted(self.tried)))
 
     def beginning(self, inputs: _Props) -> Record:
         """Return the record of an update that has begun: each stack that it may change is unfinished."""

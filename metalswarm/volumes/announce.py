@@ -101,7 +101,9 @@ class _VolumeUse:
     def _used_before(self) -> set[str]:
         # Release 0.2 has not stored the mounts of its services.
         without_mounts = (plan for plan in self.update.last.values() if "data" not in plan)
-        return _mounted(self.update.last) | {volume for plan in without_mounts for volume in plan.get("volumes", ())}
+        attempted = _mounted({stack: self.update.last[stack] for stack in self.update.unreleased})
+        mounted = _mounted(self.update.last) - attempted.difference(self.bound)
+        return mounted | {volume for plan in without_mounts for volume in plan.get("volumes", ())}
 
     @cached_property
     def _used_now(self) -> set[str]:

@@ -19,6 +19,7 @@ from metalswarm.volumes.hosts import RunNotes, read_declared
 from metalswarm.volumes.locate import Found, older_copies
 from metalswarm.volumes.lock import lock_for_update
 from metalswarm.volumes.move import await_running, finish_moves
+from metalswarm.volumes.observe import read_bindings
 from metalswarm.volumes.record import Record
 from metalswarm.volumes.review import Review, review
 from metalswarm.volumes.snapshots import restored_from
@@ -52,10 +53,12 @@ def bind(record: Record, wanted: Collection[Consumer] | None = None, *, hosts: C
     changed = [name for name, found in before.found.items() if _settle(record, before, found, name)]
     record.label()
     constrained = _constrain(record, before, hosts)
+    # Only now: Swarm would restart a writer that has no constraint on any host.
+    changed += _set_aside_given_up(record, before)
     if not (changed or constrained):
         return before
     seen = record.look()
-    for name in changed:
+    for name in dict.fromkeys(changed):
         if (found := before.found[name]).given_up:
             await_running(record, seen.bound_to([name]) if before.census.is_running(found.host) else (), found.host)
     return review(ctx, record.cluster, record.look(), consumers)
@@ -91,7 +94,7 @@ def _joining_writers(before: Review, volume: str) -> set[str]:
 
 
 def _settle(record: Record, before: Review, found: Found, name: str) -> bool:
-    """Make the hosts and the binding agree with the current copy. Return True after a change."""
+    """Make the marker and the binding agree with the current copy. Return True after a change."""
     census, group, last = before.census, before.group_of(name), before.seen.bindings.get(name)
     if _needs_engine(found, last) and not census.is_running(found.host):
         return False
@@ -104,7 +107,7 @@ def _settle(record: Record, before: Review, found: Found, name: str) -> bool:
         record.write({name: binding})
     if last is None or last.host != found.host:
         record.ctx.run.progress(f"{found.host}: {group.describe([name])} is bound to this host")
-    return _set_aside(record, census, name, binding) or binding != last
+    return binding != last
 
 
 def _needs_engine(found: Found, last: Binding | None) -> bool:
@@ -184,6 +187,16 @@ def restart(
     record.write({name: binding})
     record.label()
     _set_aside(record, census, name, binding)
+
+
+def _set_aside_given_up(record: Record, before: Review) -> list[str]:
+    """Set aside the rivals of the copies that are bound now. Return their volumes."""
+    chosen = {name: found.host for name, found in before.found.items() if found.given_up and not found.lost}
+    bindings = record.ask(read_bindings) if chosen else {}
+    settled = {
+        name: bound for name, bound in bindings.items() if bound.host == chosen.get(name) and not bound.is_moving
+    }
+    return [name for name, binding in settled.items() if _set_aside(record, before.census, name, binding)]
 
 
 def _set_aside(record: Record, census: Census, name: str, binding: Binding) -> bool:

@@ -4,34 +4,38 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 
+from metalswarm.cluster.quorum import Rule, may_restart, waives
 from metalswarm.compose.volumes import Consumer
 from metalswarm.context import Context
-from metalswarm.errors import SILENT, ClusterError, HostError
+from metalswarm.errors import SILENT, ClusterError, HostError, PlanRefused
 from metalswarm.machine.observe import is_off
 from metalswarm.settings.access import Access
 from metalswarm.settings.spec import PowerState
 from metalswarm.swarm.managers import ReachableManagers
+from metalswarm.swarm.state import observe_view
 from metalswarm.volumes.binding import bind, volumes_lock
 from metalswarm.volumes.census import take_census
 from metalswarm.volumes.census_spec import Census, Kind, Stock
 from metalswarm.volumes.copies import off_limits, read_stock
 from metalswarm.volumes.doubts import Doubt
-from metalswarm.volumes.hosts import RunNotes, loses_member, read_declared
+from metalswarm.volumes.hosts import RunNotes, list_hosts, loses_member, read_declared
 from metalswarm.volumes.lock import lock_for_update
 from metalswarm.volumes.observe import Seen, observe
 from metalswarm.volumes.placing import stranded
 from metalswarm.volumes.plan import released
 from metalswarm.volumes.record import Record
 from metalswarm.volumes.review import Review, groups_of, refuse
-from metalswarm.volumes.risks import Erasure, at_risk, left_behind, redefined
+from metalswarm.volumes.risks import Erasure, at_risk, left_behind, redefined, without_host
 from metalswarm.volumes.spec import Group
 from metalswarm.volumes.unasked import unseen_copies
 from metalswarm.volumes.witnesses import recall, witnesses_of
+from metalswarm.wait import Pending, wait_until
 
 __all__ = [
     "before_departure",
     "before_drain",
     "before_erase",
+    "before_lasting_drain",
     "before_update",
     "erased_data",
     "refuse_redefined",
@@ -131,6 +135,22 @@ def before_drain(ctx: Context, cluster: str, host: str, swarm: str | None) -> No
             refuse(ctx, roaming(bind(record, hosts=[host]), host))
 
 
+def before_lasting_drain(record: Record, host: str) -> None:
+    """Refuse `availability: drain` for the last host that can run a service of the Compose files."""
+    ctx, seen = record.ctx, record.look()
+    cluster, declared = ctx.fleet.clusters[record.cluster], read_declared(ctx, record.cluster)
+    running = [service for service in declared.services if host in seen.running_on(service.name)]
+    needing = sorted(without_host(running, seen, list_hosts(ctx, record.cluster, seen)) - declared.idle)
+    if needing and not waives(cluster.override, Rule.NEEDED):
+        names = ", ".join(needing)
+        raise PlanRefused(
+            f"not drained, because services of {cluster.name} can run on no other active node: {names}",
+            host=host,
+            next_step=f"correct `placement` of {names} so that another host can run it; "
+            f"or set `clusters.{cluster.name}.override: [needed]` in the stack file, which stops {names}",
+        )
+
+
 def roaming(now: Review, host: str) -> list[Doubt]:
     """Return the doubts that keep services on a host from being bound. A drain would start those elsewhere."""
     seen, doubts = now.seen, []
@@ -160,7 +180,29 @@ def before_erase(ctx: Context, host: str, access: Access | None) -> None:
     refuse(ctx, erased_data(ctx, host, access, [seen for _, seen in swarms.values()]))
     for cluster, (swarm, seen) in swarms.items():
         if seen.node_of(host):  # it has not left, so Swarm will start its tasks elsewhere
+            _await_spare_vote(Record(ctx, cluster, swarm), host)
             before_drain(ctx, cluster, host, swarm)
+
+
+def _await_spare_vote(record: Record, host: str) -> None:
+    """Wait until the other managers have a majority without a host. The same update may be starting them."""
+    ctx = record.ctx
+
+    def probe() -> bool | Pending:
+        view = record.ask(observe_view)
+        if all(may_restart(view.managers, view.reachable, node.id) for node in view.incarnations_of(host)):
+            return True
+        silent = sorted(node.name for node in view.nodes if node.voter and not node.reachable)
+        return Pending(f"unreachable managers: {', '.join(silent)}")
+
+    if not waives(ctx.fleet.clusters[record.cluster].override, Rule.QUORUM):
+        wait_until(
+            f"the other managers have a majority, so that {host} can be erased",
+            probe,
+            deadline=ctx.run.deadline(ctx.fleet.deadlines.swarm),
+            next_step=f"undo the edit that reinstalls {host}, and run `pulumi up`. Repeat it when all managers answer",
+            host=host,
+        )
 
 
 def erased_data(

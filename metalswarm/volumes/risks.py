@@ -8,14 +8,15 @@ from functools import cached_property
 
 from metalswarm.compose.volumes import Consumer
 from metalswarm.settings.spec import Fleet
+from metalswarm.swarm.listing import service_of
 from metalswarm.volumes.census_spec import DATA, Census, Copy, Kind
 from metalswarm.volumes.doubts import Doubt, give_up, is_abandoned
 from metalswarm.volumes.observe import Seen
 from metalswarm.volumes.plan import find_groups, released
 from metalswarm.volumes.snapshots import restored_from
-from metalswarm.volumes.spec import Binding
+from metalswarm.volumes.spec import Binding, Host
 
-__all__ = ["Erasure", "at_risk", "left_behind", "redefined"]
+__all__ = ["Erasure", "at_risk", "left_behind", "redefined", "without_host"]
 
 
 @dataclass(frozen=True)
@@ -181,6 +182,18 @@ def redefined(custom: Collection[str], seen: Seen, census: Census) -> list[Doubt
             cure = "undo that edit in the Compose file; or give the volume a new name, and copy the data yourself"
             doubts.append(Doubt(why, cure, (host,), (), what=f"volume {name}"))
     return doubts
+
+
+def without_host(services: Collection[Consumer], seen: Seen, hosts: Collection[Host]) -> set[str]:
+    """Return the replicated services that no host can start after this update. Bound ones have their own guard."""
+    active = [host for host in hosts if host.keeps and (host.comes or (host.node and host.node.open))]
+    return {
+        service.name
+        for service in services
+        if service_of(seen.entries[service.name]).replicas
+        if service.obstacle or seen.bindings.keys().isdisjoint(service.volumes)
+        if not any(host.fits([service]) for host in active)
+    }
 
 
 def _cure(host: str, fleet: Fleet) -> str:

@@ -10,8 +10,9 @@ from metalswarm.compose.stacks import stack_names
 from metalswarm.compose.volumes import Consumer
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
+from metalswarm.errors import ClusterError
 from metalswarm.locks import timeout
-from metalswarm.settings.spec import Moment
+from metalswarm.settings.spec import Availability, Moment
 from metalswarm.swarm.drain import needed_services
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.placement import cause_of
@@ -21,7 +22,14 @@ from metalswarm.volumes.census import take_census
 from metalswarm.volumes.census_spec import DATA
 from metalswarm.volumes.copies import Volume
 from metalswarm.volumes.gaps import gaps_of_images
-from metalswarm.volumes.guard import before_departure, before_update, erased_data, refuse_redefined, roaming
+from metalswarm.volumes.guard import (
+    before_departure,
+    before_lasting_drain,
+    before_update,
+    erased_data,
+    refuse_redefined,
+    roaming,
+)
 from metalswarm.volumes.hosts import RunNotes, is_busy, list_hosts, loses_member, read_declared
 from metalswarm.volumes.known import Known, write_known
 from metalswarm.volumes.move import await_running
@@ -120,6 +128,30 @@ class ClusterVolumes:
                 self._unmark(seen, free & {name for one in wanted for name in one.disposable})
             self._remember()
 
+    def verify(self) -> None:
+        """Fail after a deployment if a service that it has left alone is not bound to its current data.
+
+        The deployment has only checked the volumes of the Compose files. A restored swarm may mount others.
+        """
+        seen = self._record.look()
+        undeclared = {
+            name
+            for service in self._wanted()
+            for live in seen.consumers
+            if live.name == service.name and seen.running_on(live.name)
+            for name in set(live.written).difference(service.volumes)
+        }
+        if not undeclared:
+            return
+        now = review(self._ctx, self._cluster, seen, seen.managed())
+        reasons = {name: now.unsettled(name) for name in now.found}
+        reasons |= {name: doubt.why for name, doubt in now.doubts.items()}
+        if faults := [f"volume {name} {reasons[name]}" for name in sorted(undeclared) if reasons.get(name)]:
+            raise ClusterError(
+                "; ".join(faults),
+                next_step="run `pulumi up --refresh`, which gives the services the volumes of their Compose files",
+            )
+
     def vacate(self, host: str, swarm: str | None) -> None:
         """Move all volumes from a host that is about to leave the swarm, and name the data that stays."""
         self._use(swarm, host)
@@ -138,6 +170,8 @@ class ClusterVolumes:
         with self._placed(host):
             self._update_placement(host)
             self._remember()
+            if self._ctx.fleet.hosts[host].availability is Availability.DRAIN:
+                before_lasting_drain(self._record, host)
 
     def rejoin(self, host: str, swarm: str) -> None:
         """Bind volumes to the new node of a host that has joined again, and finish an interrupted move."""

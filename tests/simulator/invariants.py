@@ -115,7 +115,8 @@ def check_success(simulation: Simulation, outcome: Outcome, before: Drift, *, di
                 report("exit status 0, but a service is not deployed", name)
         elif has_seen_tasks and name not in before.down and (count := _lacks_tasks(simulation, name)):
             report("exit status 0, but a service does not run", f"{name}: {count}")
-    for line in _hidden(simulation, [name for name in wanted if has_deployed or name not in before.astray]):
+    astray = {*before.astray, *(simulation.world.ledger.roamed if disturbed else ())}
+    for line in _hidden(simulation, [name for name in wanted if has_deployed or name not in astray]):
         report("exit status 0, but a service has the wrong copy", line)
 
 
@@ -134,6 +135,7 @@ def check_departed(simulation: Simulation, outcome: Outcome) -> None:
             # With the current copy, the user gives up its rows in older copies too.
             ledger.give_up(volume, host.rows(volume) if rows else 0)
             has_left = f"delete SwarmNode {name}" in outcome.operations and host.node not in world.swarm.nodes
+            rows &= ~ledger.replaced.get((name, volume), 0)
             if rows and has_left and not command.leaves(name, volume):
                 ledger.report("a host leaves with the only copy of rows", f"{spell(rows)} of {volume} on {name}")
 

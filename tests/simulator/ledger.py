@@ -98,6 +98,8 @@ class Ledger:
     :ivar had_data: volumes whose service had data that is deleted or has another name. They may not start empty
         unannounced.
     :ivar erased: by host and volume, the rows of the last copy that was deleted there.
+    :ivar replaced: by host and volume, the rows of a copy that `limits.restore` has given up for a backup.
+    :ivar roamed: unbound services that Swarm has started after a host failed during the last command.
     :ivar unknown: services that run although neither the state nor the files say so: a restored swarm has started
         them, or the state is lost. A preview contacts no host, so only a refresh lets it name their outage.
     :ivar command: None while only the world and its users act.
@@ -107,6 +109,8 @@ class Ledger:
         self.owed: dict[str, int] = defaultdict(int)
         self.had_data: set[str] = set()
         self.erased: dict[tuple[str, str], int] = {}
+        self.replaced: dict[tuple[str, str], int] = {}
+        self.roamed: set[str] = set()
         self.unknown: set[str] = set()
         self.command: Command | None = None
         self.violations: list[Violation] = []
@@ -160,6 +164,7 @@ class Ledger:
             data = ("source" in binding and copies.get("incoming-restore")) or copies.get(DATA)
             if data and directory.rows & ~data.rows:
                 self.report("the backup of other data is restored", f"{volume} of {time}")
+            self.replaced[binding["host"], volume] = directory.rows
         self._restored.append((volume, directory))
 
     def _binding(self, volume: str) -> dict:
@@ -190,6 +195,8 @@ class Ledger:
             is_bound = any(f".volume.{volume} " in one for one in container.template["Placement"]["Constraints"])
             entry = self._world.swarm.service(container.service)
             was_pending = entry and command.idle.get(container.service) == entry["Spec"]
+            if command.disturbed and not is_bound:
+                self.roamed.add(container.service)
             if (command.disturbed or was_pending) and not is_bound:
                 continue
             if host.name in command.held and not directory.rows and (host.name, volume) in self.erased:
@@ -260,7 +267,7 @@ class Ledger:
                 self.report("an unchanged host stays out of service", name)
 
     def begin(self, command: Command) -> None:
-        self.command = command
+        self.command, self.roamed = command, set()
         self._noted = {name for name, host in self._world.hosts.items() if DRAINED_NOTE in host.files}
         self.watch()
         specs = [entry["Spec"] for entry in self._world.swarm.services.values()] if self._world.swarms else []

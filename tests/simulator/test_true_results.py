@@ -1,0 +1,55 @@
+"""Histories in which an update has hidden rows, cost the quorum, or reported a success that was untrue."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.simulator.histories import play
+
+# The steps, and words of the trace which show that the situation has come about.
+HISTORIES = {
+    "the last host of a service is not drained": (
+        "start small 0; place a n2; replicas a 2; up; availability n2 drain; up",
+        "can run on no other active node: shop_db",
+    ),
+    "a host is drained if its services get another placement": (
+        "start small 0; place a n2; replicas a 2; up; availability n2 drain; place a web; up",
+        "/update drain",
+    ),
+    "a writer is bound before its copy is set aside": (
+        "start mixed 3709; backups n2 n4; up; timers; lose n2; up; heal n2; up kill=2; by-hand a; avoid a; "
+        "up fill=7:others; by-hand b; patch web; up; follow 3",
+        "the copy that was given up is set aside",
+    ),
+    "a manager is erased only when the others have a majority": (
+        "start large 0; off n3; lose-state; reinstall n2; up",
+        "n2: its disks are erased",
+    ),
+    "a restored swarm mounts a former volume on another host": (
+        "start small 7504; release 0.2; rename-volume a; avoid a; up refresh; restore; stateless @a",
+        "gives the services the volumes of their Compose files",
+    ),
+    "a renamed volume is announced again after a failed first deployment": (
+        "start small 3322; backups n1 n2; up; timers; die n2; heal n2; up off=9:@a; lose-state; timers; "
+        "rename-volume a; repair; replicas b 1; up refresh interrupt=1; up",
+        "its last release did not finish",
+    ),
+    "a host leaves with a copy that a backup has replaced": (
+        "start small 3328; backups n1 n2; up; timers; die n2; heal n2; up; replicas a 0; up; delete-volume a; "
+        "remove-stack a; up refresh; lose n2; up",
+        "delete SwarmNode n2",
+    ),
+    "status shows an unbound service that Swarm has moved during an update": (
+        "start small 7747; backups n1 n4; up; timers; volume-restore b 1; avoid a; up; die @a; heal @a; up; "
+        "by-hand b; patch web; up flap=4:@b",
+        "status: compare the copies",
+    ),
+}
+
+
+@pytest.mark.parametrize(("steps", "words"), HISTORIES.values(), ids=HISTORIES)
+def test_no_invariant_breaks(steps, words):
+    result = play(f"{steps}; recover".split("; "))
+    trace = "\n".join(result.trace)
+    assert result.violation is None, trace
+    assert words in trace, trace
