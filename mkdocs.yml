@@ -101,6 +101,7 @@ nav:
       - reference/compatibility.md
   - Development:
       - architecture.md
+      - development/extending.md
       - development/lab.md
       - development/faults.md
       - benchmarks.md
