@@ -58,11 +58,16 @@ class _Request:
     source: Path | None
     reading: server_list.Reading
     login: str
-    stack: str
+    qualified_stack: str
     cluster: str
     user: str
     ci: bool
     setup: bool
+
+    @property
+    def stack(self) -> str:
+        """Name without the organisation."""
+        return self.qualified_stack.rpartition("/")[2]
 
     @property
     def stack_file(self) -> Path:
@@ -147,7 +152,8 @@ def init(
     prints commands that complete the existing ones. Without hosts, the project is for a Python program that declares
     them.
     """
-    check_name("--stack", stack)
+    for part in stack.split("/", 1):
+        check_name("--stack", part)
     if (column or resolve) and not source:
         raise InputError([f"{'--column' if column else '--resolve'}: has no list to read; allowed: with --from"])
     project = find_project(Path.cwd())
@@ -159,7 +165,7 @@ def init(
         source=source,
         reading=server_list.Reading(column or (), resolve),
         login=login,
-        stack=stack,
+        qualified_stack=stack,
         cluster=cluster,
         user=user,
         ci=ci,
@@ -355,12 +361,12 @@ def _set_up(request: _Request, commands: list[str], key: Key | None) -> None:
 
     root, (files, fleet) = request.root.resolve(), _load(request.stack_file)
     logins = server_list.logins_of(request.source, files, root, request.reading) if request.source else {}
-    set_up(Stack(request.stack, root), fleet, commands, key, logins)
+    set_up(Stack(request.qualified_stack, root), fleet, commands, key, logins)
 
 
 def _stack_commands(request: _Request, secrets: Iterable[str], logins: Collection[str] = ()) -> list[str]:
     """Return the commands that create the stack and store the secrets that its file lacks."""
-    stack, exists = request.stack, request.stack_file.exists()
+    stack, exists = request.qualified_stack, request.stack_file.exists()
     before = request.stack_file.read_text(encoding="utf-8") if exists else ""
     # To store a seed again would replace it.
     missing = [name for name in secrets if f"metalswarm:{name}:" not in before]

@@ -20,7 +20,7 @@ from metalswarm.project.stack import Stack
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.yaml_files import read_yaml
 
-__all__ = ["ensure_stack"]
+__all__ = ["ensure_stack", "find_stack"]
 
 _VALUE, _FILE = "PULUMI_CONFIG_PASSPHRASE", "PULUMI_CONFIG_PASSPHRASE_FILE"
 # Colleagues and CI share .envrc, and may have the passphrase elsewhere.
@@ -31,8 +31,10 @@ _EXPORT = (
 )
 
 
-def ensure_stack(stack: Stack) -> list[str]:
-    """Create or select the stack, and give this process its passphrase. Return a line for each thing to keep safe.
+def ensure_stack(stack: Stack) -> tuple[Stack, list[str]]:
+    """Create or select the stack, and give this process its passphrase.
+
+    Return it under its name in the backend, and a line for each thing to keep safe.
 
     :raises SettingsError: the stack was set up before, and its state or its passphrase is not here.
     """
@@ -40,9 +42,10 @@ def ensure_stack(stack: Stack) -> list[str]:
     _check_envrc(folder)
     os.environ.setdefault("PULUMI_SKIP_UPDATE_CHECK", "true")  # as in .envrc
     content, url = _read(file), _backend(folder)
-    stacks = json.loads(ask_pulumi(folder, "stack", "ls", "--json")) if url else []
-    exists = any(one["name"] == stack.name for one in stacks)
-    if not exists and {"metalswarm:seed", "seed"} & set(content.get("config") or ()):
+    has_seed = bool({"metalswarm:seed", "seed"} & set(content.get("config") or ()))
+    existing = find_stack(stack.name, _list_stacks(stack), has_seed=has_seed) if url else None
+    stack, exists = Stack(existing or stack.name, folder), existing is not None
+    if not exists and has_seed:
         raise SettingsError(
             [f"{file.name}: has a seed, but the stack's state is not in this backend ({url or 'not logged in'})"],
             next_step="log in to the backend with its state: see `pulumi login --help`. If the stack has no state "
@@ -67,7 +70,33 @@ def ensure_stack(stack: Stack) -> list[str]:
         typer.echo(f"logged in to {url}")
     ask_pulumi(folder, "stack", "select" if exists else "init", stack.name)
     typer.echo(f"{'selected' if exists else 'created'} the stack {stack.name}")
-    return [*kept, f"the state: {url.removeprefix('file://')}"]
+    return stack, [*kept, f"the state: {url.removeprefix('file://')}"]
+
+
+def _list_stacks(stack: Stack) -> list[str]:
+    qualified = ["--fully-qualify-stack-names"] if "/" in stack.name else []
+    return [entry["name"] for entry in json.loads(ask_pulumi(stack.folder, "stack", "ls", "--json", *qualified))]
+
+
+def find_stack(name: str, listed: list[str], *, has_seed: bool) -> str | None:
+    """Return the name under which Pulumi lists a stack. Outside the default organisation, that is like `acme/prod`.
+
+    :param has_seed: the stack was set up before. A new one must not take over another organisation's stack.
+    :raises SettingsError: several organisations have such a stack.
+    """
+    if name in listed:
+        return name
+    *prefix, short_name = name.split("/")
+    namesakes = [other for other in listed if other.endswith(f"/{short_name}")]
+    matches = [other for other in namesakes if other.split("/")[: len(prefix)] == prefix]
+    if not matches or not (prefix or has_seed):
+        return None
+    if len(matches) > 1:
+        raise SettingsError(
+            [f"--stack = {name}: is in several organisations; allowed: {', '.join(matches)}"],
+            next_step="run the command again with one of these names",
+        )
+    return matches[0]
 
 
 def _read(file: Path) -> dict[str, Any]:

@@ -34,7 +34,7 @@ def set_up(
     :raises typer.Exit: a BMC has failed. Everything else is done.
     """
     _run(stack, [command for command in commands if not command.startswith(("#", "cd ", LOAD_ENVRC))])
-    kept = ensure_stack(stack)
+    stack, kept = ensure_stack(stack)
     names = secret_names(fleet) if fleet else PROGRAM_SECRETS
     credentials = ensure_secrets(stack, names, lambda profile: key or choose_key(_running(fleet, profile)), logins)
     credentials.check(names)
