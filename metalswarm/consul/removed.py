@@ -46,7 +46,7 @@ ConditionFileNotEmpty={paths.CONFIG}
 [Service]
 Type=oneshot
 RemainAfterExit=yes
-ExecStart={CHECK_SCRIPT}
+ExecStart=/usr/bin/env {CHECK_SCRIPT}
 TimeoutStartSec=30
 
 [Install]

@@ -24,6 +24,7 @@ from metalswarm.docker.package import is_runtime_exposed
 from metalswarm.docker.packet_filter import find_lost_rules, find_no_forwarding
 from metalswarm.docker.spec import TLS_PORT, EngineSpec, EngineStatus
 from metalswarm.errors import ClusterError, HostError, HostFault, PlanRefused
+from metalswarm.host import selinux
 from metalswarm.host.service import ensure_active, ensure_units, observe_unit, remove_unit, stop
 from metalswarm.logged_http import LoggedClient
 from metalswarm.pki.authority import Authority, admits_hosts
@@ -162,14 +163,19 @@ def listening_drop_in(fragment: str, *, host: str, address: str) -> str:
 _NAME = "metalswarm-swarm-port"
 # /lib where /usr is not merged.
 _PROXIES = ("/usr/lib/systemd/systemd-socket-proxyd", "/lib/systemd/systemd-socket-proxyd")
+# Without these, it may use only ports with its own label, and Docker Engine's port is not its own.
+_PROXY_BOOLEANS = ("systemd_socket_proxyd_bind_any", "systemd_socket_proxyd_connect_any")
 
 
-def port_units(port: int, proxy: str, address: str) -> tuple[str, str]:
+def port_units(port: int, proxy: str, address: str, *, confined: bool = False) -> tuple[str, str]:
     """Return the texts of the socket unit and the service unit.
 
     :param address: the host's address.
+    :param confined: the host has SELinux. Its policy does not let the proxy enter its domain with NoNewPrivileges,
+        which DynamicUser implies.
     Source: systemd.socket(5), systemd-socket-proxyd(8).
     """
+    user = "User=nobody" if confined else "DynamicUser=yes\nNoNewPrivileges=yes"
     socket = (
         f"[Unit]\nDescription=Swarm client port {port}, mutual TLS\n\n"
         f"[Socket]\nListenStream={every_address(address)}:{port}\nNoDelay=yes\n\n"
@@ -178,14 +184,17 @@ def port_units(port: int, proxy: str, address: str) -> tuple[str, str]:
     service = (
         f"[Unit]\nDescription=Swarm client port {port} to the Docker Engine\n"
         f"Requires={_NAME}.socket\nAfter={_NAME}.socket docker.service\n\n"
-        f"[Service]\nExecStart={proxy} 127.0.0.1:{TLS_PORT}\nDynamicUser=yes\nNoNewPrivileges=yes\n"
+        f"[Service]\nExecStart={proxy} 127.0.0.1:{TLS_PORT}\n{user}\n"
     )
     return socket, service
 
 
 def ensure_swarm_port(ssh: Ssh, port: int, *, deadline: Deadline) -> bool:
     """Forward `port` on all addresses to the engine's TLS port. Return True if anything changed."""
-    socket, service = port_units(port, _proxy(ssh), ssh.access.address)
+    confined = selinux.read_mode(ssh) is not selinux.Mode.DISABLED
+    socket, service = port_units(port, _proxy(ssh), ssh.access.address, confined=confined)
+    if confined:
+        selinux.enable_booleans(deadline.run, ssh, _PROXY_BOOLEANS)
     units = {f"{_NAME}.service": service, f"{_NAME}.socket": socket}
     changed = ensure_units(ssh, units, enabled=[f"{_NAME}.socket"])
     if changed or f":{port} " not in _listening(ssh):

@@ -254,6 +254,7 @@ def _start(ssh: Ssh, job: Job) -> None:
             "--property=LogRateLimitIntervalSec=1s",
             "--property=LogRateLimitBurst=1000000",
             "--property=WorkingDirectory=/",
+            "/usr/bin/env",  # see `selinux`
             "/bin/sh",
             "-e",
             script,

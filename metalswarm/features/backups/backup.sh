@@ -70,7 +70,7 @@ do_remove() {
 do_job() {
     systemctl stop "$name-job-$1.service" 2>/dev/null || :
     systemd-run --quiet --wait --pipe --collect --unit="$name-job-$1" -p "RuntimeMaxSec=$2" \
-        -p "ExecStopPost=/bin/bash $0 resume" /bin/bash "$0" "${@:3}" </dev/null 2>&1 | brief >&2
+        -p "ExecStopPost=/usr/bin/env bash $0 resume" /usr/bin/env bash "$0" "${@:3}" </dev/null 2>&1 | brief >&2
 }
 
 # A removal must also work after an installation that was interrupted.

@@ -18,9 +18,9 @@ After=docker.service
 
 [Service]
 Type=oneshot
-ExecStart=-/bin/bash {SCRIPT} due
+ExecStart=-/usr/bin/env bash {SCRIPT} due
 # Also after SIGKILL. Swarm never notices a task that stays paused.
-ExecStopPost=/bin/bash {SCRIPT} resume
+ExecStopPost=/usr/bin/env bash {SCRIPT} resume
 TimeoutStartSec=24h
 # Most runs have nothing to do, so systemd's own messages are left out.
 LogLevelMax=notice
@@ -33,8 +33,8 @@ Description=Daily check and retention of volume backups
 
 [Service]
 Type=oneshot
-ExecStart=-/bin/bash {SCRIPT} maintain
-ExecStopPost=-/bin/bash {SCRIPT} unlock
+ExecStart=-/usr/bin/env bash {SCRIPT} maintain
+ExecStopPost=-/usr/bin/env bash {SCRIPT} unlock
 TimeoutStartSec=12h
 TimeoutStopSec=150
 """,
@@ -44,7 +44,7 @@ Description=Append-only repository for volume backups
 After=network.target
 
 [Service]
-ExecStart=/bin/bash {SCRIPT} serve
+ExecStart=/usr/bin/env bash {SCRIPT} serve
 RuntimeDirectory=metalswarm-backup-keeper
 NoNewPrivileges=yes
 Restart=always

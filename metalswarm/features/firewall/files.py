@@ -21,7 +21,7 @@ After=local-fs.target nftables.service
 [Service]
 Type=oneshot
 RemainAfterExit=yes
-ExecStart=/bin/sh {PATH} boot
+ExecStart=/usr/bin/env sh {PATH} boot
 
 [Install]
 WantedBy=sysinit.target
@@ -37,7 +37,7 @@ After=docker.service
 StartLimitIntervalSec=0
 
 [Service]
-ExecStart=/bin/sh {PATH} follow
+ExecStart=/usr/bin/env sh {PATH} follow
 Restart=always
 RestartSec=5
 

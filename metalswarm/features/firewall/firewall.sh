@@ -105,7 +105,7 @@ try) # argument: seconds; standard input: the rules
     # It deletes all tables, Docker's too, when it starts, reloads or stops.
     [ "$(systemctl is-enabled nftables)" = masked ] || { touch "$home/masked"; systemctl -q mask nftables; }
     stop_timer
-    systemd-run --quiet --collect --unit=$undo --on-active="$2" --timer-property=AccuracySec=1 sh "$home/firewall.sh" undo
+    systemd-run --quiet --collect --unit=$undo --on-active="$2" --timer-property=AccuracySec=1 env sh "$home/firewall.sh" undo
     mv "$trial.new" "$trial"
     load "$trial"
     touch "$trial.loaded"

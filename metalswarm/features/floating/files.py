@@ -11,7 +11,8 @@ from metalswarm.host.script import HostScript
 HOME, UNIT = "/etc/metalswarm-floating", "metalswarm-floating.service"
 AWAY = f"{HOME}/away"
 SCRIPT = HostScript.load(__package__, "floating.sh")
-_RUN = "/run/metalswarm-floating"
+# SELinux lets keepalived use only directories whose names begin with its own.
+_RUN = "/run/keepalived-metalswarm"
 SERVICE = f"""\
 [Unit]
 Description=Metalswarm floating address
@@ -23,11 +24,11 @@ StartLimitIntervalSec=0
 
 [Service]
 Type=notify
-RuntimeDirectory=metalswarm-floating
-ExecStartPre=/bin/sh {HOME}/floating.sh configure
-ExecStartPre=/bin/sh {HOME}/floating.sh translate
+RuntimeDirectory=metalswarm-floating keepalived-metalswarm
+ExecStartPre=/usr/bin/env sh {HOME}/floating.sh configure
+ExecStartPre=/usr/bin/env sh {HOME}/floating.sh translate
 ExecStart=/usr/sbin/keepalived --dont-fork --vrrp -f {_RUN}/keepalived.conf -p {_RUN}/main.pid -r {_RUN}/vrrp.pid
-ExecStopPost=/bin/sh {HOME}/floating.sh release
+ExecStopPost=/usr/bin/env sh {HOME}/floating.sh release
 KillMode=mixed
 # A busy holder must still send its advertisements in time.
 Nice=-10

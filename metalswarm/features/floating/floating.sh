@@ -3,6 +3,8 @@
 set -eu
 home=/etc/metalswarm-floating run=/run/metalswarm-floating unit=metalswarm-floating.service
 drop_in=/etc/systemd/system/docker.socket.d/metalswarm-floating.conf
+# Under SELinux, only a check in this directory may ask systemd and Docker.
+check=/usr/libexec/keepalived/metalswarm-floating
 
 # Sets network, link and own: the host's network with the address, its interface, and its own address there.
 locate() {
@@ -112,9 +114,15 @@ configure) # before each start, because the interface may have become a bond
     locate
     [ -n "$link" ] || { echo "no interface is in the network of $address" >&2; exit 1; }
     echo "$link $own" >"$run/link"
+    if [ ! -x $check ]; then
+        mkdir -p "${check%/*}"
+        printf '#!/bin/sh\nset -- check\n. %s\n' $home/floating.sh >$check
+        chmod 700 $check
+    fi
+    [ ! -e /sys/fs/selinux/enforce ] || restorecon "${check%/*}" $check
     # Switches flood 224.0.0.0/24, so no host needs a list of the others. Routers use 224.0.0.18, so their ids do not
     # conflict. Scope and label keep the address out of the lists of the host's own addresses.
-    cat >"$run/keepalived.conf" <<END
+    cat >/run/keepalived-metalswarm/keepalived.conf <<END
 global_defs {
     vrrp_version 3
     vrrp_mcast_group4 $(group)
@@ -125,7 +133,7 @@ global_defs {
     vrrp_higher_prio_send_advert true
 }
 vrrp_script serves {
-    script "$home/floating.sh check"
+    script "$check"
     interval 1
     timeout 10
     fall 2
@@ -230,7 +238,7 @@ release) # a killed keepalived leaves the address behind
 remove)
     drop_table metalswarm_handover
     drop_table metalswarm_floating
-    rm -f $drop_in
+    rm -f $drop_in $check
     systemctl daemon-reload
     rm -rf "$home"
     ;;

@@ -9,7 +9,7 @@ SERVICE = f"""\
 Description=Stop the tasks of this host if its swarm has removed it
 
 [Service]
-ExecStart=/bin/sh {SCRIPT.installed}
+ExecStart=/usr/bin/env sh {SCRIPT.installed}
 Restart=always
 RestartSec=5
 
