@@ -9,7 +9,9 @@ from typing import Any
 import pulumi
 from pulumi.dynamic import DiffResult, Resource
 
+from metalswarm.docker.open_files import LOW_LIMIT, RAISE_LIMIT, may_drop
 from metalswarm.docker.spec import ACCEPTS_HOSTS, REFUSE_HOSTS, EngineSpec, moved_data
+from metalswarm.docker.store import hidden_images, store_left_by
 from metalswarm.errors import PlanRefused
 from metalswarm.pki.renewal import ENGINE_RENEW_DAYS, is_due
 from metalswarm.providers.features import FeatureResource
@@ -102,14 +104,25 @@ class DockerEngineProvider(FeatureResource):
 
     def foresee(self, olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
         ours = "engine_version" in olds and not (olds.get("keep") or news.get("keep"))
-        moved = moved_data(olds.get("daemon") or {}, news.get("daemon") or {})
-        if ours and moved and olds["parent_id"] == news["parent_id"]:
+        if not ours or olds["parent_id"] != news["parent_id"]:
+            return {}
+        old, new, version = olds.get("daemon") or {}, news.get("daemon") or {}, str(olds["engine_version"])
+        if moved := moved_data(old, new):
             keys = " and ".join(moved)
             raise PlanRefused(
                 f"{news['host']}: its containers, volumes and swarm membership would stay in the old directory, "
                 f"because {keys} changes",
                 next_step=f"restore {keys} in `docker.daemon` or in the tuning profile; or increase the "
                 "`generation` of the host, which installs it anew and erases its disks",
+            )
+        if store := store_left_by(old, new, version):
+            raise hidden_images(news["host"], store)
+        upgrades = any(olds.get(key) != news.get(key) for key in ("package", "version"))
+        if upgrades and may_drop(version, news.get("version") or "*", new):
+            process.say_once(
+                "open files",
+                f"with Docker Engine 29 or later, containers can open only {LOW_LIMIT} files unless they raise their "
+                f"limit\n  next: {RAISE_LIMIT}",
             )
         return {}
 

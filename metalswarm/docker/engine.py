@@ -14,6 +14,7 @@ from metalswarm.advice import on_host, restart_docker
 from metalswarm.cluster.rollout_state.disrupt import Disrupt, Repair, Restart, at_once
 from metalswarm.context import Context
 from metalswarm.docker import spec as paths
+from metalswarm.docker.abilities import refuse_other_store, refuse_unknown_settings, within_limits
 from metalswarm.docker.api import DockerApi, EngineSilent, read_data_folder
 from metalswarm.docker.config import (
     AUTHORITIES,
@@ -33,6 +34,7 @@ from metalswarm.docker.networks import changes_networks, refuse_cut_off
 from metalswarm.docker.package import RUNTIME_RULE, ensure_package, refuse_own_command, renew_runtime
 from metalswarm.docker.packet_filter import find_lost_rules, restore_forwarding
 from metalswarm.docker.spec import RENEW_BEFORE_DAYS, TLS_PORT, EngineResult, EngineSpec
+from metalswarm.docker.store import ImageStore, requested_store
 from metalswarm.errors import SILENT, HostError, HostFault, PlanRefused
 from metalswarm.host.address import refuse_wrong_address
 from metalswarm.host.data import record_data, refuse_lost_data
@@ -149,7 +151,8 @@ def ensure_engine(ctx: Context, spec: EngineSpec, *, disrupt: Disrupt = at_once)
 
 
 def _managed(ctx: Context, ssh: Ssh, spec: EngineSpec, disrupt: Disrupt) -> EngineResult:
-    configuration = daemon_json(spec.daemon, host=spec.host, in_swarm=bool(spec.authority))
+    daemon = within_limits(ctx.run, ssh, spec.daemon)
+    configuration = daemon_json(daemon, host=spec.host, in_swarm=bool(spec.authority))
     found, written, started = map(as_text, ssh.read_all(paths.DAEMON_JSON, paths.WRITTEN, paths.STARTED))
     _refuse_foreign(ssh.access.host, found, written, configuration)
     refuse_own_command(ssh, first=written is None)
@@ -159,11 +162,25 @@ def _managed(ctx: Context, ssh: Ssh, spec: EngineSpec, disrupt: Disrupt) -> Engi
         if first or changes_networks(found, configuration):
             # Before the installation, because some packages start the engine.
             refuse_cut_off(ctx, ssh, spec, first=first)
+        if working.serves and found != configuration:
+            refuse_unknown_settings(ssh, spec)
+            if _requested_in(found) is not requested_store(daemon):
+                refuse_other_store(ssh, spec)
         last = _package_of(started)
         package = ensure_package(ctx, ssh, spec, started=last, before=working.begin if working.serves else None)
         if last not in ("", package):
             _unmask(ctx, ssh)  # a package may mask its units when it is removed
+        if not working.serves:
+            refuse_unknown_settings(ssh, spec)
         return _configured(ctx, ssh, spec, configuration, package, working)
+
+
+def _requested_in(content: str | None) -> ImageStore | None:
+    """Return the image store that a host's daemon.json asks for. Somebody may have damaged the file."""
+    try:
+        return requested_store(json.loads(content or "{}"))
+    except (ValueError, AttributeError):
+        return None
 
 
 def _unmask(ctx: Context, ssh: Ssh) -> bool:

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Sequence
 from pathlib import PurePosixPath
 
 from metalswarm.advice import on_host
 from metalswarm.context import Context
 from metalswarm.docker import spec as paths
+from metalswarm.docker.image_disk import place_images
 from metalswarm.docker.modules import ensure_modules
 from metalswarm.docker.repository import PACKAGE, ensure_repository
 from metalswarm.docker.spec import TLS_PORT, EngineSpec
+from metalswarm.docker.store import ImageStore, chosen_store, major_version
 from metalswarm.errors import PlanRefused
 from metalswarm.host.package_managers import Apt, Dnf, packages_of
 from metalswarm.host.packages import WouldRemove
@@ -57,6 +58,8 @@ def ensure_package(
     def prepare(due: str) -> None:
         if former:
             _refuse_older(spec, due, former, started)
+        if not (started or before) and chosen_store(spec.daemon, due, has_classic_data=False) is ImageStore.CONTAINERD:
+            place_images(ctx.run, ssh, spec.data_root)
         if before:
             packages.download(spec.package, due, deadline(), along=along)
             # Some packages restart a running engine during their installation.
@@ -106,18 +109,13 @@ def _choices(host: str, pool: str, removed: Sequence[str]) -> str:
 
 def _refuse_older(spec: EngineSpec, due: str, former: str, have: str) -> None:
     """Refuse another package with an earlier release, which may not find the images and containers."""
-    if _major(due) < _major(have):
+    if major_version(due) < major_version(have):
         raise PlanRefused(
             f"Docker Engine would be downgraded from {former} {have} to {spec.package} {due}",
             host=spec.host,
             next_step=f"set `docker.package: {former}` in the stack file; or increase the `generation` of the host, "
             "which reinstalls it and erases its disks",
         )
-
-
-def _major(version: str) -> int:
-    found = re.match(r"\d+", version.split(":", 1)[-1])
-    return int(found[0]) if found else 0
 
 
 # Prints each drop-in that sets the engine's command, after "yes" if it has the port $1.

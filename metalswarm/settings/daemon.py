@@ -32,7 +32,7 @@ def swarm_conflicts(daemon: Mapping[str, Any]) -> dict[str, str]:
     known = isinstance(features, Mapping) and features.get("swarm-nftables")
     filters = daemon.get("iptables", True) and not known
     if daemon.get("firewall-backend") == "nftables" and filters:
-        found["firewall-backend"] = "iptables, or nftables together with features: {swarm-nftables: true}"
+        found["firewall-backend"] = "iptables; nftables needs features: {swarm-nftables: true}, which Docker 29.5 lacks"
     return found
 
 

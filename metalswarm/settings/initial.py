@@ -53,8 +53,9 @@ def first_fleet(
         "swarm": {"address_pool": free_address_pool(filter(None, addresses))},
         "safe_updates": True,
     }
-    # By default, Docker keeps all logs and images until the disk is full.
-    docker = {"daemon": {"log-driver": "local"}, "keep_images": 3}
+    # By default, Docker keeps all logs and images until the disk is full. Version 29 allows only 1024 open files.
+    open_files = {"nofile": {"Name": "nofile", "Soft": 1048576, "Hard": 1048576}}
+    docker = {"daemon": {"log-driver": "local", "default-ulimits": open_files}, "keep_images": 3}
     return {
         "inventory": list(inventory),
         "docker": docker,

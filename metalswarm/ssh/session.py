@@ -77,7 +77,7 @@ _DISK_FAULTS = (
     ("Read-only file system", "its file system is read-only", disk_read_only),
     ("No space left on device", "a file system is full", disk_full),
 )
-_SUDO_REFUSES = re.compile(r"^sudo: .*(must have a tty|password is required)", re.MULTILINE)
+_SUDO_REFUSES = re.compile(r"^sudo(-rs)?: .*(must have a tty|(password|authentication) is required)", re.MULTILINE)
 _FILE_SECONDS = 120.0
 _TUNNEL_SECONDS = 10.0
 _TAIL_CHARACTERS = 2000

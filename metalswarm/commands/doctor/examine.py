@@ -31,6 +31,7 @@ from metalswarm.commands.doctor.report import (
     SshStatus,
     Trouble,
 )
+from metalswarm.commands.doctor.system import describe_system, find_low_limit, observe_system
 from metalswarm.commands.doctor.vrrp import check_vrrp
 from metalswarm.consul.spec import HTTPS_PORT
 from metalswarm.context import Context
@@ -252,6 +253,8 @@ def observe_host(ctx: Context, facts: HostFacts, *, timeout: float = LOOK_SECOND
         found["cluster-address"] = address
         expiries = observe_expiries(ssh, wanted)
         warnings = {"ports-public": find_exposed(ctx.fleet, ssh), **check_keys(ctx, ssh)}
+        system, selinux = observe_system(ssh)
+        warnings["open-files"] = find_low_limit(system)
     except (HostError, SettingsError) as error:
         return SshStatus(trouble=Trouble.of(error))
     spec, mismatch = _spec(ctx, facts), None
@@ -274,6 +277,7 @@ def observe_host(ctx: Context, facts: HostFacts, *, timeout: float = LOOK_SECOND
         blocked=_trouble(blocked),
         data_path={code: Trouble(each.seen, each.next_step) for code, each in found.items() if each},
         expiries=expiries,
+        system=describe_system(system, selinux),
         warnings={code: each for code, each in warnings.items() if each},
     )
 

@@ -69,6 +69,7 @@ CODES = frozenset(
         "packages-locked",
         "ports-blocked",
         "ports-public",
+        "open-files",
         "privilege-low",
         "redfish-silent",
         "suite-broken",

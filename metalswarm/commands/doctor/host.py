@@ -43,7 +43,12 @@ def host_checks(machine: Machine, seen: HostState) -> dict[str, Check]:
         good, state = False, "data path"
     elif good and ssh.key_file:
         good, state = False, "no key file"
-    return {"ssh": Check(state, good, ssh.release), "disk": disk, "clock": clock, "lock": lock}
+    return {
+        "ssh": Check(state, good, ", ".join([ssh.release, *ssh.system])),
+        "disk": disk,
+        "clock": clock,
+        "lock": lock,
+    }
 
 
 def _ssh_failure(ssh: SshStatus) -> Check:

@@ -138,6 +138,7 @@ class SshStatus:
     :ivar root_advice: what lets commands run as root.
     :ivar data_path: faults that keep packets from containers, by the code of their finding.
     :ivar expiries: of the certificates of its engine and its Consul agent.
+    :ivar system: its programs, image store and SELinux mode.
     :ivar warnings: risks that break nothing, by the code of their finding.
     """
 
@@ -158,6 +159,7 @@ class SshStatus:
     data_path: Mapping[str, Trouble] = field(default_factory=dict)
     expiries: tuple[Expiry, ...] = ()
     warnings: Mapping[str, Trouble] = field(default_factory=dict)
+    system: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)

@@ -10,7 +10,7 @@ After=docker.service
 
 [Service]
 Type=oneshot
-ExecStart=/bin/sh {path} {keep}
+ExecStart=/usr/bin/env bash {path} {keep}
 """
 TIMER = """[Unit]
 Description=Remove old Docker images daily

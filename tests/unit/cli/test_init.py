@@ -398,7 +398,8 @@ def test_a_checkout_has_its_own_script() -> None:
 
 def test_the_container_logs_of_a_new_cluster_are_limited(project: Path) -> None:
     fleet, _ = written(project, "n1=10.0.0.1,bmc=none", "--cluster=blue")
-    assert fleet.docker.daemon == {"log-driver": "local"}
+    open_files = {"nofile": {"Name": "nofile", "Soft": 1048576, "Hard": 1048576}}
+    assert fleet.docker.daemon == {"log-driver": "local", "default-ulimits": open_files}
 
 
 def test_a_project_of_pulumi_new_is_told_its_edit_and_keeps_its_environment(tmp_path, monkeypatch):

@@ -223,3 +223,47 @@ def test_a_refresh_finds_an_engine_that_another_workstation_changed_before_a_rev
     seen = PROVIDER.read("x", born).outs
     assert PROVIDER.diff("x", seen, inputs).changes
     assert not PROVIDER.diff("x", arriving(PROVIDER.update("x", seen, inputs).outs), inputs).changes
+
+
+def snapshotter(enabled):
+    return {"features": {"containerd-snapshotter": enabled}}
+
+
+@pytest.mark.parametrize(
+    ("version", "old", "new", "store"),
+    [
+        ("26.1.5", {}, snapshotter(True), "classic"),
+        ("26.1.5", snapshotter(True), {}, "containerd"),
+        ("29.1.3", snapshotter(True), snapshotter(False), "containerd"),
+        ("29.1.3", {"storage-driver": "overlay2"}, snapshotter(True), "classic"),
+    ],
+)
+def test_the_preview_refuses_another_image_store(inputs, born, version, old, new, store) -> None:
+    before, edited = {**born, "engine_version": version, "daemon": old}, {**inputs, "daemon": new}
+    with pytest.raises(PlanRefused, match=f"would leave the {store} image store"):
+        PROVIDER.diff("x", before, edited)
+    assert PROVIDER.diff("x", before, {**edited, "parent_id": "n1/g2/ready"}).replaces
+
+
+@pytest.mark.parametrize(("version", "enabled"), [("26.1.5", False), ("29.1.3", False), ("29.1.3", True)])
+def test_the_preview_accepts_a_store_that_the_host_may_have(inputs, born, version, enabled) -> None:
+    assert PROVIDER.diff("x", {**born, "engine_version": version}, {**inputs, "daemon": snapshotter(enabled)}).changes
+
+
+@pytest.mark.parametrize(
+    ("running", "edit", "warns"),
+    [
+        ("26.1.5", {"version": "29.*"}, True),
+        ("26.1.5", {"version": "5:29.1.3-1"}, True),
+        ("26.1.5", {"package": "docker-ce", "version": "*"}, True),
+        ("26.1.5", {"version": "28.*"}, False),
+        ("26.1.5", {"daemon": {"debug": True}}, False),
+        ("26.1.5", {"version": "29.*", "daemon": {"default-ulimits": {"nofile": {"Soft": 9.0, "Hard": 9.0}}}}, False),
+        ("29.1.3", {"version": "29.5.*"}, False),
+    ],
+)
+def test_the_preview_warns_of_fewer_open_files(monkeypatch, inputs, born, running, edit, warns) -> None:
+    warnings = {}
+    monkeypatch.setattr(process, "say_once", warnings.__setitem__)
+    PROVIDER.diff("x", {**born, "engine_version": running}, {**inputs, **edit})
+    assert ("only 1024 files" in warnings.get("open files", "")) == warns

@@ -1,0 +1,46 @@
+"""The properties in which the supported systems differ: programs, image store, SELinux, and limit of open files."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from metalswarm.commands.doctor.report import Trouble
+from metalswarm.docker.open_files import LOW_LIMIT, RAISE_LIMIT
+from metalswarm.host.script import HostScript
+from metalswarm.host.selinux import Mode, read_mode
+from metalswarm.ssh.session import Ssh
+
+__all__ = ["System", "describe_system", "find_low_limit", "observe_system"]
+
+_SCRIPT = HostScript.load(__package__, "system.sh")
+
+
+@dataclass(frozen=True)
+class System:
+    """The answer of `system.sh`. Without a running engine, it has only the programs.
+
+    :ivar program: name and version of each.
+    :ivar open_files: limit that containers inherit from containerd; 0 if daemon.json sets one.
+    """
+
+    program: tuple[str, ...] = ()
+    image_store: str = ""
+    open_files: int = 0
+
+
+def observe_system(ssh: Ssh) -> tuple[System, Mode]:
+    return _SCRIPT.ask(ssh, System), read_mode(ssh)
+
+
+def describe_system(system: System, selinux: Mode) -> tuple[str, ...]:
+    store = [f"{system.image_store} image store"] if system.image_store else []
+    return (*system.program, *store, f"SELinux {selinux}")
+
+
+def find_low_limit(system: System) -> Trouble | None:
+    if not 0 < system.open_files <= LOW_LIMIT:
+        return None
+    return Trouble(
+        f"containers can open only {system.open_files} files unless they raise their limit",
+        f"{RAISE_LIMIT}, and run `pulumi up`, which restarts the engines in turn",
+    )

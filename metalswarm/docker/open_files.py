@@ -1,0 +1,40 @@
+"""The limit of open files in containers. containerd 2, which comes with Docker Engine 29, lowers it to 1024. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from fnmatch import fnmatchcase
+from typing import Any
+
+from metalswarm.docker.store import major_version
+
+__all__ = ["LOW_LIMIT", "RAISE_LIMIT", "capped", "configured_limit", "may_drop"]
+
+LOW_LIMIT = 1024
+RAISE_LIMIT = (
+    "set `docker.daemon.default-ulimits: {nofile: {Name: nofile, Soft: 1048576, Hard: 1048576}}` in the stack file"
+)
+_FIRST_LOW_VERSION = 29
+
+
+def configured_limit(daemon: Mapping[str, Any]) -> int | None:
+    """Return the highest limit in daemon.json; None if it sets none."""
+    match daemon:
+        case {"default-ulimits": {"nofile": {**limits}}}:
+            return max((value for value in limits.values() if isinstance(value, int)), default=None)
+    return None
+
+
+def capped(daemon: Mapping[str, Any], highest: int) -> dict[str, Any]:
+    """Return daemon.json with its configured limits lowered to `highest`."""
+    ulimits = daemon["default-ulimits"]
+    excess = [key for key, value in ulimits["nofile"].items() if isinstance(value, int) and value > highest]
+    return {**daemon, "default-ulimits": {**ulimits, "nofile": {**ulimits["nofile"], **dict.fromkeys(excess, highest)}}}
+
+
+def may_drop(running: str, wanted: str, daemon: Mapping[str, Any]) -> bool:
+    """Return True if an upgrade from the version `running` to the pattern `wanted` may lower the limit."""
+    if configured_limit(daemon) is not None or not 0 < major_version(running) < _FIRST_LOW_VERSION:
+        return False
+    first_part = wanted.split(":", 1)[-1].partition(".")[0]
+    return any(fnmatchcase(str(major), first_part) for major in range(_FIRST_LOW_VERSION, 100))
