@@ -18,6 +18,7 @@ from lab.host import HostStatus, LabHost
 from lab.image import ensure_image, image_path, remove_image
 from lab.install import missing
 from lab.machine.emulator import identity_of
+from lab.machine.modern import is_modern, login_of
 from lab.machine.power import prepare_machine
 from lab.machine.system import remove_cgroups
 from lab.mirror import ensure_mirror, mirror_daemon
@@ -213,6 +214,7 @@ class Lab:
                     "bmc": str(host.bmc),
                     "macs": list(host.macs),
                     **(identity_of(host) if host.firmware else {}),
+                    **({"ssh": {"user": login_of(host), "sudo": True}} if is_modern(host.machine_directory) else {}),
                 }
                 for host in self.spec.machines
             },

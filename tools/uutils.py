@@ -8,11 +8,10 @@ from pathlib import Path
 from tools.cache import ToolError, cached
 from tools.packages import run
 
-__all__ = ["FOLDER", "uutils"]
+__all__ = ["uutils"]
 
 _VERSION = "0.8.0"
 """The version on Ubuntu's installation media. Debian has only older and newer ones, with other faults."""
-FOLDER = f"uutils-{_VERSION}"
 
 # Ubuntu keeps GNU's cp, mv and rm.
 _PROGRAMS = (
@@ -26,7 +25,7 @@ _PROFILE = {"OPT_LEVEL": "0", "LTO": "off", "CODEGEN_UNITS": "16", "STRIP": "tru
 
 def uutils() -> Path:
     """Return the program `coreutils`, which acts as the program whose name it has. A missing one is built."""
-    return cached(FOLDER, _build) / "bin" / "coreutils"
+    return cached(f"uutils-{_VERSION}", _build) / "bin" / "coreutils"
 
 
 def _build(folder: Path) -> None:

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from lab.image import MIRROR
+from lab.machine.modern import install_modern, is_modern
 from lab.process import output, replace_file
 from lab.spec import HostSpec, LabSpec
 
@@ -51,7 +52,10 @@ class MachineDisk:
     @property
     def binds(self) -> dict[Path, str]:
         """Return the folders for container engines, with their paths in the system: no overlay works on an overlay."""
-        return {self._disk / "docker": "/var/lib/docker", self._disk / "containerd": "/var/lib/containerd"}
+        docker = {self._disk / "docker": "/var/lib/docker"}
+        if is_modern(self._disk.parent):  # like a server with a separate disk for Docker
+            return docker
+        return {**docker, self._disk / "containerd": "/var/lib/containerd"}
 
     def observe(self) -> DiskState:
         image = self._image()
@@ -132,3 +136,5 @@ def install_system(root: Path, lab: LabSpec, host: HostSpec) -> None:
     keys = ssh / "authorized_keys"
     keys.touch(mode=0o600)
     keys.write_text(lab.key.with_suffix(".pub").read_text())
+    if is_modern(host.machine_directory):
+        install_modern(root, lab, host)

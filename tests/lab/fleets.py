@@ -20,6 +20,7 @@ import yaml
 
 from lab.api import Lab
 from lab.bmc.client import PowerAct
+from lab.machine.modern import login_of
 from lab.mirror import CONSUL_VERSION
 from metalswarm.consul.connect import leader_api
 from metalswarm.consul.register import SWARM_CHECK
@@ -176,7 +177,8 @@ class Rack:
         return Fleet("engines/tests", hosts, {"blue": cluster}, Limits(), _DEADLINES, ReadyFloors(), DockerSpec(), None)
 
     def access(self, name: str) -> Access:
-        return Access(name, str(self.lab.spec.machine(name).address), 22, "root", "default", False)
+        machine = self.lab.spec.machine(name)
+        return Access(name, str(machine.address), 22, login_of(machine), "default", login_of(machine) != "root")
 
     def ssh(self, name: str) -> Ssh:
         return self.ctx.ssh.connect(self.access(name), deadline=self.run.deadline(30))

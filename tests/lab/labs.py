@@ -7,7 +7,7 @@ import os
 import re
 import shutil
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from ipaddress import IPv4Address, IPv4Network
@@ -18,6 +18,7 @@ import pytest
 from lab.api import Lab
 from lab.host import SSH_OPTIONS
 from lab.install import missing
+from lab.modern import make_modern
 from lab.spec import LabSpec, System, read_lab
 from tests.engine.project import CHECKOUT
 
@@ -135,10 +136,13 @@ def small_lab(
     uefi: int = 0,
     redundant: bool = False,
     system: System = LabSpec.system,
+    modern: Sequence[str] = (),
 ) -> Iterator[Lab]:
     """Start a lab with networks of its own, all hosts off, and remove it at the end.
 
     With METALSWARM_TEST_LAB=keep it stays, and the next such run of the test module continues with it.
+
+    :param modern: hosts of the lab's second kind. With METALSWARM_TEST_MODERN=no, they are ordinary hosts.
     """
     if os.geteuid() != 0:
         pytest.skip("a lab needs root")
@@ -153,6 +157,8 @@ def small_lab(
         STANDING.append(lab.spec)
         try:
             lab.up()
+            if modern and os.environ.get("METALSWARM_TEST_MODERN") != "no":
+                make_modern(lab.spec, modern)
             yield lab
         except BaseException:
             keep_logs()

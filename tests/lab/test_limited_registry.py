@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
@@ -27,22 +27,24 @@ def digest_of(content: bytes) -> str:
 
 
 class Registry(ThreadingHTTPServer):
-    """Serves `db:1` and `api:1`, two images that differ from the mirror's busybox by a label."""
+    """Serves images that differ from the mirror's busybox by a label and their date. The last one is the newest."""
 
-    def __init__(self, address: str, mirror: str) -> None:
+    def __init__(self, address: str, mirror: str, images: Sequence[str] = ("db:1", "api:1")) -> None:
         super().__init__((address, 5000), Handler)
         self.limited, self.files = False, {"/v2/": b"{}"}
         with httpx.Client(base_url=f"{mirror}/v2/library/busybox", trust_env=False) as client:
             manifest = client.get("manifests/1.37").json()
             config = client.get(f"blobs/{manifest['config']['digest']}").json()
             layers = [client.get(f"blobs/{layer['digest']}").content for layer in manifest["layers"]]
-        for name in ("db", "api"):
+        for day, image in enumerate(images, 1):
+            name, tag = image.split(":")
+            config["created"] = f"2026-01-{day:02}T00:00:00Z"
             config["config"]["Labels"] = {"name": name}
             own = json.dumps(config).encode()
             manifest["config"] |= {"digest": digest_of(own), "size": len(own)}
             listed = json.dumps(manifest).encode()
             self.files |= {f"/v2/{name}/blobs/{digest_of(blob)}": blob for blob in (own, *layers)}
-            self.files |= {f"/v2/{name}/manifests/{key}": listed for key in ("1", digest_of(listed))}
+            self.files |= {f"/v2/{name}/manifests/{key}": listed for key in (tag, digest_of(listed))}
 
 
 class Handler(BaseHTTPRequestHandler):

@@ -5,8 +5,8 @@ import subprocess
 import pytest
 
 from lab.mirror import index_repository
+from lab.modern import ENGINE_PACKAGES, download_testing
 from lab.process import made_once, put_link
-from lab.sources import machine_source
 from metalswarm.docker.probe import start_container
 from metalswarm.errors import PlanRefused
 from metalswarm.features.contract import FeatureChange
@@ -20,7 +20,6 @@ from tests.unit.compose.test_checks import WEB
 pytestmark = pytest.mark.lab
 COVERS = ("metalswarm/docker/package.py", "metalswarm/features/images", "metalswarm/host/packages.py")
 
-TESTING = ("docker.io", "docker-cli", "containerd", "runc", "tini-static")
 # Docker's own packages are in no Debian archive. These have their names and relations, and Debian's content.
 STAND_INS = {
     "containerd.io": (("containerd", "runc"), "Provides: containerd, runc\nConflicts: containerd, runc"),
@@ -31,14 +30,8 @@ STAND_INS = {
 
 def download(folder, system):
     """Fill a repository with the packages of the testing release, and with the stand-ins."""
-    state = folder / "apt"
-    (state / "lists/partial").mkdir(parents=True)
-    source = machine_source(system)
-    (state / "sources.list").write_text(f"deb {source.options} {source.uri} testing main\n")
-    apt = ["apt-get", "-qq", f"-oDir::Etc::sourcelist={state}/sources.list", "-oDir::Etc::sourceparts=/dev/null"]
-    apt += [f"-oDir::State::lists={state}/lists", f"-oDir::Cache={state}", "-oAPT::Sandbox::User=root"]
-    subprocess.run([*apt, "update"], check=True)
-    subprocess.run([*apt, "download", *TESTING], cwd=folder, check=True)
+    download_testing(folder, system, ENGINE_PACKAGES)
+    state = folder / "stand-ins"
     for name, (parts, relations) in STAND_INS.items():
         files = [next(folder.glob(f"{part}_*.deb")) for part in parts]
         version = subprocess.check_output(["dpkg-deb", "--field", files[0], "Version"], text=True).strip()

@@ -10,7 +10,7 @@ import time
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from tools.cache import CACHE, ROOT, SHARED, ToolError, say, usable
+from tools.cache import CACHE, ROOT, SHARED, ToolError, is_cached, say, usable
 from tools.gobuild import COMPILER_FLAGS
 from tools.jobs import Job, run_jobs
 from tools.prepare import LOGS, PYTHON, preparation, tool
@@ -29,6 +29,8 @@ _PYTEST = (PYTHON, "-m", "pytest", "-q")
 _UNIT = ("tests/unit", "tests/simulator")
 _BMC = "tests/bmc"
 _UNKNOWN = 240.0
+_MODERN = ("dockerd", "uutils")
+"""Builds for modern hosts. They would use up most of a time budget."""
 _RETRY = 360
 """Seconds after the time budget in which failed long tests may run again."""
 
@@ -157,6 +159,11 @@ def _long(run: Run, folder: str | None, minutes: float | None, since: float | No
     if not (minutes or folder):
         # A test would otherwise spend the minutes of its job on these builds.
         jobs += [tool(name, name, seconds=300) for name in ("gitea", "gitea-runner", "docker-plugin", "newest-pulumi")]
+    if minutes and not all(is_cached(f"{name}-*/*") for name in _MODERN):
+        groups = _without_modern_hosts(run, groups)
+    else:
+        os.environ.pop("METALSWARM_TEST_MODERN", None)
+        jobs += [tool(name, name, seconds=300) for name in _MODERN]
     if _prepared(run, jobs):
         checks = [_of_group(group) for group in groups]
         until = (since or time.monotonic()) + minutes * 60 if minutes else None
@@ -164,6 +171,17 @@ def _long(run: Run, folder: str | None, minutes: float | None, since: float | No
             run.check([_of_group(group) for group in groups if not group.is_emulated], lanes=2, fills=True)
         run.check(checks, lanes=2, until=until)
         run.retry(checks, until=until and until + _RETRY)
+
+
+def _without_modern_hosts(run: Run, groups: Sequence[Group]) -> list[Group]:
+    """Return the groups that can run on ordinary hosts, and record the others as left out."""
+    builds = " and ".join(f"`python3 -m tools {name}`" for name in _MODERN)
+    say(f"All hosts have Debian's own programs. For mixed clusters, first run {builds}, which take 10 minutes.")
+    os.environ["METALSWARM_TEST_MODERN"] = "no"
+    for group in groups:
+        if group.needs_modern_hosts:
+            run.record(group.name, Result(left_out=group.size))
+    return [group for group in groups if not group.needs_modern_hosts]
 
 
 def _groups(run: Run, suite: str, *paths: str) -> list[Group]:

@@ -45,6 +45,11 @@ class Group:
         """It boots emulated servers, which leave no processor time for a third job."""
         return self.path in (f"tests/lab/test_{name}.py" for name in _EMULATED)
 
+    @property
+    def needs_modern_hosts(self) -> bool:
+        """Other jobs with modern hosts also run on ordinary ones."""
+        return self.path == "tests/lab/test_modern_host.py"
+
     def is_about(self, changed: Iterable[str]) -> bool:
         """Check for one of the changed files, or directories, among those that the module tests."""
         own = (*self.covers, self.path)
