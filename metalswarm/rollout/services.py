@@ -101,17 +101,13 @@ def _without_stacks(old: FleetPlan, new: FleetPlan, built: Built) -> Iterator[Li
 
 
 def _taken_back(old: FleetPlan, new: FleetPlan, updates: Mapping[str, StacksUpdate]) -> Iterator[Line]:
-    """Name the Docker stacks that a failed update may have changed, and that are now as before it.
+    """Name the Docker stacks that a failed update may have added, and that the settings no longer have.
 
     `StacksUpdate.repetitions` describes those whose release is known to have begun.
     """
     for name, cluster in new.fleet.clusters.items():
-        tried, wanted, update = old.stacks.get(name, {}), new.stacks.get(name, {}), updates[name]
+        tried, update = old.stacks.get(name, {}), updates[name]
         unrecorded = set(tried).difference(update.last, update.now, update.unfinished)
         for stack in sorted(unrecorded) if update.now else ():
             removed = Action(Verb.REMOVE_SERVICE, name, f"{stack}_*")
             yield Line(f"{cluster.name}: stack {stack} of the unfinished last update is removed", may=[removed])
-        for stack in sorted(update.now.keys() - {*update.changed}):
-            if update.tried is None and tried.get(stack, wanted.get(stack)) != wanted.get(stack):
-                why = "because the last update did not finish"
-                yield Line(f"{cluster.name}: stack {stack} is deployed again, {why}")

@@ -197,10 +197,10 @@ class _Summary:
                 yield from (line.about([name], f"{cluster.name}: {line}") for line in update.lines())
 
     def _nodes_behind(self) -> set[str]:
-        """Return the hosts whose swarm node may change although their settings do not."""
+        """Return the hosts whose swarm node may differ from the settings of the last update."""
         changing = self._hosts_with("SwarmNode", *Operation)
         unedited = {host for host in changing if self._old.hosts.get(host) == self._new.hosts.get(host)}
-        return unedited | self._repaired_by(Verb.LEAVE)
+        return unedited | self._built.outdated_nodes(self._old) | self._repaired_by(Verb.LEAVE)
 
     def _members(self, name: str) -> tuple[Line, ...]:
         """Compare with the resources that exist, not with what the last update intended."""

@@ -77,6 +77,17 @@ class Built:
                 leavers.setdefault(cluster, []).append(node.host)
         return leavers
 
+    def outdated_nodes(self, last: Fleet) -> set[str]:
+        """Return the hosts whose swarm node has not got the labels, availability or role of the last update."""
+        outdated = set()
+        for node in self.of("SwarmNode"):
+            if spec := last.hosts.get(node.host):
+                labels, availability = node.props.get("labels", {}), node.props.get("availability", "active")
+                is_manager = node.props.get("role") == "manager"
+                if (labels, availability, is_manager) != (spec.labels, spec.availability.value, spec.is_manager):
+                    outdated.add(node.host)
+        return outdated
+
 
 def describe_due(last: Fleet, now: Fleet, built: Built) -> Iterator[Line]:
     """Describe the removals that the settings of the last update asked for already."""

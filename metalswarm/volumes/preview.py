@@ -81,7 +81,10 @@ class VolumesUpdate:
         bound = self.known.hosts if self._is_current else {}
         groups = find_groups(self._consumers, bound, self._hosts.values(), self.known.remote)
         for group in groups:
-            yield from self._certain(group, groups) if self._is_current else self._possible(group)
+            if self._is_current:
+                yield from self._certain(group, groups)
+            else:
+                yield from self._possible(group, self._possible_hosts(group))
         for name in sorted(released(self._consumers) & {*bound}):
             yield Line(
                 f"volume {name} is no longer bound to {bound[name]}; tasks on other hosts start without its data"
@@ -216,7 +219,7 @@ class VolumesUpdate:
         if not group.consumers:
             return
         volumes, outage = self._volumes_on(host, group), _outage(group)
-        waits = f"be down while {host} is drained, because its data stays there ({', '.join(volumes)})"
+        waits = _down_while_drained(host, volumes)
         if host in self.drained:
             yield Line(f"{group.services} will {waits}", will=outage)
         elif host in self.repaired:
@@ -224,6 +227,8 @@ class VolumesUpdate:
         if self._may_not_fit(host, group):
             text = f"{group.services} may stop or move if the new labels of {host} do not match its placement"
             yield Line(text, may=[*named(volumes, Verb.MOVE_VOLUME), *outage])
+        if self.killed and host in self.overdue:  # that update may have moved the volumes without noting it
+            yield from self._possible(group, [other for other in self._possible_hosts(group) if other != host])
 
     def _departure(self, group: Group, source: str) -> _Departure:
         volumes = self._volumes_on(source, group)
@@ -239,6 +244,7 @@ class VolumesUpdate:
             yield self._giving_up(departure)
         elif departure.obstacle:
             yield self._refusal(departure, groups)
+            yield from self._drained_before_refusal(departure)
         if self._may_move_before_reinstall(departure):
             text = f"{departure.what} may move from {departure.source} before that, because of its new placement"
             yield Line(text + departure.downtime, may=departure.actions(Verb.MOVE_VOLUME))
@@ -263,12 +269,18 @@ class VolumesUpdate:
             f"{departure.what} cannot move from {source}: {departure.obstacle}, so the update will refuse. {edit}"
         )
 
+    def _drained_before_refusal(self, departure: _Departure) -> Iterator[Line]:
+        """Name the outage of a restart. New labels are refused only when the host's node is about to get them."""
+        group, source = departure.group, departure.source
+        if group.consumers and source in (*self.drained, *self.repaired):
+            yield Line(f"{group.services} may {_down_while_drained(source, departure.volumes)}", may=_outage(group))
+
     def _may_move_before_reinstall(self, departure: _Departure) -> bool:
         """Return True if the deployment may take the volumes from a host that the state does not have."""
         if departure.source not in self.unrecorded or not departure.targets:
             return False
         source = self._hosts.get(departure.source, Host(departure.source))
-        return not source.fits(departure.group.consumers)
+        return not (source.keeps and source.fits(departure.group.consumers))
 
     def _moving(self, departure: _Departure) -> Iterator[Line]:
         group, targets, move = departure.group, departure.targets, departure.actions(Verb.MOVE_VOLUME)
@@ -312,9 +324,8 @@ class VolumesUpdate:
         # An update that has failed may not have taken the volumes from these.
         return fitting + sorted({*self.overdue, *self.repaired}.difference(fitting))
 
-    def _possible(self, group: Group) -> Iterator[Line]:
-        """Describe a group whose host is not known."""
-        hosts = self._possible_hosts(group)
+    def _possible(self, group: Group, hosts: Sequence[str]) -> Iterator[Line]:
+        """Describe a group that may be on any of these hosts."""
         if losing := [host for host in hosts if self._loses(host, group)]:
             text = f"{group.describe()} may move from {names_in_short(losing)}{_DOWN}"
             yield Line(text, may=[*named(group.volumes, Verb.MOVE_VOLUME), *_outage(group)])
@@ -375,6 +386,10 @@ def _gathering(group: Group, bindings: Mapping[str, Binding]) -> Line:
     sources = sorted({binding.host for binding in bindings.values()})
     text = f"{group.describe()} will move from {', '.join(sources)} to one host{_DOWN if group.consumers else ''}"
     return Line(text, _outage(group), moves)
+
+
+def _down_while_drained(host: str, volumes: Sequence[str]) -> str:
+    return f"be down while {host} is drained, because its data stays there ({', '.join(volumes)})"
 
 
 def _outage(group: Group) -> list[Action]:

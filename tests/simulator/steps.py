@@ -13,6 +13,7 @@ import yaml
 
 from metalswarm.actions import Action, Verb
 from metalswarm.cli import volume_backups
+from metalswarm.errors import SettingsError
 from metalswarm.volumes.observe import UNASKED_LABEL
 from tests.lab.advice import advice_of, parts_of
 from tests.simulator import backups, docker, invariants, recovery, releases
@@ -259,7 +260,19 @@ class Operator(EditSteps, SiteSteps):
         placement["constraints"] = []
         self.up()
 
+    def _is_refused(self, command: str) -> bool:
+        """Return True if a command refuses the configuration. Its error is then the advice."""
+        try:
+            self.simulation.open_stack()
+        except SettingsError as error:
+            self.advice = " ".join(str(error).split())
+            self.world.log(f"{command}: {self.advice}")
+            return True
+        return False
+
     def status(self) -> None:
+        if self._is_refused("status"):
+            return
         found = self.simulation.status()
         self.world.log(f"status: {'good' if found.good else found.next_step}")
         check_applied(self.world, found, self._tried)
@@ -267,7 +280,8 @@ class Operator(EditSteps, SiteSteps):
         self.advice = "" if found.good else found.next_step
 
     def ls(self) -> None:
-        invariants.check_listing(self.simulation, self.simulation.list_volumes())
+        if not self._is_refused("ls"):
+            invariants.check_listing(self.simulation, self.simulation.list_volumes())
 
     def prune(self) -> None:
         self.simulation.prune()

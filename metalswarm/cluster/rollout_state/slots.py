@@ -251,8 +251,8 @@ class RolloutSlots:
     _lock: threading.RLock = field(default_factory=threading.RLock)
     _held: dict[str, _Held] = field(default_factory=dict)
     _waiting: dict[str, Slot] = field(default_factory=dict)
-    # Hosts that wait until unavailable ones return. Those may be waiting too, and must not wait for them.
-    _blocked: set[str] = field(default_factory=set)
+    # By waiting host, the unavailable hosts of its pool. Those may be waiting too, and must not wait for it.
+    _blocked: dict[str, frozenset[str]] = field(default_factory=dict)
     _stopped: dict[str, str] = field(default_factory=dict)
     _failed: dict[str, str] = field(default_factory=dict)
     _cures: dict[str, str] = field(default_factory=dict)
@@ -274,7 +274,7 @@ class RolloutSlots:
             with self._lock:
                 if mine:
                     self._waiting.pop(slot.host, None)
-                    self._blocked.discard(slot.host)
+                    self._blocked.pop(slot.host, None)
 
     def take(self, slot: Slot, neighbours: Neighbours = _NO_NEIGHBOURS, *, really: bool = True) -> bool | Pending:
         """Take the host's slot if the limits allow it. If the host has the slot already, count one more operation.
@@ -304,7 +304,7 @@ class RolloutSlots:
             )
             if isinstance(verdict, Wait):
                 if neighbours.away:
-                    self._blocked.add(slot.host)
+                    self._blocked[slot.host] = neighbours.away
                 return Pending(verdict.reason)
             if isinstance(verdict, Stop):
                 raise WaveStopped(
@@ -369,8 +369,15 @@ class RolloutSlots:
                 name: edit.layer
                 for edit in slot.edits
                 for name in self.trials.ahead(slot.host, edit, changing=changing)
-                if name not in slot.dependents - self.failures()
+                if name not in slot.dependents - self.failures() and not self._awaits_return(name, of=slot.host)
             }
+
+    def _awaits_return(self, host: str, *, of: str) -> bool:
+        """Return True if a host that is in service gets no slot until an unavailable one is back."""
+        away = self._blocked.get(host, frozenset())
+        if of not in away or host in away or host not in self._waiting:
+            return False
+        return len(away) >= self._waiting[host].pool.limit
 
     def _trial(self, slot: Slot) -> Wait | Stop | None:
         ahead, errors = self.ahead(slot), self._failed | self._stopped

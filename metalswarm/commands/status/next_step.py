@@ -126,7 +126,8 @@ def _steps(found: Findings) -> Iterator[str]:
     if found.killed:
         names = names_in_short(found.killed)
         why = "the last update was killed while it changed these hosts"
-        yield f"run `pulumi up`, which brings {names} to the present configuration: {why}"
+        # This step hides those below, and the rollout may wait for a host that only a refresh repairs.
+        yield f"{UP}, which brings {names} to the present configuration: {why}"
     yield _switched(hosts)
     yield from _silent(hosts)
     # Without its BMC, nothing tells why a host is unreachable.

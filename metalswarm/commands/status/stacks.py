@@ -14,8 +14,9 @@ from metalswarm.cluster.verdict import Check
 from metalswarm.commands.status.last_update import DeployedService
 from metalswarm.compose.names import WORKLOADS
 from metalswarm.swarm.advice import SwarmServices, advise, missing_hosts
+from metalswarm.swarm.placement import Task, cause_of
 from metalswarm.swarm.restarts import count_restarts, find_crash_loop, last_return
-from metalswarm.swarm.service_state import Phase, changed_at, examine_service, is_job
+from metalswarm.swarm.service_state import Phase, ServiceState, changed_at, examine_service, is_job
 from metalswarm.swarm.shortage import Shortage, find_shortage
 from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
 
@@ -163,6 +164,8 @@ def _service(entry: Mapping[str, Any], seen: SwarmServices, deployed: Mapping[st
     starts = state.phase is Phase.STARTS and not state.cause and not missing
     if missing and not state.cause:
         next_step = f"{UP}: it starts the service {name} on {names_in_short(missing)}"
+    elif _has_recovered(entry, state, tasks):
+        next_step = f"{UP}: it finishes the paused update of {name}. If that fails, {advise(seen, name, state.cause)}"
     else:
         next_step = "" if starts or not state.problem else advise(seen, name, state.cause)
     is_changed = name in deployed and seen.digests.get(name) != deployed[name].digest
@@ -177,6 +180,12 @@ def _service(entry: Mapping[str, Any], seen: SwarmServices, deployed: Mapping[st
         shortage=find_shortage(entry, tasks, seen),
         schedule=schedule_of(entry["Spec"]),
     )
+
+
+def _has_recovered(entry: Mapping[str, Any], state: ServiceState, tasks: Collection[Task]) -> bool:
+    """Return True if the tasks whose failure paused an update have started since. Swarm does not resume by itself."""
+    is_paused = state.phase is Phase.FAILS and (entry.get("UpdateStatus") or {}).get("State") == "paused"
+    return is_paused and state.running == state.wanted and not cause_of(tasks)
 
 
 def _with_missing_image(status: ServiceStatus, seen: SwarmServices) -> ServiceStatus:

@@ -108,7 +108,6 @@ def test_stacks_of_a_failed_update_are_named_when_it_is_taken_back(tmp_path) -> 
     stacks = {"blue": StacksUpdate(plan, plan)}
     assert summarise_fleet(tried, wanted, [], {}, stacks=stacks) == (
         "blue: stack blog of the unfinished last update is removed",
-        "blue: stack shop is deployed again, because the last update did not finish",
     )
     assert summarise_fleet(wanted, wanted, [], {}, stacks=stacks) == ()
     begun = {"blue": StacksUpdate(plan, plan, tried=(), unfinished={"blog": {}})}

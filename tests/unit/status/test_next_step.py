@@ -78,7 +78,7 @@ DARK = host("n3", power=NO_BMC, ready=SILENT)
         (fleet(host("n3", consul=Check("absent", False, "", "start Consul"))), "start Consul"),
         (
             fleet(OFF, killed=("n2", "n6"), strangers=(STRANGER,)),
-            "run `pulumi up`, which brings n2, n6 to the present configuration: the last update was killed while "
+            f"{UP}, which brings n2, n6 to the present configuration: the last update was killed while "
             "it changed these hosts",
         ),
         (fleet(killed=("n2",)), ""),

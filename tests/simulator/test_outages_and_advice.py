@@ -1,0 +1,58 @@
+"""Histories in which a preview missed an outage, or the advice led nowhere."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.simulator.histories import play
+
+ONLY_N2_FITS = "start small 1; availability n3 pause; availability n4 pause; up"
+
+# The steps, and words of the trace which show that the situation has come about.
+HISTORIES = {
+    "a drain comes before the refusal of a label": (
+        f"{ONLY_N2_FITS}; label n2; patch web; up",
+        "shop_db may be down while n2 is drained",
+    ),
+    "a drain after a refused label": (
+        f"{ONLY_N2_FITS}; label n2; up; patch web; up",
+        "shop_db may be down while the host with the data is drained (n2)",
+    ),
+    "a drain while a refused label is taken back": (
+        f"{ONLY_N2_FITS}; label n2; up; revert; patch web; up",
+        "shop_db may be down while the host with the data is drained (n2)",
+    ),
+    "a volume moves back after a killed move": (
+        "start small 4432; label n2; up kill=31; avoid a; up",
+        "shop_db may move from n3",
+    ),
+    "a deployment takes a volume from a drained host that the state does not have": (
+        "start small 1; lose-state; reinstall @a; up; availability @a drain; image a; up",
+        "may move from n2 before that",
+    ),
+    "a task starts after Swarm has paused its update": (
+        "start small 2586; backups n1 n3; up; timers; registry-fails; by-hand a; cut @a; heal @a; up; up; recover",
+        "it finishes the paused update of shop_db",
+    ),
+    "a killed rollout needs a host that a restored swarm lacks": (
+        "start small 1; add; up; patch web; up kill=22; restore; recover",
+        "the last update was killed",
+    ),
+    "an unchecked host and an unavailable one wait for each other": (
+        "start small 7400; safe-updates; version; up; avoid a; reinstall n3; up; version; image a; daemon; "
+        "up kill=13; restore; recover",
+        "the last update was killed",
+    ),
+    "status refuses the configuration": (
+        "start small 1; cut @a; hold @a evict; up; follow 1; repair; unhold; follow; status; ls; recover",
+        "status: configuration refused",
+    ),
+}
+
+
+@pytest.mark.parametrize(("steps", "words"), HISTORIES.values(), ids=HISTORIES)
+def test_history(steps: str, words: str) -> None:
+    result = play(steps.split("; "))
+    trace = "\n".join(result.trace)
+    assert result.violation is None, trace
+    assert words in trace, trace
