@@ -9,8 +9,8 @@ from metalswarm.consul import spec as paths
 from metalswarm.consul.kv import escaped
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.pki.secrets import ClusterSecrets
+from metalswarm.script_files import fill_script, read_script
 from metalswarm.settings.access import with_port
-from metalswarm.ssh.script_files import fill_script, read_script
 
 __all__ = [
     "CHECK_SECONDS",

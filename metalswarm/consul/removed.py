@@ -11,8 +11,8 @@ import shlex
 from metalswarm.consul import spec as paths
 from metalswarm.consul.api import UNKNOWN_TOKEN
 from metalswarm.consul.spec import MemberSpec
+from metalswarm.script_files import fill_script, read_script
 from metalswarm.settings.access import with_port
-from metalswarm.ssh.script_files import fill_script, read_script
 
 __all__ = ["CHECK_SCRIPT", "CHECK_UNIT", "render_check_script", "render_check_unit"]
 

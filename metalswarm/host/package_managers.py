@@ -10,8 +10,8 @@ from metalswarm.errors import HostError, HostFault
 from metalswarm.host.facts import Facts, Release, read_release
 from metalswarm.host.packages import Packages, attempt, choose, unstoppable
 from metalswarm.host.rpm_version import older_version, version_key
+from metalswarm.script_files import read_script
 from metalswarm.ssh.process import Completed
-from metalswarm.ssh.script_files import read_script
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Deadline
 

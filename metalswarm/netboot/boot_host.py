@@ -24,9 +24,9 @@ from metalswarm.netboot.progress import BootSigns
 from metalswarm.netboot.server.dhcp import DhcpRequest
 from metalswarm.netboot.server.dnsmasq import find_address, known_hosts
 from metalswarm.netboot.task import ARMED_SECONDS, Event, InstallTask
+from metalswarm.script_files import read_script
 from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.installation import BootSpec, Dhcp, System
-from metalswarm.ssh.script_files import read_script
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Pending, Run, wait_until
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from metalswarm.advice import on_host
 from metalswarm.errors import HostError, HostFault
-from metalswarm.ssh.script_files import read_script
+from metalswarm.script_files import read_script
 from metalswarm.ssh.server_end import peer_port
 from metalswarm.ssh.session import Ssh
 

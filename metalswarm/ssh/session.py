@@ -17,6 +17,7 @@ from typing import Any, TypeVar
 from metalswarm.advice import by_bmc, disk_full, disk_read_only, not_root, on_host
 from metalswarm.debug_log import logged
 from metalswarm.errors import HostError, HostFault
+from metalswarm.script_files import read_script
 from metalswarm.settings.access import Access
 from metalswarm.ssh import process as tunnel
 from metalswarm.ssh.connection import Attempt, Connection
@@ -24,7 +25,6 @@ from metalswarm.ssh.idle_clients import IdleClients, Reusable
 from metalswarm.ssh.login_shell import NotStarted
 from metalswarm.ssh.loop import LoopThread
 from metalswarm.ssh.process import OUTPUT_LIMIT, Completed, Overflow, Vanished, command_line, end, execute
-from metalswarm.ssh.script_files import read_script
 from metalswarm.ssh.trace import note_round_trips
 from metalswarm.wait import Run
 

@@ -11,9 +11,9 @@ from functools import cached_property
 
 from metalswarm.advice import on_host
 from metalswarm.errors import HostError, HostFault
+from metalswarm.script_files import fill_script, read_script
 from metalswarm.ssh.key_file import find_key_file
 from metalswarm.ssh.process import Completed
-from metalswarm.ssh.script_files import fill_script, read_script
 from metalswarm.ssh.server_end import peer_port
 from metalswarm.ssh.session import Ssh
 

@@ -31,9 +31,9 @@ from metalswarm.docker.api import DockerApi
 from metalswarm.docker.data import swarm_folder
 from metalswarm.errors import SILENT, Cancelled, ClusterError, HostError, MetalError
 from metalswarm.pki.secrets import derive
+from metalswarm.script_files import read_script
 from metalswarm.settings.seeds import Seeds, all_seeds
 from metalswarm.settings.spec import Fleet
-from metalswarm.ssh.script_files import read_script
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.nodes import rewrite

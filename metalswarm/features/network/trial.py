@@ -26,9 +26,9 @@ from metalswarm.host.network_plan import (
     objection,
     targets,
 )
+from metalswarm.script_files import read_script
 from metalswarm.settings.access import Access
 from metalswarm.settings.layout import BOND, NetworkSpec
-from metalswarm.ssh.script_files import read_script
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Pending, wait_until
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from metalswarm.host.facts import NOTE_KERNEL
 from metalswarm.host.packages import PROXY
-from metalswarm.ssh.script_files import fill_script, read_script
+from metalswarm.script_files import fill_script, read_script
 
 __all__ = ["APT", "DNF", "ENGINES", "RESTARTS", "Scripts"]
 

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from metalswarm.ssh.script_files import fill_script, read_script
+from metalswarm.script_files import fill_script, read_script
 
 
 def test_a_script_runs_without_the_files_that_it_includes(tmp_path, monkeypatch):
