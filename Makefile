@@ -56,7 +56,7 @@ lint: venv  ## format, lint, types, complexity, import rules, shell scripts, wor
 	@$(VENV)/mypy
 	@$(VENV)/python -m tools.complexity
 	@$(VENV)/lint-imports --no-cache
-	@$(VENV)/shellcheck $(SCRIPTS)
+	@"$$($(TOOLS) shellcheck)" $(SCRIPTS)
 	@$(VENV)/lint-imports --no-cache --config tools/import-cycles.toml
 	@"$$($(TOOLS) actionlint)" .github/workflows/*.yml metalswarm/project/workflows/*.yml
 

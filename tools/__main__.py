@@ -17,6 +17,7 @@ from tools.jobs import run_jobs
 from tools.machine import require
 from tools.prepare import preparation
 from tools.pulumi import newest_pulumi, pulumi
+from tools.shellcheck import shellcheck
 from tools.testing.commands import SUITES, run_tests, summarize
 from tools.uutils import uutils
 
@@ -95,6 +96,7 @@ COMMANDS: Mapping[str, Callable[[], Path | None]] = {
     "stackengine": stackengine,
     "portainer": portainer,
     "actionlint": actionlint,
+    "shellcheck": shellcheck,
     "arguments": write_arguments,
     "venv": python_environment,
     "demo": demo,
