@@ -77,7 +77,9 @@ def images_before_drain(
     tasks = [*map(task_of, manager.all_tasks())] if entries and len(others) > _FIRST else []
     for entry in entries:
         try:
-            _Supply(ctx, entry, source).to(likely_nodes(entry, others, tasks, node))
+            supply = _Supply(ctx, entry, source)
+            supply.to(likely_nodes(entry, others, tasks, node))
+            supply.refuse_held(manager, nodes)
         except ImageMissing as error:
             if stuck_policy(ctx.fleet.facts(host), cluster, on_stuck) is OnStuck.FORCE:
                 ctx.run.progress(f"{host}: warning: continuing (on_stuck: force), although {error.brief}")
@@ -165,6 +167,18 @@ def _may_ask(ctx: Context, host: str) -> bool:
     return facts is not None and not (facts.hold or facts.given_up or ctx.fencing.known(host))
 
 
+def _is_held(ctx: Context, host: str) -> bool:
+    facts = ctx.fleet.facts(host)
+    return bool(facts and facts.hold)
+
+
+def _has_run(entry: Mapping[str, Any], image: str, node: NodeCandidate) -> bool:
+    """Return True if a task, as the API lists it, has run this image on the node."""
+    task = task_of(entry)
+    has_started = task.state in ("running", "complete", "shutdown")
+    return has_started and task.node == node.id and entry["Spec"]["ContainerSpec"]["Image"] == image
+
+
 class _Supply:
     """The image of one service on its way to other nodes.
 
@@ -175,6 +189,7 @@ class _Supply:
         self._ctx, self._source, self._service = ctx, source, str(entry["Spec"]["Name"])
         self._image = str(entry["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"])
         self._name, _, self._digest = self._image.partition("@")
+        self._placement = service_of(entry)
         self._memory = ctx.shared(_Memory)
 
     def to(self, nodes: Sequence[NodeCandidate]) -> None:
@@ -203,6 +218,24 @@ class _Supply:
                     next_step=error.next_step or "run `metalswarm status`, which names the cause",
                 )
             self._ctx.run.progress(f"{self._source.host}: warning: {what}: {error.brief}")
+
+    def refuse_held(self, manager: DockerApi, nodes: Sequence[NodeCandidate]) -> None:
+        """After a failed pull, refuse to stop the last task if Swarm may choose a host that nobody may supply."""
+        held = [node for node in nodes if node.open and _is_held(self._ctx, node.host) and fits(self._placement, node)]
+        if not (held and self._is_refused()):
+            return
+        tasks = manager.service_tasks([self._placement.id])
+        serving = {task.node for task in map(task_of, tasks) if task.state == task.wanted == "running"}
+        if serving != {self._source.id}:
+            return
+        for node in held:
+            if not any(_has_run(task, self._image, node) for task in tasks):
+                raise ImageMissing(
+                    f"{node.host} is on hold, and may lack the image {self._name} of service {self._service}",
+                    host=self._source.host,
+                    seen="the image cannot be pulled, and Swarm still gives tasks to that host",
+                    next_step=f"bring {node.host} back into service by ending its hold, so that it gets the image",
+                )
 
     def _is_on(self, node: NodeCandidate) -> bool:
         return self._memory.present.get((self._image, node.id), 0.0) > self._ctx.run.clock()

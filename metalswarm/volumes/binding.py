@@ -9,6 +9,7 @@ from metalswarm.actions import Action, Verb
 from metalswarm.compose.volumes import Consumer
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
+from metalswarm.errors import SILENT, HostError
 from metalswarm.locks import cluster_lock
 from metalswarm.swarm.listing import service_of
 from metalswarm.volumes.census import measure_copies
@@ -205,12 +206,23 @@ def _set_aside(record: Record, census: Census, name: str, binding: Binding) -> b
     if not hosts:
         return False
     record.label()
-    for host in hosts:
+    done = [host for host in hosts if _set_aside_on(record, census, name, binding, host)]
+    left = tuple(host for host in binding.abandoned if host not in done)
+    record.write({name: Binding(binding.host, binding.node, binding.stale, copy=binding.copy, abandoned=left)})
+    return True
+
+
+def _set_aside_on(record: Record, census: Census, name: str, binding: Binding, host: str) -> bool:
+    """Return False if the host has gone silent since the census, as when this update reinstalls it."""
+    try:
         if copy := census.usable(name, host):
             _retire_copy(record, copy, binding)
-    _dismiss_stranded(record.ctx, census, name, hosts)
-    left = tuple(host for host in binding.abandoned if host not in hosts)
-    record.write({name: Binding(binding.host, binding.node, binding.stale, copy=binding.copy, abandoned=left)})
+        _dismiss_stranded(record.ctx, census, name, [host])
+    except HostError as error:
+        if error.fault not in SILENT:
+            raise
+        _warn(record, f"{host}: cannot set its copy of {name} aside until the host answers again ({error.brief})")
+        return False
     return True
 
 

@@ -128,7 +128,7 @@ def compare_volumes(cluster: str, now: Review, *, can_bind: bool = True) -> Iter
         if now.is_deleted(name):
             continue
         if binding and binding.is_moving:
-            yield _as_moving(status, binding.host, can_bind=can_bind)
+            yield _as_moving(status, binding.host, now, can_bind=can_bind)
         elif name in now.doubts:
             yield _as_doubted(status, now.doubts[name])
         elif name in now.found:
@@ -170,13 +170,16 @@ def _hosts_with_data(now: Review, name: str, services: tuple[str, ...]) -> tuple
     return tuple(sorted(reporting | now.seen.used_on(services)))
 
 
-def _as_moving(status: VolumeStatus, host: str, *, can_bind: bool) -> VolumeStatus:
+def _as_moving(status: VolumeStatus, host: str, now: Review, *, can_bind: bool) -> VolumeStatus:
+    next_step = _continue_move(status.cluster, can_bind=can_bind)
+    if host in now.census.silent:
+        next_step = f"bring {host} back into service, and {next_step}. If it is dead, run `metalswarm heal {host}`"
     return replace(
         status,
         hosts=(host,),
         state=VolumeState.MOVING,
         fault=f"its move has not finished; the data is on {host}",
-        next_step=_continue_move(status.cluster, can_bind=can_bind),
+        next_step=next_step,
     )
 
 

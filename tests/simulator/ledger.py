@@ -220,6 +220,8 @@ class Ledger:
             if host.name in command.drained and host.name not in command.adopted:
                 self.report("a host is drained twice in one update", host.name)
             command.drained.add(host.name)
+        if host.cut:  # the partition has taken its containers out of service, and no setting reaches them
+            return
         lost = node.spec["Labels"].keys() - spec.get("Labels", {}).keys()
         nodes = self._world.swarm.nodes.values()
         others = {one.id for one in nodes if (one.state, one.spec["Availability"]) == ("ready", "active")} - {node.id}

@@ -43,6 +43,22 @@ HISTORIES = {
         "up kill=13; restore; recover",
         "the last update was killed",
     ),
+    "the host of an unfinished move is on hold": (
+        "start small 4432; label n2; up kill=31; hold n3; up; recover",
+        "status: bring n3 back into service",
+    ),
+    "a host is erased while its abandoned copy is set aside": (
+        "start small 7187; replicas a 2; up; replicas a 1; lose-state; reinstall n3; up; abandon n3 a; up; recover",
+        "n3: cannot set its copy of shop_data aside",
+    ),
+    "the volume of a host that is cut off is given up without a registry": (
+        "start small 1; cut @a; registry-fails; avoid a; up; follow 1; recover",
+        "No such image",
+    ),
+    "a host on hold may get a task whose registry fails": (
+        "start small 1; stateless n3; hold n4; registry-fails; patch web; up; recover",
+        "not drained: n4 is on hold, and may lack the image api:1",
+    ),
     "status refuses the configuration": (
         "start small 1; cut @a; hold @a evict; up; follow 1; repair; unhold; follow; status; ls; recover",
         "status: configuration refused",
