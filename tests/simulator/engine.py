@@ -121,6 +121,7 @@ class Outcome:
 
     :ivar report: of its preview; None if that was refused.
     :ivar operations: as in `update DockerStacks blue`.
+    :ivar deployed_on: IDs of the nodes at the end of that operation.
     """
 
     report: Report | None = None
@@ -128,6 +129,7 @@ class Outcome:
     warnings: list[str] = field(default_factory=list)
     operations: list[str] = field(default_factory=list)
     actions: list[Action] = field(default_factory=list)
+    deployed_on: set[str] = field(default_factory=set)
     stopped: bool = False
 
     @property
@@ -326,6 +328,8 @@ class _Run:
             with self._keeping(name, old.inputs, old.outputs):
                 made = _provider(name).update(old.id, old.outputs, dict(news))
             self.state[name] = Stored(old.id, news, _sent(made.outs), self.wanted[name])
+            if name.startswith("DockerStacks"):
+                self.outcome.deployed_on = set(self.world.swarm.nodes)
 
     def _delete(self, name: str) -> None:
         if self._begin("delete", name):

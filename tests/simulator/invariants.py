@@ -108,7 +108,11 @@ def check_success(simulation: Simulation, outcome: Outcome, before: Drift, *, di
     report = simulation.world.ledger.report
     wanted = services_of(simulation.stacks)
     has_deployed = "update DockerStacks blue" in outcome.operations
-    has_seen_tasks = has_deployed and not disturbed and not outcome.operations[-1].startswith("delete")
+    members = simulation.world.swarm.nodes
+    evicted_later = any(
+        host.node in outcome.deployed_on and host.node not in members for host in simulation.world.hosts.values()
+    )
+    has_seen_tasks = has_deployed and not (disturbed or evicted_later or outcome.operations[-1].startswith("delete"))
     for name, service in wanted.items():
         if not _is_deployed(simulation, name, service):
             if name not in before.altered:

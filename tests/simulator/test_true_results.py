@@ -44,6 +44,16 @@ HISTORIES = {
         "by-hand b; patch web; up flap=4:@b",
         "status: compare the copies",
     ),
+    "a former keeper that the state lacks hands over its backups": (
+        "start mixed 4557; release 0.2; backups n2 n4; up; timers; rename-stack b; die n4; heal n4; up kill=1; "
+        "lose-state; reinstall n1; up off=27:n3",
+        "n4: copying",
+    ),
+    "an update ends by evicting a host with a task": (
+        "start large 8004; label n5; up fill=2:others; stateless n4; registry-fails; patch web; up refresh off=5:n3; "
+        "cut n2; hold n2 evict; up; follow 1",
+        "n2: has left the swarm",
+    ),
 }
 
 

@@ -74,7 +74,7 @@ class Host(OnHost[BackupRole, Sequence[Difference]]):
             history.collect()
             if role.keeps:
                 self.warnings = [*self.warnings, *history.fill(self.ssh)]
-        may_have_kept = self.change.doubt or (self.change.old and self.change.old.keeps)
+        may_have_kept = self.change.doubt or self.change.old is None or self.change.old.keeps
         if may_have_kept and not role.keeps and history.is_on(self.ssh):
             self._retire(history)
         self.ssh.remove(UNFILLED, _UNVERIFIED)
