@@ -14,7 +14,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Any
 
-from metalswarm.compose.builds.tagging import tag_built_images
+from metalswarm.compose.built_images import tag_built_images
 from metalswarm.compose.document import check_aliases, entries, read_document, texts, write_document
 from metalswarm.compose.history import LastPlans, runs_unadapted, unadapted_warning
 from metalswarm.compose.program import FIXED_VARIABLES, Reading, find_compose, read_with_compose

@@ -81,7 +81,7 @@ def deploy_stacks(
     wanted = [deployment_of(source, prepared.normal[source.name], seed) for source in prepared.sources]
     plan, services = _plan(ctx, cluster, prepared, wanted, scope)
     if any(source.builds for source in prepared.sources):
-        supply_images(ctx, cluster, prepared, scope.stacks, warn)
+        supply_images(ctx, cluster, prepared, services, warn)
         plan, services = _plan(ctx, cluster, prepared, wanted, scope)  # a build can take long
     releases, turn = plan_releases(prepared, plan, scope, services), Turn(ctx, cluster, binding)
     masks = [*map(secrets_mask, prepared.sources, wanted)]

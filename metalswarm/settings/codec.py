@@ -15,7 +15,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import MISSING, fields, is_dataclass
 from enum import Enum
 from functools import cache
-from typing import Any, TypeVar, Union, cast, get_args, get_origin, get_type_hints
+from typing import Any, Literal, TypeVar, Union, cast, get_args, get_origin, get_type_hints
 
 __all__ = ["LOCAL", "decode", "defaults", "encode", "pack", "plain_values", "unpack"]
 
@@ -81,7 +81,7 @@ def _reader(kind: Any, items: Callable[[Any], Any]) -> Callable[[Any], Any]:
     if origin is Mapping:
         member = _reader(args[1], items)
         return lambda data: {str(key): member(value) for key, value in data.items()}
-    return (lambda data: data) if kind is Any else cast(Callable[[Any], Any], kind)
+    return (lambda data: data) if kind is Any or origin is Literal else cast(Callable[[Any], Any], kind)
 
 
 def plain_values(value: Any) -> dict[str, Any]:

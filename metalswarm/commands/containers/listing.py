@@ -78,7 +78,7 @@ class Listing:
 
     def select(self, names: Sequence[str]) -> list[Entry]:
         """Return the services with these names, or in the Docker stacks with these names. Without names: all."""
-        chosen = {}
+        chosen: dict[str, Entry] = {}
         for name in names:
             in_stack = [service for service in self.services if labels_of(service).get(NAMESPACE) == name]
             if self._by_short_name(name) or not in_stack:

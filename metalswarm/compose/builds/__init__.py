@@ -1,1 +1,1 @@
-"""The key `build` of services: which images a Docker stack needs, and their tags. No engine is asked."""
+"""The inputs of an image's build, and their digest. No engine is asked."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field, replace
 
@@ -15,7 +15,8 @@ from metalswarm.deployment.builds.builder import Builder, DockerFailed
 from metalswarm.deployment.builds.delivery import find_holders, spread, upload
 from metalswarm.deployment.builds.plan import hosts_by_architecture
 from metalswarm.deployment.builds.stock import ready_nodes
-from metalswarm.deployment.objects import Entry
+from metalswarm.deployment.images import IMAGE_LABEL
+from metalswarm.deployment.objects import Entry, labels_of
 from metalswarm.docker.api import DockerApi, EngineRefused
 from metalswarm.errors import Cancelled, MetalError, PlanRefused
 from metalswarm.swarm.advice import pull_advice
@@ -34,20 +35,21 @@ _CURES = {
 
 
 def supply_images(
-    ctx: Context, cluster: str, prepared: Prepared, released: Collection[str], warn: Callable[[str], None]
+    ctx: Context, cluster: str, prepared: Prepared, services: Sequence[Entry], warn: Callable[[str], None]
 ) -> None:
     """Give the hosts, or their registry, the images of all services with a build.
 
-    :param released: the Docker stacks that this update deploys. The registries of others are not asked.
+    :param services: of the swarm. No registry is asked for an image that one of them has.
     :raises PlanRefused: an image is missing. No service was changed.
     """
+    deployed = {labels_of(service).get(IMAGE_LABEL) for service in services}
     for source in prepared.sources:
         for build in source.builds:
             supply = _Supply(ctx, cluster, source, build, prepared.normal[source.name]["services"], warn)
             with _refusing(source):
                 if not build.has_registry:
                     supply.to_hosts()
-                elif source.name in released:
+                elif not deployed.issuperset(build.images):
                     supply.to_registry()
 
 

@@ -12,6 +12,8 @@ import pytest
 
 from metalswarm.compose.changes import StacksUpdate
 from metalswarm.compose.prepare import Prepared
+from metalswarm.settings.codec import pack, unpack
+from metalswarm.settings.docker import DockerStackSpec
 from tests.unit.compose.projects import SECRET, SEED, prepare, refusals, services
 
 pytestmark = pytest.mark.usefixtures("compose_bin")
@@ -156,3 +158,8 @@ def test_bad_values_are_refused(tmp_path: Path, build: str, settings: dict[str, 
     (problem,) = refusals(tmp_path, FILES | web(f"build: {build}"), **{"compose": True, "build": True, **settings})
     assert re.search(refusal, problem)
     assert SECRET not in problem
+
+
+def test_the_provider_can_read_the_settings() -> None:
+    spec = DockerStackSpec(("compose.yaml",), compose=True, build=True, builder="cluster")
+    assert unpack(DockerStackSpec, pack(spec)) == spec

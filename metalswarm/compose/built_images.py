@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from metalswarm.cluster.preview import names_in_short
-from metalswarm.compose.builds.recipe import BadBuild, RecipeReader
+from metalswarm.compose.build_recipe import BadBuild, RecipeReader
 from metalswarm.compose.builds.spec import Build, Recipe
 from metalswarm.compose.document import entries
 from metalswarm.compose.names import BUILT_LABEL, FOR_HOSTS, FOR_REGISTRY
