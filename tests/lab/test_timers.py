@@ -157,7 +157,7 @@ def test_a_new_leader_starts_the_job_and_reports_the_dead_one(stack, webhook):
 
 def test_a_drain_waits_for_the_run_and_is_silent(stack, webhook):
     stack.ssh("n3", f"touch {DATA}/hold")
-    wait_for("a run is active", lambda: written(stack)[-1] != "end", seconds=120, interval=2)
+    wait_for("a run is active", lambda: written(stack)[-1:] not in ([], ["end"]), seconds=120, interval=2)
     stack.fleet["pools"]["data"]["hooks"] = {
         "wait": {"after": "join", "drain": True, "run": "until [ -e /run/go ]; do sleep 1; done"}
     }

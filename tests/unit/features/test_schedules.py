@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 
+import httpx
 import pytest
 
 from metalswarm.deployment.drift import digest_service
@@ -11,6 +12,7 @@ from metalswarm.features.schedules.plan import PROGRAM
 from metalswarm.features.schedules.tick import tick
 from metalswarm.features.timers.engine import Engine
 from metalswarm.swarm.listing import service_of, task_of
+from metalswarm.swarm.scheduled import _pause
 from metalswarm.swarm.service_state import Phase, examine_service
 from tests.unit.features.timer_world import MIDNIGHT
 from tests.unit.features.timer_world import world as world
@@ -181,3 +183,15 @@ def test_an_update_sees_no_drift_no_replica_and_no_crash_in_a_run(world):
     assert digest_service(service, b"seed") == deployed
     assert service_of(service).replicas == 0
     assert examine_service(service, [*map(task_of, world.tasks)], ()).phase is Phase.RUNS
+
+
+def test_the_pause_of_an_update_excludes_a_start_and_ends_by_itself(world):
+    world.deploy("report", "*/10 * * * *")
+    with httpx.Client(transport=httpx.HTTPTransport(uds=f"{world.root}/run/docker.sock"), base_url="http://d") as api:
+        assert not _pause(api, world.job, MIDNIGHT + 595)
+        at(world, 10)
+        idle = world.job
+        assert world.runs == 0
+        at(world, 10.5)
+        assert world.runs == 1
+        assert "out of sequence" in _pause(api, idle, world.now)
