@@ -47,7 +47,7 @@ class DockerStacksProvider(HostResource):
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
         from metalswarm.compose.names import HTTPS, PORTAINER
         from metalswarm.deployment.deploy import deploy_stacks
-        from metalswarm.features.https.release import provide_certificates
+        from metalswarm.features.https.release import await_managers, provide_certificates
         from metalswarm.portainer.registration import register
         from metalswarm.portainer.update import prepare_update
         from metalswarm.swarm.gates import wait_formed
@@ -73,7 +73,7 @@ class DockerStacksProvider(HostResource):
                 binding=lambda: volumes.deploying(last.deployed),
                 record=note_release,
                 warn=process.warn,
-                before={PORTAINER: prepare_update},
+                before={PORTAINER: prepare_update, HTTPS: await_managers},
                 after={PORTAINER: register, HTTPS: partial(provide_certificates, root=Path.cwd(), warn=process.warn)},
             )
             volumes.warn_of_unbound()

@@ -7,6 +7,7 @@ from importlib.resources import files
 from metalswarm.host.script import HostScript
 
 HOME = "/var/lib/metalswarm-https"
+SETTINGS = f"{HOME}/settings.json"
 COMMAND = HostScript(
     "metalswarm-https",
     f'#!/bin/sh\ncd {HOME} && exec python3 -m program.main {HOME} "$@"\n',

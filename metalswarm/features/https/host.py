@@ -9,7 +9,7 @@ from metalswarm.compose.proxy import PROXY_DIRECTORY
 from metalswarm.consul import spec as consul
 from metalswarm.errors import HostError
 from metalswarm.features.contract import OnHost
-from metalswarm.features.https.files import COMMAND, FOLLOWER, HOME, PROGRAM, TIMER, UNITS
+from metalswarm.features.https.files import COMMAND, FOLLOWER, HOME, PROGRAM, SETTINGS, TIMER, UNITS
 from metalswarm.features.https.plan import State
 from metalswarm.features.https.program.settings import Settings
 from metalswarm.features.https.spec import HttpsRole
@@ -80,7 +80,7 @@ class Host(OnHost[HttpsRole, State]):
     def _files(self, role: HttpsRole) -> dict[str, str]:
         return {
             COMMAND.installed: COMMAND.text,
-            f"{HOME}/settings.json": json.dumps(asdict(settings_of(role)), indent=2),
+            SETTINGS: render_settings(role),
             f"{HOME}/key": derive(self.ctx.credentials.seed(role.seed_number), role.cluster, "https").hex(),
             **PROGRAM,
         }
@@ -93,6 +93,10 @@ def missing_programs(ssh: Ssh) -> list[str]:
     return ssh.script(
         "for name in lego openssl python3; do command -v $name >/dev/null || echo $name; done"
     ).stdout.split()
+
+
+def render_settings(role: HttpsRole) -> str:
+    return json.dumps(asdict(settings_of(role)), indent=2)
 
 
 def settings_of(role: HttpsRole) -> Settings:

@@ -1,22 +1,61 @@
-"""The last step of a release: the proxies get the certificates of its domains, without waiting for the timer."""
+"""The steps of `https` before and after a release, which then has its certificates without waiting for the timer."""
 
 from __future__ import annotations
 
 import json
 from collections.abc import Callable, Iterable
 from dataclasses import asdict
+from functools import partial
 from pathlib import Path
 
 from metalswarm.compose.own_certificates import KeyPair, read_own_certificates
 from metalswarm.context import Context
 from metalswarm.errors import HostError
-from metalswarm.features.https.files import COMMAND
+from metalswarm.features.https.files import COMMAND, HOME, SETTINGS
+from metalswarm.features.https.host import render_settings
 from metalswarm.features.https.managers import ask_managers, connect, read_log, usable_managers
+from metalswarm.features.https.plan import FEATURE
 from metalswarm.features.https.program.plan import Certificate
+from metalswarm.features.https.program.settings import JOINED
 from metalswarm.features.https.status import HttpsStatus
+from metalswarm.parallel import in_parallel
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import ClusterSpec
 from metalswarm.wait import Pending, wait_until
+
+
+def await_managers(ctx: Context, cluster: str) -> None:
+    """Wait until the managers have the current settings, which Pulumi applies at the same time as the release."""
+    spec, deadlines = ctx.fleet.clusters[cluster], ctx.fleet.deadlines
+    if spec.https is None:
+        return
+
+    def are_ready() -> bool | Pending:
+        obstacles = in_parallel(partial(_obstacle, ctx), usable_managers(ctx, spec))
+        waiting = [f"{host}: {obstacle}" for host, obstacle in obstacles.items() if obstacle]
+        return Pending("; ".join(waiting)) if waiting else True
+
+    deadline = ctx.run.deadline(deadlines.packages + deadlines.consul)
+    wait_until("the managers are ready for HTTPS", are_ready, deadline=deadline, next_step="run `pulumi up --refresh`")
+
+
+def _obstacle(ctx: Context, host: str) -> str:
+    """Return why a manager is not ready. A dead one does not hold up a release, and gets a warning after it."""
+    role = FEATURE.spec(ctx.fleet, host)
+    assert role is not None
+    try:
+        ssh = connect(ctx, host)
+    except HostError:
+        return ""
+    try:
+        settings, joined = ssh.read_all(SETTINGS, f"{HOME}/{JOINED}")
+        if settings != render_settings(role).encode():
+            return "its certificate service is missing or has other settings"
+        if joined is None:
+            COMMAND.run(ssh, "join")
+    except HostError as error:
+        return error.brief
+    return ""
 
 
 def provide_certificates(ctx: Context, cluster: str, *, root: Path, warn: Callable[[str], None]) -> None:
@@ -49,7 +88,7 @@ def encode_pairs(pairs: Iterable[KeyPair]) -> str:
 
 
 def _order(ctx: Context, cluster: ClusterSpec, own: str) -> None:
-    """Use the first manager that works. Consul may refuse for half a minute, until it knows a host's new rights."""
+    """Use the first manager that works. This update may be restarting the others."""
 
     def attempt() -> bool | Pending:
         failures = []

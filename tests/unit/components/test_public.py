@@ -131,6 +131,13 @@ def test_the_components_register_the_resources_of_the_stack_file_and_have_output
     assert {name: one for name, one in run.told.items() if one.custom and "SwarmReady" not in name} == of_file
 
 
+def test_https_is_an_argument_of_the_swarm(run, monkeypatch) -> None:
+    monkeypatch.setenv("METALSWARM_SEED", "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=")
+    run(lambda: blue(host(1), host(2), https={"email": "ops@example.net"}).endpoints)
+    assert list(run.told["DockerStacks blue"].inputs["stacks"]) == ["https"]
+    assert run.told["HostReady n1"].inputs["features"]["https"]["email"] == "ops@example.net"
+
+
 def test_a_docker_host_works_alone_and_without_any_configuration(run) -> None:
     run.config = {}
     assert run(lambda: host(1).endpoint) == "tcp://10.0.0.1:2376"

@@ -3,8 +3,8 @@
 renew            order the certificates that are missing or due; a timer does this every minute
 renew DOMAIN...  order these now, without regard to the ACME server's rate limits
 report           print the state of each domain as JSON
-sync             exchange certificates with Consul
-follow           do that at each change
+join             prove that this host may share certificates, and fetch them
+follow           exchange certificates with Consul at each change
 own              replace the user's own certificates with those on standard input
 forget           delete everything in Consul
 """
@@ -21,7 +21,7 @@ from pathlib import Path
 from .orders import attract_challenges, due_domains, order
 from .plan import OWN, DomainReport, day
 from .proxy import serves_another
-from .settings import HttpsError, Settings
+from .settings import JOINED, HttpsError, Settings
 from .store import Store, write_file
 from .swarm import wanted_domains
 
@@ -68,6 +68,13 @@ def report(store: Store) -> None:
     sys.stdout.write(json.dumps([*map(asdict, reports)], indent=2) + "\n")
 
 
+def join(store: Store) -> None:
+    """Write first, because Consul answers a read without the right for it like one of an empty directory."""
+    store.consul.write("probe", b"", 0)
+    store.sync()
+    Path(store.settings.home, JOINED).touch()
+
+
 def follow(store: Store) -> None:
     """Unlike `consul watch`, this reads the token and the CA for each request, so it outlasts their rotation."""
     index, last_error = 0, ""
@@ -103,7 +110,7 @@ _COMMANDS: dict[str, Callable[..., object]] = {
     "renew": renew,
     "order": order_under_lock,
     "report": report,
-    "sync": Store.sync,
+    "join": join,
     "follow": follow,
     "own": replace_own,
     "forget": lambda store: store.consul.delete_all(),

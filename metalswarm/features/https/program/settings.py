@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 CHALLENGE_PORT = 8402
+JOINED = "joined"
+"""File of a manager that has had access to the certificates in Consul."""
 
 
 class HttpsError(Exception):

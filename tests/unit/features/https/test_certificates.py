@@ -144,6 +144,14 @@ def test_workers_cannot_read_the_entries_and_consul_servers_cannot_decrypt_them(
     assert {file.stat().st_mode & 0o777 for file in files if b"PRIVATE KEY" in file.read_bytes()} == {0o600}
 
 
+def test_a_manager_joins_only_when_its_token_has_the_rights(cluster):
+    first = cluster.managers[0]
+    for has_rights in (False, True):
+        (first.home / "token").write_text(f"X-Consul-Token: {cluster.token(https=has_rights)}")
+        first.run("join", fails=not has_rights)
+        assert (first.home / "joined").exists() == has_rights
+
+
 def test_a_proxy_starts_without_consul(cluster, shop):
     with cluster.without_consul():
         assert "Consul does not answer" in cluster.managers[1].run("renew", fails=True)
