@@ -247,6 +247,9 @@ class OnHost(Step, Generic[Spec, Seen]):
     def after_return(self) -> None:
         """Undo :meth:`before_drain`. Also called after a join, and whenever a killed update may have skipped it."""
 
+    def before_silent_removal(self, silence: str) -> None:
+        """Refuse to forget a leaving host that does not answer, if the feature may have data there."""
+
     @classmethod
     def before_update(cls, ctx: Context, old: Fleet, erased: Collection[str]) -> None:
         """Save data that an edit would destroy, or refuse it. Unlike :meth:`Feature.refusals`, this can ask hosts.

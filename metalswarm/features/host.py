@@ -77,15 +77,24 @@ def remove_features(ctx: Context, access: Access, changes: Changes, warn: Callab
     """Take the removable features off a host that leaves. Its resource decides what happens if it does not answer."""
     changes = [change for change in changes if change.feature.removable and change.expected]
     facts = ctx.fleet.facts(access.host)
-    if not changes or ctx.fencing.known(access.host) or (facts and facts.lost):
+    if not changes or (facts and facts.lost):
+        return
+    if death := ctx.fencing.known(access.host):
+        _leave_on_host(ctx, access, changes, death.how)
         return
     try:
         ctx.ssh.connect(access, deadline=ctx.run.deadline(LOOK_SECONDS), auth_grace=0)
     except HostError as error:
         names = ", ".join(change.feature.name for change in changes)
         ctx.run.progress(f"{access.host}: not removed: {names} ({error.brief})")
+        _leave_on_host(ctx, access, changes, error.brief)
         return
     change_features(ctx, access, changes, warn)
+
+
+def _leave_on_host(ctx: Context, access: Access, changes: Changes, silence: str) -> None:
+    for change in changes:
+        _HOSTS[change.feature.name](ctx, access, change).before_silent_removal(silence)
 
 
 def _plan(step: OnHost[Any, Any]) -> Plan:

@@ -54,6 +54,11 @@ HISTORIES = {
         "cut n2; hold n2 evict; up; follow 1",
         "n2: has left the swarm",
     ),
+    "a leaving keeper fails before it has handed over": (
+        "start small 0; backups n2 n4; up; timers; stateless n4; registry-fails; fail saves n4; remove n4; up; "
+        "off n4; up",
+        "may have the last backup of shop_data",
+    ),
 }
 
 

@@ -12,6 +12,7 @@ from metalswarm.features.backups.roles import is_in_service
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.access import Access
 from metalswarm.settings.spec import Fleet
+from metalswarm.volumes.copies import off_limits
 
 
 def guard_update(ctx: Context, old: Fleet, erased: Collection[str]) -> None:
@@ -34,7 +35,8 @@ def _guard_cluster(ctx: Context, history: History, erased: Collection[str]) -> N
             has_repository = history.is_on(ssh)
         except HostError as error:
             if host in keepers:
-                history.check_dispensable(host, error)
+                history.check_dispensable(host, error.brief)
+                ctx.shared(Erasures).dispensable.add(host)
             return
         if has_repository and host in erased:  # a host that only leaves hands over later, also to new keepers
             history.hand_over(ssh)
@@ -43,7 +45,16 @@ def _guard_cluster(ctx: Context, history: History, erased: Collection[str]) -> N
 
 
 def guard_host(ctx: Context, access: Access) -> None:
-    """Save the backups of a host that leaves or is erased now. :func:`guard_update` has judged a silent one."""
+    """Save the backups of a host that leaves or is erased now. The other guards judge a silent one."""
     for history in histories(ctx, ctx.fleet):
         if ssh := history.holder(access):
             history.hand_over(ssh)
+
+
+def guard_silent_keeper(ctx: Context, host: str, cluster: str, silence: str) -> None:
+    """Judge a leaving keeper that has fallen silent since :func:`guard_update`, perhaps between two updates."""
+    if is_in_service(ctx.fleet, host) or off_limits(ctx, host) or host in ctx.shared(Erasures).dispensable:
+        return
+    for history in histories(ctx, ctx.fleet):
+        if history.cluster.id == cluster:
+            history.check_dispensable(host, silence)

@@ -88,7 +88,7 @@ class History:
             try:
                 holdings = self._holdings(ssh)
             except HostError as error:
-                self.check_dispensable(host, error)
+                self.check_dispensable(host, error.brief)
                 return
             if not holdings:
                 return
@@ -105,7 +105,7 @@ class History:
                     cure=self._cure(host, catalog.asked),
                 )
 
-    def check_dispensable(self, host: str, error: HostError) -> None:
+    def check_dispensable(self, host: str, seen: str) -> None:
         """Refuse to lose a repository that cannot be read, unless each bound volume has a backup in another one."""
         catalog = self.catalog()
         with ReachableManagers(self.ctx, "", peers=self.cluster.hosts).open(None) as manager:
@@ -119,7 +119,7 @@ class History:
                 ]
         if uncovered:
             what = f"its backup repository cannot be read, and may have the last backup of {', '.join(uncovered)}"
-            self._refuse(host, what, seen=error.brief, cure=f"bring {host} and its repository back into service")
+            self._refuse(host, what, seen=seen, cure=f"bring {host} and its repository back into service")
 
     def collect(self) -> None:
         """Make the former keepers hand over. One that does not answer does so when its own settings change."""

@@ -9,7 +9,7 @@ from functools import partial
 from metalswarm.cluster.verdict import Difference
 from metalswarm.context import Context
 from metalswarm.errors import HostError
-from metalswarm.features.backups.guard import guard_host, guard_update
+from metalswarm.features.backups.guard import guard_host, guard_silent_keeper, guard_update
 from metalswarm.features.backups.history import CONFIG, FORMER_LOGIN, LOGIN, UNFILLED, History, histories
 from metalswarm.features.backups.keys import read_login
 from metalswarm.features.backups.peers import Erasures
@@ -83,6 +83,10 @@ class Host(OnHost[BackupRole, Sequence[Difference]]):
         """Hand over the backups of a host that leaves, while the keepers' firewalls still admit it."""
         if self.spec is None:
             guard_host(self.ctx, self.access)
+
+    def before_silent_removal(self, silence: str) -> None:
+        if (role := self.change.old) and role.keeps:
+            guard_silent_keeper(self.ctx, self.host, role.cluster, silence)
 
     @classmethod
     def before_update(cls, ctx: Context, old: Fleet, erased: Collection[str]) -> None:

@@ -15,14 +15,16 @@ _CONNECT_SECONDS = 8.0
 
 @dataclass
 class Erasures:
-    """The reinstalls of one run.
+    """The reinstalls and removals of one run.
 
     :ivar pending: hosts whose repository does not count, until they have a new one.
     :ivar cleared: hosts that accept no more backups, and have handed theirs over.
+    :ivar dispensable: silent keepers whose repository may be lost.
     """
 
     pending: set[str] = field(default_factory=set)
     cleared: set[str] = field(default_factory=set)
+    dispensable: set[str] = field(default_factory=set)
 
     def close(self) -> None:
         """Do nothing: it holds no resources."""
