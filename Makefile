@@ -7,7 +7,7 @@ TOOLS := $(PYTHON) -m tools
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help venv test test-integration test-long test-full test-lab test-histories lint docs demo demo-metal demo-down bench bench-ansible bench-bmc bench-floating bench-lifecycle bench-netboot bench-scale bench-simulated bench-volumes lock
+.PHONY: help venv test test-integration test-long test-full test-lab test-histories lint docs demo demo-metal demo-down bench bench-ansible bench-bmc bench-floating bench-https bench-lifecycle bench-netboot bench-scale bench-simulated bench-volumes lock
 
 help:  ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -87,6 +87,9 @@ bench-simulated: venv  ## count the calls for 50 and 500 simulated hosts into do
 
 bench-floating: venv  ## measure a floating address after a power cut into docs/benchmarks.md (as root)
 	@$(VENV)/python -m bench.floating
+
+bench-https: venv  ## measure the tutorial's site after a power cut into docs/benchmarks.md (as root)
+	@$(VENV)/python -m bench.https
 
 bench-volumes: venv  ## measure the downtime of a volume move into docs/benchmarks.md (as root)
 	@$(VENV)/python -m bench.volumes

@@ -13,6 +13,7 @@ validation:
 nav:
   - index.md
   - Start:
+      - tutorial.md
       - concepts.md
       - demo.md
       - operations/project.md
@@ -26,7 +27,7 @@ nav:
       - applications/services.md
       - applications/compose.md
       - applications/push-images.md
-      - applications/https-proxy.md
+      - applications/https.md
       - applications/floating-address.md
       - applications/portainer.md
       - applications/stackengine.md

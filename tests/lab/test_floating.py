@@ -1,4 +1,4 @@
-"""The guide's HTTPS proxy and the API behind a floating address, on three managers with a firewall."""
+"""A user's own HTTPS proxy and the API behind a floating address, on three managers with a firewall."""
 
 from __future__ import annotations
 
@@ -52,10 +52,10 @@ def address(stack):
 
 @pytest.fixture(scope="module")
 def site(stack, address, tmp_path_factory):
-    """Deploy the files of the guide with Debian's HAProxy. Return a TLS context that trusts the site."""
-    folder, guide = stack.project.folder, (CHECKOUT / "docs/applications/https-proxy.md").read_text()
-    for name, text in re.findall(r"^# stacks/(\S+)\n(.*?)^```", guide, re.DOTALL | re.MULTILINE):
-        (folder / name).write_text(re.sub(r"haproxy:[\d.]+", IMAGE, text))
+    """Deploy Debian's HAProxy in front of a service. Return a TLS context that trusts the site."""
+    folder = stack.project.folder
+    for file in (CHECKOUT / "tests/lab/haproxy").iterdir():
+        (folder / file.name).write_text(re.sub(r"haproxy:[\d.]+", IMAGE, file.read_text()))
     make = f"openssl req -x509 -newkey ed25519 -nodes -subj /CN=site -addext subjectAltName=IP:{address} -keyout -"
     (folder / "site.pem").write_bytes(subprocess.run(make.split(), check=True, capture_output=True).stdout)
     root = program_root(tmp_path_factory.mktemp("image"), "haproxy", "usr/sbin/haproxy", "bin/haproxy")

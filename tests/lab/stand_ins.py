@@ -1,0 +1,118 @@
+"""Stand-ins for the official images of Traefik, Python and PostgreSQL, with the real programs."""
+
+from __future__ import annotations
+
+import hashlib
+import io
+import re
+import shutil
+import sys
+import tarfile
+from collections.abc import Callable, Iterable, Mapping
+from pathlib import Path
+from subprocess import check_output
+from tempfile import TemporaryDirectory
+
+from lab.image import ensure_image
+from lab.mirror import ensure_packages
+from lab.process import made_once, put_link
+from lab.registry import busybox_root, write_image
+from lab.spec import LabSpec
+from metalswarm.wait import Run
+from tests.lab.postgres import BIN, postgres_root
+from tools.acme import TRAEFIK_VERSION, traefik
+from tools.packages import install_packages
+
+_PYTHON_PACKAGES = ("pip==25.0.1", "pg8000==1.31.2", "scramp==1.4.5")
+_DATA = "/var/lib/postgresql/data"
+_START_POSTGRES = f"""
+if [ ! -e {_DATA}/PG_VERSION ]; then
+  echo "$POSTGRES_PASSWORD" >/data/password
+  initdb -N -A md5 --pwfile /data/password {_DATA}
+  echo 'host all all all md5' >>{_DATA}/pg_hba.conf
+fi
+exec postgres -D {_DATA} -h '*' -k ''
+"""
+
+
+def offer_images(spec: LabSpec, *names: str) -> None:
+    """Add images to the lab's mirror of Docker Hub."""
+    served, library = spec.directory / "mirror/www/v2", spec.directory / "mirror/images/library"
+    library.mkdir(parents=True, exist_ok=True)
+    put_link(library / "busybox", (served / "library/busybox").resolve())
+    for name in names:
+        put_link(library / name, ensure_stand_in(spec, name))
+    put_link(served, library.parent)
+
+
+def ensure_stand_in(spec: LabSpec, name: str) -> Path:
+    def make(image: Path) -> None:
+        with TemporaryDirectory() as work:
+            _RECIPES[name](spec, image, Path(work))
+
+    key = hashlib.sha256(Path(__file__).read_bytes() + TRAEFIK_VERSION.encode()).hexdigest()[:12]
+    return made_once(spec.cache / f"stand-in-{name}-{key}", make)
+
+
+def _traefik(spec: LabSpec, image: Path, work: Path) -> None:
+    write_image(image, [f"v{TRAEFIK_VERSION}"], [_layer({"traefik": traefik()})], {"Entrypoint": ["/traefik"]})
+
+
+def _python(spec: LabSpec, image: Path, work: Path) -> None:
+    """It already has the packages of the example, so `pip install` needs no index."""
+    packages, tree = ensure_packages(spec.cache, spec.system, Run()), work / "tree"
+    for package in (*packages.glob("python3.13*.deb"), *packages.glob("lib*.deb")):
+        check_output(["dpkg-deb", "-x", package, tree])
+    program, library = tree / "usr/bin/python3.13", tree / "usr/lib/python3.13"
+    (library / "EXTERNALLY-MANAGED").unlink()
+    install_packages(Path(sys.executable), f"--target={work}/site", *_PYTHON_PACKAGES)
+    files = {
+        "usr/bin/python": program,
+        "usr/bin/pip": b'#!/bin/sh\nexec python -m pip "$@" --no-index\n',
+        "usr/lib/python3.13": library,
+        "usr/lib/python3/dist-packages": work / "site",
+        "etc/passwd": b"root:x:0:0::/:\nnobody:x:65534:65534::/:\n",
+        "tmp/.keep": b"",
+        **_libraries(spec, tree, [program, *library.glob("lib-dynload/*.so")]),
+    }
+    busybox = busybox_root(next(packages.glob("busybox-static_*.deb")))
+    write_image(image, ["3.13-alpine"], [busybox, _layer(files)], {"Env": ["PATH=/usr/bin:/bin"]})
+
+
+def _postgres(spec: LabSpec, image: Path, work: Path) -> None:
+    root = postgres_root(spec, work).read_bytes()
+    (work / "data").mkdir(mode=0o700)
+    shutil.chown(work / "data", 999, 999)
+    more = _layer({f"{BIN}/pg_isready": work / f"tree{BIN}/pg_isready", _DATA: work / "data"})
+    start = {"Cmd": ["/bin/sh", "-ec", _START_POSTGRES], "Env": [f"PATH={BIN}:/bin"], "User": "postgres"}
+    write_image(image, ["17"], [root, more], {**start, "StopSignal": "SIGINT", "Volumes": {_DATA: {}}})
+
+
+_RECIPES: dict[str, Callable[[LabSpec, Path, Path], None]] = {
+    "traefik": _traefik,
+    "python": _python,
+    "postgres": _postgres,
+}
+
+
+def _libraries(spec: LabSpec, tree: Path, programs: Iterable[Path]) -> dict[str, Path]:
+    base = ensure_image(spec.cache, spec.system, Run())
+    loader = next(base.glob("usr/lib/*-linux-gnu/ld-linux*"))
+    search = f"{loader.parent}:{tree / loader.parent.relative_to(base)}"
+    listed = "".join(check_output([loader, "--library-path", search, "--list", path], text=True) for path in programs)
+    needed = {str(Path("/usr/lib", name)): Path(path).resolve() for name, path in re.findall(r"(\S+) => (\S+)", listed)}
+    # The C library loads this one when a thread ends.
+    return needed | {"/usr/lib/libgcc_s.so.1": loader.with_name("libgcc_s.so.1")}
+
+
+def _layer(files: Mapping[str, Path | bytes]) -> bytes:
+    layer = io.BytesIO()
+    with tarfile.open(fileobj=layer, mode="w") as archive:
+        for name, content in files.items():
+            if isinstance(content, Path):
+                archive.add(content, name)
+            else:
+                entry = tarfile.TarInfo(name)
+                entry.size, entry.mode = len(content), 0o755
+                archive.addfile(entry, io.BytesIO(content))
+    return layer.getvalue()
