@@ -32,15 +32,16 @@ class FormedResult:
 
 
 def wait_formed(ctx: Context, cluster: str) -> FormedResult:
-    """Wait until exactly the wanted servers are healthy voters under one leader.
+    """Wait until the wanted servers are healthy voters under one leader.
 
-    Servers on hold are not waited for, but they may vote.
+    Servers on hold are not waited for, but they may vote. So may servers that become clients, which happens only
+    after this wait.
 
     :raises ClusterError: not in time, or a missing server has failed.
     """
     servers = ctx.fleet.clusters[cluster].consul_servers
     spec = MemberSpec.asking(ctx.fleet, cluster)
-    wanted, declared = frozenset(dialable_servers(ctx, spec)), frozenset(servers)
+    wanted, members = frozenset(dialable_servers(ctx, spec)), frozenset(ctx.fleet.clusters[cluster].hosts)
     # The wait begins before the servers are installed.
     deadline = ctx.run.deadline(timeout(ctx, cluster))
     failures = FailedHosts(f"the Consul cluster {cluster}", ctx.slots, ctx.run.clock)
@@ -53,7 +54,7 @@ def wait_formed(ctx: Context, cluster: str) -> FormedResult:
         with member_api(ctx, spec, leader, deadline=deadline.look(LOOK_SECONDS)) as api:
             voters = read_voters(api, ctx.run)
             start_stopped_on(ctx, voters.ill & wanted)
-            missing, foreign = sorted(wanted - voters.healthy), sorted(voters.all - declared)
+            missing, foreign = sorted(wanted - voters.healthy), sorted(voters.all - members)
             if missing:
                 failures.among(missing)
                 return Pending(f"not yet healthy voters: {', '.join(missing)}")

@@ -104,7 +104,8 @@ class VolumesUpdate:
 
     def _drained_before_release(self, bound: Mapping[str, str]) -> Iterator[Line]:
         """Name the services that are still bound during a drain, because their deployment comes later."""
-        freed, drained = released(self._consumers), {*self.drained, *self.repaired} & self._hosts.keys()
+        freed = released(self._consumers)
+        drained = {*self.drained, *self.repaired, *self.erased} & self._hosts.keys()
         for service in consumers_of(self.stacks.last):
             volumes = freed.intersection(service.written)
             homes = {bound[name] for name in volumes if name in bound} or drained

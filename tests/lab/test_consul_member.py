@@ -251,7 +251,7 @@ def test_servers_leave_one_by_one_never_the_last_and_come_back(formed: Members) 
     # A server that is to be a client steps down in place.
     reports = formed.together(lambda ctx, name: ensure_member(ctx, formed.consul(name)), ["n2", "n3"])
     assert not any(report.server for report in reports)
-    assert wait_formed(formed.ctx, "blue").voters == ("n1",)
+    within(60, lambda: wait_formed(formed.ctx, "blue").voters == ("n1",))
     with pytest.raises(PlanRefused, match="no other Consul server can be asked"):
         remove_member(formed.ctx, formed.consul("n1"), destroying_cluster=False)
     formed.want(SERVERS, ["n4"])

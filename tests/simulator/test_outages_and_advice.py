@@ -59,6 +59,14 @@ HISTORIES = {
         "start small 1; stateless n3; hold n4; registry-fails; patch web; up; recover",
         "not drained: n4 is on hold, and may lack the image api:1",
     ),
+    "a second replica together with a reinstall": (
+        "start small 1; reinstall @a; replicas a 2; up",
+        "shop_db may be down while the host with the data is drained (n2)",
+    ),
+    "a lost state while a manager is replaced": (
+        "start large 1; die n3; heal n3; lose-state; up; recover",
+        "create SwarmNode n3",
+    ),
     "status refuses the configuration": (
         "start small 1; cut @a; hold @a evict; up; follow 1; repair; unhold; follow; status; ls; recover",
         "status: configuration refused",
