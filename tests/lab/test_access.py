@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ssl
 import subprocess
+from collections.abc import Iterator
 from pathlib import Path
 
 import httpx
@@ -11,6 +12,7 @@ import pytest
 
 from lab.install import docker_cli
 from metalswarm.consul.secrets import USER_POLICY
+from tests.lab.labs import small_lab
 from tests.lab.stack import IMAGE, MANAGER_KEY, LabStack, busybox_image
 from tests.waiting import wait_for
 from tools.__main__ import consul
@@ -20,13 +22,17 @@ COVERS = ("metalswarm/cli/consul.py", "metalswarm/cli/image.py", "metalswarm/swa
 
 
 @pytest.fixture(scope="module")
-def stack(small_stack: LabStack) -> LabStack:
-    small_stack.fleet["pools"] = {
-        "core": {"cluster": "blue", "hosts": ["n1", "n2"], "generation": 1},
-        "spare": {"purpose": "free", "hosts": ["n3"], "generation": 1, "power": "off"},
-    }
-    small_stack.up().expect()
-    return small_stack
+def stack(pulumi_bin: Path) -> Iterator[LabStack]:
+    with small_lab(modern=["n2"]) as lab:
+        stack = LabStack(lab.spec.directory / "stack", pulumi_bin, lab)
+        cluster = stack.fleet["clusters"]["blue"]
+        cluster["managers"] = cluster["manager"]["nodes"] = ["n1"]
+        stack.fleet["pools"] = {
+            "core": {"cluster": "blue", "hosts": ["n1", "n2"], "generation": 1},
+            "spare": {"purpose": "free", "hosts": ["n3"], "generation": 1, "power": "off"},
+        }
+        stack.up().expect()
+        yield stack
 
 
 def variables(stack: LabStack, *arguments: str) -> dict[str, str]:
@@ -94,22 +100,23 @@ def archive(stack: LabStack, tmp_path_factory: pytest.TempPathFactory) -> Path:
     return file
 
 
-def image_ids(stack: LabStack, *hosts: str) -> set[str]:
-    return {stack.ssh(host, f"docker image inspect --format '{{{{.Id}}}}' {IMAGE}") for host in hosts}
+def image_layers(stack: LabStack, *hosts: str) -> set[str]:
+    """Identify the image on each host. Its ID depends on the image store."""
+    return {stack.ssh(host, f"docker image inspect --format '{{{{.RootFS.Layers}}}}' {IMAGE}") for host in hosts}
 
 
 def test_an_image_reaches_all_hosts_and_those_that_join_later(stack: LabStack, archive: Path) -> None:
     pushed = stack.metalswarm("image", "push", str(archive), "--stack", "dev")
     assert pushed.returncode == 0, pushed.stderr
     assert "n2: copying" in pushed.stderr
-    (image,) = image_ids(stack, "n1", "n2")
+    (image,) = image_layers(stack, "n1", "n2")
     again = stack.metalswarm("image", "push", str(archive), "--stack", "dev")
     assert again.returncode == 0, again.stderr
     assert again.stderr.count("already") == 2
 
     stack.move("n3", "core")
     stack.up().expect()
-    assert image_ids(stack, "n3") == {image}
+    assert image_layers(stack, "n3") == {image}
     stack.ssh(
         "n1",
         f"docker service create --detach --no-resolve-image --mode global --name probe {IMAGE} "

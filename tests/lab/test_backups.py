@@ -62,7 +62,7 @@ class TestKeeper:
     @pytest.fixture(scope="class")
     @classmethod
     def db(cls, pulumi_bin):
-        with small_lab(hosts=2) as lab:
+        with small_lab(hosts=2, modern=["n1", "n2"]) as lab:
             db = one_host(lab, pulumi_bin)
             db.stack.fleet["pools"]["vault"] = {"purpose": "ready", "hosts": ["n2"], "generation": 1}
             configure(db.stack, to=["n2"], schedule="weekly")
@@ -87,6 +87,12 @@ class TestKeeper:
         restic = f"RESTIC_PASSWORD={says(db.stack, 'volume password').strip()} restic --no-lock -r {REPOSITORY}"
         files = db.stack.ssh("n2", f"{restic} ls latest").split()
         assert {f"/{VOLUME}/staging/rows", "/shop_log/staging"} <= {*files}
+
+    def test_the_timer_saves_nothing_that_is_not_due(self, db):
+        db.stack.ssh("n1", "systemctl start metalswarm-backup.service")
+        before = self.saved(db)
+        db.stack.ssh("n1", "systemctl start metalswarm-backup.service")
+        assert self.saved(db) == before
 
     def test_a_member_cannot_delete(self, db):
         before = self.saved(db)

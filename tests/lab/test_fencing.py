@@ -38,7 +38,7 @@ SERVICE = DB | {
 
 @pytest.fixture(scope="module")
 def db(pulumi_bin: Path) -> Iterator[Database]:
-    with small_lab() as lab:
+    with small_lab(modern=WORKERS) as lab:
         stack = backup_stack(lab, pulumi_bin)
         configure(stack, to=["n1", "n2"], schedule="weekly")
         add_floating(stack, ports=[PORT], pools=[*WORKERS])

@@ -35,7 +35,7 @@ rm /run/systemd/system/docker.service.d/late.conf; systemctl daemon-reload
 
 @pytest.fixture(scope="module")
 def stack(pulumi_bin):
-    with small_lab() as lab:
+    with small_lab(modern=["n1"]) as lab:
         stack = LabStack(lab.spec.directory / "stack", pulumi_bin, lab)
         stack.fleet["pools"] = {"core": stack.fleet["pools"]["core"]}
         firewall = {"admins": [str(lab.spec.mirror_address)]}

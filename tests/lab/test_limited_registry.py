@@ -49,6 +49,8 @@ class Registry(ThreadingHTTPServer):
 
 class Handler(BaseHTTPRequestHandler):
     timeout = 5
+    # containerd falls back to HTTP only if its TLS handshake gets a status line.
+    default_request_version = "HTTP/1.0"
 
     def do_GET(self) -> None:
         files, kind = self.server.files, "json"

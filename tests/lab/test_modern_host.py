@@ -42,7 +42,7 @@ def rack():
 
 @pytest.fixture(scope="module")
 def registry(rack):
-    images = [f"{name}:{version}" for name in ("web", "base") for version in VERSIONS]
+    images = [f"{name}:{version}" for name in ("web", "base", "vendor") for version in VERSIONS]
     with Registry(str(rack.lab.spec.mirror_address), rack.lab.spec.mirror_url, images) as registry:
         threading.Thread(target=registry.serve_forever, daemon=True).start()
         yield registry
@@ -85,6 +85,15 @@ def test_both_stores_remove_the_same_images(rack, registry, host, other):
     present = 'for image; do if docker image inspect "$image" >/dev/null; then echo "$image"; fi; done'
     left = rack.ssh(host).script(present, *of_tasks, *pulled, *pushed, timeout=300).stdout.split()
     assert left == [*in_use, *pulled[-3:], *pushed]
+
+
+def test_a_pushed_image_stays_although_the_workstation_has_pulled_it(rack, registry):
+    """An archive from containerd's store names the registry, which the host may be unable to reach."""
+    images = [f"{rack.lab.spec.mirror_address}:5000/vendor:{version}" for version in VERSIONS]
+    load = 'for image; do docker pull "$image"; done; docker save -o /tmp/a "$@"; docker rmi "$@"; docker load </tmp/a'
+    rack.ssh("n2").script(load, *images, timeout=300)
+    rack.ssh("n2").run(["systemctl", "start", REMOVAL], timeout=300)
+    assert rack.docker("n2", "image", "ls", "--format", "{{.Repository}}").count("/vendor") == len(images)
 
 
 def test_an_error_fails_the_removal(rack):

@@ -74,7 +74,7 @@ listen site
 
 @pytest.fixture(scope="module")
 def stack(pulumi_bin: Path, compose_bin: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabStack]:
-    with small_lab(hosts=len(HOSTS)) as lab:
+    with small_lab(hosts=len(HOSTS), modern=["n1"]) as lab:
         stack = LabStack(lab.spec.directory / "stack", pulumi_bin, lab)
         cluster = stack.fleet["clusters"]["blue"]
         cluster |= {"managers": ["n1"], "manager": {"driver": "none"}, "safe_updates": True}

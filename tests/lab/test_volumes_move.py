@@ -8,13 +8,15 @@ from contextlib import contextmanager
 
 import pytest
 
-from tests.lab.database import DATA, DB, VOLUME, Database, database_stack, placed
+from tests.lab.database import DATA, DB, THREE_HOSTS, VOLUME, Database, placed
+from tests.lab.labs import small_lab
 from tests.lab.running_up import RunningUp, unlock
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
 COVERS = ("metalswarm/volumes",)
 
 SUDO_USER = """
+! id admin || exit 0
 useradd -m -s /bin/bash -p '*' admin; cp -r /root/.ssh /home/admin; chown -R admin /home/admin
 echo 'admin ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/admin
 """
@@ -22,7 +24,8 @@ echo 'admin ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/admin
 
 @pytest.fixture(scope="module")
 def db() -> Iterator[Database]:
-    with database_stack() as db:
+    with small_lab(modern=["n3"]) as lab:
+        db = Database(THREE_HOSTS.build(lab))
         # Moves go both ways, so each end is tested with root and with sudo.
         db.stack.ssh("n3", SUDO_USER)
         entry = db.stack.inventory["hosts"]["n3"]
