@@ -53,12 +53,20 @@ def secret_names(fleet: Fleet, *, contacted: bool = False) -> tuple[str, ...]:
     names |= {f"ssh-{host.bmc.jump.key}" for host in hosts if host.bmc and host.bmc.jump}
     names |= {f"manager-{each.manager.key}" for each in clusters if each.manager.driver.on_hosts}
     names |= {f"hook-{hook.stdin}" for host in hosts for hook in host.hooks.values() if hook.stdin}
-    names |= {f"secret-{secret}" for each in clusters for secret in each.secrets}
-    names |= {f"secret-{one.credentials}" for each in clusters if (one := each.backup.volumes) and one.credentials}
-    notifying = [host.features["notify"] for host in fleet.hosts.values() if "notify" in host.features]
-    names |= {f"secret-{notify[key]}" for notify in notifying for key in notify.keys() & {"webhook", "heartbeat"}}
+    names |= {f"secret-{profile}" for profile in _secret_profiles(fleet)}
     names |= {f"registry-{profile}" for profile in fleet.registries.values() if clusters}
     return (*map(seed_name, range(1, fleet.seed_number + 1)), *sorted(names))
+
+
+def _secret_profiles(fleet: Fleet) -> Iterable[str]:
+    """Yield the secrets of services, volume backups and notifications."""
+    for cluster in fleet.clusters.values():
+        yield from cluster.secrets
+        if cluster.backup.volumes and cluster.backup.volumes.credentials:
+            yield cluster.backup.volumes.credentials
+    for host in fleet.hosts.values():
+        notify = host.features.get("notify", {})
+        yield from (notify[key] for key in ("webhook", "heartbeat") if key in notify)
 
 
 def setup_commands(stack: str, secrets: Iterable[str], *, key: str = _SSH_KEY) -> list[str]:
