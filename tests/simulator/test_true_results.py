@@ -59,6 +59,10 @@ HISTORIES = {
         "off n4; up",
         "may have the last backup of shop_data",
     ),
+    "a keeper leaves its pool while the state is lost": (
+        "start mixed 8595; backups n2 n3; up; timers; remove n3; lose-state; up",
+        "n3: copying 2 backups",
+    ),
 }
 
 

@@ -129,6 +129,18 @@ class History:
         for ssh in filter(None, holders.values()):
             self.hand_over(ssh)
 
+    def collect_from_strays(self) -> None:
+        """Do the same for nodes of the swarm that are in no pool. After a lost state, no resource removes them."""
+        ctx = self.ctx
+        unused = {name for name, host in ctx.fleet.unmanaged.items() if not (host.blank or off_limits(ctx, name))}
+        if not (forgotten := {name for name in unused if not ctx.saved_host_key(name)}):
+            return
+        with ReachableManagers(ctx, "", peers=tuple(lasting_hosts(ctx, self.cluster.hosts))).open(None) as manager:
+            nodes = manager[1].nodes if manager else ()
+        for name in sorted(forgotten.intersection(node.host for node in nodes)):
+            if ssh := self.holder(ctx.access(name)):
+                self.hand_over(ssh)
+
     def holder(self, access: Access) -> Ssh | None:
         """Return a connection if the host answers, and has a repository of this cluster."""
         with suppress(HostError):

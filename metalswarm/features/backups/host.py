@@ -72,6 +72,8 @@ class Host(OnHost[BackupRole, Sequence[Difference]]):
         history = History(self.ctx, self.ctx.fleet.clusters[role.cluster], role)
         if self.ssh.read(UNFILLED) is not None:
             history.collect()
+            if self.change.first:
+                history.collect_from_strays()
             if role.keeps:
                 self.warnings = [*self.warnings, *history.fill(self.ssh)]
         may_have_kept = self.change.doubt or self.change.old is None or self.change.old.keeps
