@@ -59,12 +59,13 @@ def interrupted(
         if (new := wanted.get(name_of(entry))) is None:
             continue
         old, template, deploy = service_of(entry), entry["Spec"]["TaskTemplate"], new.get("deploy") or {}
-        update, volumes = deploy.get("update_config") or {}, bound_volumes(old.constraints)
+        update, bound = deploy.get("update_config") or {}, bound_volumes(old.constraints)
         replicas = min(old.replicas or 0, int(deploy.get("replicas", 1)))
         at_once = 0 < replicas <= (int(update.get("parallelism", 1)) or replicas)
-        keeps_serving = not at_once or (update.get("order") == "start-first" and not volumes)
+        keeps_serving = not at_once or (update.get("order") == "start-first" and not bound)
         if keeps_serving and old.name not in also:
             continue
+        volumes = _still_bound(bound, deploy)
         constraints = with_volumes((deploy.get("placement") or {}).get("constraints") or (), volumes)
         image = template["ContainerSpec"]["Image"]
         if new_image := full_name(new["image"]) not in (full_name(image), full_name(image.partition("@")[0])):
@@ -74,3 +75,8 @@ def interrupted(
         placement = {**(template.get("Placement") or {}), "Constraints": constraints}
         template = {**template, "ContainerSpec": {"Image": image}, "Placement": placement}
         yield {**entry, "Spec": {**entry["Spec"], "TaskTemplate": template}}, new_image
+
+
+def _still_bound(volumes: Collection[str], deploy: Entry) -> Collection[str]:
+    """Return the volumes that keep a service on their host after its deployment. Several replicas are not bound."""
+    return volumes if int(deploy.get("replicas", 1)) <= 1 else ()

@@ -106,6 +106,8 @@ class VolumesUpdate:
         """Name the services that are still bound during a drain, because their deployment comes later."""
         freed = released(self._consumers)
         drained = {*self.drained, *self.repaired, *self.erased} & self._hosts.keys()
+        if self.killed:  # otherwise a host leaves only after the deployment
+            drained.update(self._leaving_hosts)
         for service in consumers_of(self.stacks.last):
             volumes = freed.intersection(service.written)
             homes = {bound[name] for name in volumes if name in bound} or drained
@@ -340,7 +342,7 @@ class VolumesUpdate:
 
     @cached_property
     def _leaving_hosts(self) -> list[str]:
-        members = (*self.old.clusters[self.cluster].hosts, *self.overdue)
+        members = dict.fromkeys((*self.old.clusters[self.cluster].hosts, *self.overdue))
         return [host for host in members if host in self.erased or host not in self._hosts]
 
     def _no_longer_bound(self) -> Iterator[Line]:

@@ -67,6 +67,18 @@ HISTORIES = {
         "start large 1; die n3; heal n3; lose-state; up; recover",
         "create SwarmNode n3",
     ),
+    "a service fails with settings that are not those of its file": (
+        "start large 5961; place a manager; replicas a 2; up; restore; avoid b; recover",
+        "it restores the service shop_db",
+    ),
+    "a bound service gets replicas on hosts that cannot get its image": (
+        "start small 1; registry-fails; fail saves @a; avoid a; replicas a 2; up",
+        "nothing was deployed",
+    ),
+    "a second replica after a killed removal": (
+        "start small 1; remove @a; up kill=9; replicas a 2; up",
+        "shop_db may be down while the host with the data is drained (n2)",
+    ),
     "status refuses the configuration": (
         "start small 1; cut @a; hold @a evict; up; follow 1; repair; unhold; follow; status; ls; recover",
         "status: configuration refused",

@@ -162,13 +162,17 @@ def _service(entry: Mapping[str, Any], seen: SwarmServices, deployed: Mapping[st
     state = examine_service(entry, tasks, seen.nodes, missing)
     # After an update, the tasks of global services start on new hosts.
     starts = state.phase is Phase.STARTS and not state.cause and not missing
+    is_changed = name in deployed and seen.digests.get(name) != deployed[name].digest
     if missing and not state.cause:
         next_step = f"{UP}: it starts the service {name} on {names_in_short(missing)}"
     elif _has_recovered(entry, state, tasks):
         next_step = f"{UP}: it finishes the paused update of {name}. If that fails, {advise(seen, name, state.cause)}"
+    elif starts or not state.problem:
+        next_step = ""
+    elif is_changed:  # the change may be the cause, and then the file needs no correction
+        next_step = f"{UP}: it restores the service {name}"
     else:
-        next_step = "" if starts or not state.problem else advise(seen, name, state.cause)
-    is_changed = name in deployed and seen.digests.get(name) != deployed[name].digest
+        next_step = advise(seen, name, state.cause)
     return ServiceStatus(
         name,
         running=state.running,
