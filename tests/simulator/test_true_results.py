@@ -63,6 +63,10 @@ HISTORIES = {
         "start mixed 8595; backups n2 n3; up; timers; remove n3; lose-state; up",
         "n3: copying 2 backups",
     ),
+    "status shows a stack whose removal has failed": (
+        "start small 0; die n1; remove-stack a; up",
+        "removing service shop_db",
+    ),
 }
 
 

@@ -72,6 +72,8 @@ def _read_container(ssh: Ssh, container: Container, options: Sequence[str]) -> I
 
 def follow_command(subjects: Sequence[str], options: Sequence[str]) -> str:
     """Return the command for a manager that follows services or tasks. It includes a service's later tasks."""
-    commands = [shlex.join([*DOCKER, "service", "logs", "--follow", "--no-task-ids", *options, id_]) for id_ in subjects]
+    commands = [
+        shlex.join([*DOCKER, "service", "logs", "--follow", "--no-task-ids", *options, id_]) for id_ in subjects
+    ]
     followers = " ".join(f"{command} 2>&1 &" for command in commands)
     return shlex.join(["exec", "bash", "-c", _FOLLOW.format(followers=followers)])

@@ -140,7 +140,9 @@ def variables_of(service: Entry, image: Entry, request: Request) -> dict[str, st
 def abandoned(listing: Listing) -> list[Entry]:
     """Return the one-off services that have ended after their workstation lost the connection."""
     own = [service for service in listing.services if ONE_OFF_LABEL in labels_of(service)]
-    return [service for service in own if {container.is_current for container in listing.containers(service)} == {False}]
+    return [
+        service for service in own if {container.is_current for container in listing.containers(service)} == {False}
+    ]
 
 
 def _container(service: Entry) -> Entry:

@@ -153,7 +153,7 @@ def deployed_services(state: Mapping[str, Any]) -> dict[str, dict[str, DeployedS
 
 
 def unfinished_stacks(state: Mapping[str, Any], cluster: str, names: Collection[str]) -> set[str]:
-    """Return those of a cluster's Docker stacks that the last update has not deployed, or has failed to.
+    """Return those of a cluster's Docker stacks that the last update has not deployed, or has yet to remove.
 
     :param state: as in :func:`compared_fleet`.
     :param cluster: its id.
@@ -163,9 +163,10 @@ def unfinished_stacks(state: Mapping[str, Any], cluster: str, names: Collection[
     outputs = next((one for one in resource_outputs(state, "DockerStacks") if one.get("cluster") == cluster), {})
     done = (outputs.get("stacks") or {}) if "deployed" in outputs else {}
     found = {name for name in names if name not in done or done[name] != planned.get(name, done[name])}
+    unremoved = set(done).difference(names)
     if "unfinished" in outputs:
-        return found | ({*outputs["unfinished"]} & {*names})
-    return found or {*(names if outputs.get(BEGUN) else ())}
+        return unremoved | found | {*outputs["unfinished"]}
+    return unremoved | (found or {*(names if outputs.get(BEGUN) else ())})
 
 
 def _deployed(stacks: Mapping[str, Any], unfinished: Collection[str]) -> dict[str, DeployedService]:

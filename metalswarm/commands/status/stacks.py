@@ -22,6 +22,8 @@ from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
 
 __all__ = ["Problem", "ServiceStatus", "StackStatus", "SwarmServices", "compare_stacks"]
 
+_CONTINUE = "run `pulumi up`, which continues or names the cause"
+
 
 @dataclass(frozen=True)
 class ServiceStatus:
@@ -66,7 +68,7 @@ class StackStatus:
 
     :ivar in_settings: False for a stack that somebody else has deployed. Its problems are no errors.
     :ivar updating: an update runs, which may create or change its services at any moment.
-    :ivar unfinished: the state has no update that has deployed its present files.
+    :ivar unfinished: the state has no update that has deployed its present files, or has finished its removal.
     """
 
     name: str
@@ -88,7 +90,13 @@ class StackStatus:
         return Check(f"{running} of {wanted}{missing}", good)
 
     @property
+    def _awaits_removal(self) -> bool:
+        return self.unfinished and not (self.in_settings or self.updating)
+
+    @property
     def settings(self) -> Check:
+        if self._awaits_removal:
+            return Check("not removed", False)
         if not self.in_settings:
             return Check("none", None)
         if self.updating:
@@ -101,6 +109,8 @@ class StackStatus:
         return Check("changed by hand" if changed else "applied", not changed)
 
     def problems(self) -> Iterator[Problem]:
+        if self._awaits_removal:
+            yield Problem(f"stack {self.name} in {self.cluster}: no update has finished removing it", _CONTINUE)
         if not self.in_settings:
             return
         if not self.services:
@@ -112,7 +122,7 @@ class StackStatus:
                 yield Problem(f"service {service.name} in {self.cluster}: {problem.what}", problem.next_step)
         if self.services and self.unfinished:
             what = f"stack {self.name} in {self.cluster}: no update has finished deploying it"
-            yield Problem(what, "run `pulumi up`, which continues or names the cause")
+            yield Problem(what, _CONTINUE)
 
     def to_dict(self) -> dict[str, Any]:
         return {
