@@ -55,7 +55,10 @@ def ensure_stand_in(spec: LabSpec, name: str) -> Path:
 
 
 def _traefik(spec: LabSpec, image: Path, work: Path) -> None:
-    write_image(image, [f"v{TRAEFIK_VERSION}"], [_layer({"traefik": traefik()})], {"Entrypoint": ["/traefik"]})
+    """conda-forge's build needs no library, but the dynamic loader, which is in /lib64 or /lib."""
+    loader = _loader(spec)
+    files = {"traefik": traefik(), f"lib64/{loader.name}": loader, f"lib/{loader.name}": loader}
+    write_image(image, [f"v{TRAEFIK_VERSION}"], [_layer(files)], {"Entrypoint": ["/traefik"]})
 
 
 def _python(spec: LabSpec, image: Path, work: Path) -> None:
@@ -95,10 +98,13 @@ _RECIPES: dict[str, Callable[[LabSpec, Path, Path], None]] = {
 }
 
 
+def _loader(spec: LabSpec) -> Path:
+    return next(ensure_image(spec.cache, spec.system, Run()).glob("usr/lib/*-linux-gnu/ld-linux*"))
+
+
 def _libraries(spec: LabSpec, tree: Path, programs: Iterable[Path]) -> dict[str, Path]:
-    base = ensure_image(spec.cache, spec.system, Run())
-    loader = next(base.glob("usr/lib/*-linux-gnu/ld-linux*"))
-    search = f"{loader.parent}:{tree / loader.parent.relative_to(base)}"
+    loader = _loader(spec)
+    search = f"{loader.parent}:{tree}/usr/lib/{loader.parent.name}"
     listed = "".join(check_output([loader, "--library-path", search, "--list", path], text=True) for path in programs)
     needed = {str(Path("/usr/lib", name)): Path(path).resolve() for name, path in re.findall(r"(\S+) => (\S+)", listed)}
     # The C library loads this one when a thread ends.
