@@ -78,9 +78,9 @@ class DockerStacksProvider(HostResource):
             )
             volumes.warn_of_unbound()
             volumes.verify()
-        except PlanRefused:
-            raise
         except MetalError as error:
+            if isinstance(error, PlanRefused) and volumes.withdraw_placements():
+                raise
             raise Unfinished(str(error), id_=self.identity(props), outputs=record.outputs()) from error
         return {"deployed": services, "services": services, "marked": True}
 

@@ -40,6 +40,8 @@ class RunNotes:
     :ivar remote: volumes with another driver or mount options, by cluster.
     :ivar declared: content of the Compose files, by cluster.
     :ivar deployed: services that the state has, by cluster.
+    :ivar placed_early: clusters in which a service has got its new placement before its deployment.
+    :ivar refused: clusters whose deployment was refused, so that their services keep their placement.
     :ivar cleared: hosts that have left their swarm without data that an installation would destroy.
     :ivar silent: clusters whose managers did not answer before an installation.
     :ivar warn: shows a warning at the end of the update.
@@ -51,6 +53,8 @@ class RunNotes:
     remote: dict[str, set[str]] = field(default_factory=dict)
     declared: dict[str, Declared] = field(default_factory=dict)
     deployed: dict[str, Collection[str]] = field(default_factory=dict)
+    placed_early: set[str] = field(default_factory=set)
+    refused: set[str] = field(default_factory=set)
     cleared: set[str] = field(default_factory=set)
     silent: set[str] = field(default_factory=set)
     warn: Callable[[str], None] = lambda text: None

@@ -16,6 +16,7 @@ from metalswarm.swarm.labels import Changes, change_labels
 from metalswarm.swarm.listing import service_of
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.services import replace_tasks
+from metalswarm.volumes.hosts import RunNotes
 from metalswarm.volumes.observe import UNASKED_LABEL, Seen, consumer_of, observe, read_bindings
 from metalswarm.volumes.spec import Binding
 from metalswarm.wait import Pending, wait_until
@@ -130,6 +131,8 @@ class Record:
                 return
             bound = {*bound_volumes(found.constraints), *volumes}
             wanted = with_volumes(found.constraints if own is None else own, bound)
+            if with_volumes(wanted) != with_volumes(found.constraints):
+                self.ctx.shared(RunNotes).placed_early.add(self.cluster)
             if wanted != found.constraints:
                 template = dict(entry["Spec"]["TaskTemplate"])
                 template["Placement"] = {**(template.get("Placement") or {}), "Constraints": wanted}

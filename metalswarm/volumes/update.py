@@ -128,6 +128,14 @@ class ClusterVolumes:
                 self._unmark(seen, free & {name for one in wanted for name in one.disposable})
             self._remember()
 
+    def withdraw_placements(self) -> bool:
+        """Keep later moves from applying the files of a refused deployment. Return False if one has done so."""
+        with volumes_lock(self._ctx, self._cluster):
+            if self._cluster in self._notes.placed_early:
+                return False
+            self._notes.refused.add(self._cluster)
+            return True
+
     def verify(self) -> None:
         """Fail after a deployment if a service that it has left alone is not bound to its current data.
 
@@ -288,7 +296,11 @@ class ClusterVolumes:
             return found is not None
 
     def _wanted(self) -> list[Consumer]:
-        return read_declared(self._ctx, self._cluster).services
+        services = read_declared(self._ctx, self._cluster).services
+        if self._cluster not in self._notes.refused:
+            return services
+        live = {service.name: service.constraints for service in self._record.look().consumers}
+        return [replace(service, constraints=live.get(service.name, service.constraints)) for service in services]
 
     def _groups(self, seen: Seen) -> list[Group]:
         return groups_of(self._ctx, self._cluster, seen, seen.managed(self._wanted()))

@@ -67,6 +67,14 @@ HISTORIES = {
         "start small 0; die n1; remove-stack a; up",
         "removing service shop_db",
     ),
+    "a host does not apply the placements of a refused deployment": (
+        "start large 6345; image a; up; reinstall @b; up off=63:@b; place a manager; avoid b; up refresh; revert; up",
+        "cannot move from n5: the host is unreachable",
+    ),
+    "a revert undoes the placements of a deployment that was refused halfway": (
+        "start mixed 0; die @a; place b n4; place a n1; up; repair; revert; up",
+        "its last release did not finish",
+    ),
 }
 
 
