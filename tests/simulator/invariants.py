@@ -139,7 +139,7 @@ def check_departed(simulation: Simulation, outcome: Outcome) -> None:
             # With the current copy, the user gives up its rows in older copies too.
             ledger.give_up(volume, host.rows(volume) if rows else 0)
             has_left = f"delete SwarmNode {name}" in outcome.operations and host.node not in world.swarm.nodes
-            rows &= ~ledger.replaced.get((name, volume), 0)
+            rows &= ~ledger.may_leave.get((name, volume), 0)
             if rows and has_left and not command.leaves(name, volume):
                 ledger.report("a host leaves with the only copy of rows", f"{spell(rows)} of {volume} on {name}")
 

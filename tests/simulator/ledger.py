@@ -98,7 +98,8 @@ class Ledger:
     :ivar had_data: volumes whose service had data that is deleted or has another name. They may not start empty
         unannounced.
     :ivar erased: by host and volume, the rows of the last copy that was deleted there.
-    :ivar replaced: by host and volume, the rows of a copy that `limits.restore` has given up for a backup.
+    :ivar may_leave: by host and volume, the rows of a copy that `limits.restore` has given up for a backup, or that
+        the host took out of the swarm with consent. A later update may finish the removal of that host.
     :ivar roamed: unbound services that Swarm has started after a host failed during the last command.
     :ivar unknown: services that run although neither the state nor the files say so: a restored swarm has started
         them, or the state is lost. A preview contacts no host, so only a refresh lets it name their outage.
@@ -109,7 +110,7 @@ class Ledger:
         self.owed: dict[str, int] = defaultdict(int)
         self.had_data: set[str] = set()
         self.erased: dict[tuple[str, str], int] = {}
-        self.replaced: dict[tuple[str, str], int] = {}
+        self.may_leave: dict[tuple[str, str], int] = {}
         self.roamed: set[str] = set()
         self.unknown: set[str] = set()
         self.command: Command | None = None
@@ -164,7 +165,7 @@ class Ledger:
             data = ("source" in binding and copies.get("incoming-restore")) or copies.get(DATA)
             if data and directory.rows & ~data.rows:
                 self.report("the backup of other data is restored", f"{volume} of {time}")
-            self.replaced[binding["host"], volume] = directory.rows
+            self.may_leave[binding["host"], volume] = directory.rows
         self._restored.append((volume, directory))
 
     def _binding(self, volume: str) -> dict:
@@ -270,6 +271,7 @@ class Ledger:
 
     def begin(self, command: Command) -> None:
         self.command, self.roamed = command, set()
+        self._members = [host for host in self._world.hosts.values() if host.swarm]
         self._noted = {name for name, host in self._world.hosts.items() if DRAINED_NOTE in host.files}
         self.watch()
         specs = [entry["Spec"] for entry in self._world.swarm.services.values()] if self._world.swarms else []
@@ -301,6 +303,9 @@ class Ledger:
         :param bound: the host of each bound volume.
         """
         command, self.command = self.command, None
+        for host in (host for host in self._members if not host.swarm):
+            agreed = (volume for volume in host.volumes if command.leaves(host.name, volume))
+            self.may_leave.update({(host.name, volume): host.rows(volume) for volume in agreed})
         # A renamed volume is announced when it is created, also if its service starts later.
         self.had_data -= {one for one in bound if command.says(_EMPTY, one) and command.says(_RENAMED, one)}
         for name, _, volume in (one.partition("/") for one in command.abandon):

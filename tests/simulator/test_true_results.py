@@ -75,6 +75,11 @@ HISTORIES = {
         "start mixed 0; die @a; place b n4; place a n1; up; repair; revert; up",
         "its last release did not finish",
     ),
+    "a host leaves with consent in an update that is killed": (
+        "start small 9791; release 0.3; backups n1 n3; up; timers; remove @b; up kill=9; cut n4; replicas b 2; "
+        "up kill=13; replicas b 1; up; reinstall n3; up",
+        "may have data on n2, which does not move",
+    ),
 }
 
 
