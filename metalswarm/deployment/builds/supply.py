@@ -138,7 +138,9 @@ class _Supply:
             builder.push(image, self._login(image))
         except DockerFailed as error:
             registry = image.partition("/")[0]
-            error.next_step = f"check that {builder.place} reaches {registry}, and run `docker login {registry}` here"
+            error.next_step = (
+                f"check that {builder.place} reaches {registry}, and that Docker on this workstation is logged in to it"
+            )
             raise
 
     def _pull(self, host: str, image: str) -> EngineRefused | None:

@@ -45,8 +45,7 @@ def derive(fleet: Fleet, hosts: Iterable[str]) -> dict[str, dict[str, Any] | Non
 
     found: dict[str, dict[str, Any] | None] = dict.fromkeys(hosts)
     problems = Problems()
-    used = {one.access.address: name for name, one in fleet.unmanaged.items()}
-    used |= {each: name for name, one in fleet.hosts.items() for each in addresses_of(one.access.address, one.network)}
+    used = _hosts_by_address(fleet)
     for cluster in fleet.clusters.values():
         members, path = list(fleet.members(cluster.id)), ("clusters", cluster.name, NAME)
         if not (given := members[0].features.get(NAME)):
@@ -67,6 +66,13 @@ def derive(fleet: Fleet, hosts: Iterable[str]) -> dict[str, dict[str, Any] | Non
             found[host.name] = {"api": cluster.swarm.port if has_api else 0, "peers": peers, "ports": ports}
     problems.raise_if_any()
     return found
+
+
+def _hosts_by_address(fleet: Fleet) -> dict[str, str]:
+    hosts = {host.access.address: name for name, host in fleet.unmanaged.items()}
+    for name, host in fleet.hosts.items():
+        hosts.update(dict.fromkeys(addresses_of(host.access.address, host.network), name))
+    return hosts
 
 
 def _outside(address: str, hosts: Sequence[HostSpec]) -> Iterator[tuple[str, str]]:

@@ -15,6 +15,7 @@ from metalswarm.errors import PlanRefused
 from metalswarm.rollout.summary import IMPLIED
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.codec import LOCAL, decode, encode
+from metalswarm.settings.https import HttpsSpec
 from metalswarm.settings.layout import NetworkSpec, VlanSpec
 from metalswarm.settings.spec import Fleet
 from tests.lab.scenario import patched
@@ -38,6 +39,8 @@ def other(value: Any, kind: Any) -> Any:
         return next(each for each in kind if each != value)
     if kind is NetworkSpec and value is None:
         return NetworkSpec(1500, vlans=(VlanSpec("back", 20, "10.77.20.4/24", 1500),))
+    if kind is HttpsSpec and value is None:
+        return HttpsSpec(email="ops@example.net")
     if is_dataclass(kind):
         known = get_type_hints(kind)
         if value is None:

@@ -10,6 +10,8 @@ from unittest.mock import Mock
 from metalswarm.commands.status.prometheus import format_metrics
 from metalswarm.commands.status.report import NOT_ASKED, Check, FleetStatus, HostStatus
 from metalswarm.commands.status.stacks import ServiceStatus, StackStatus
+from metalswarm.features.notify.status import NotifyStatus
+from metalswarm.features.schedules.status import ClusterJobs, JobStatus
 from metalswarm.volumes.status import BackupStatus, VolumeStatus
 from tests.unit.docs.markdown import CHECKOUT
 
@@ -51,6 +53,8 @@ def test_the_manual_lists_every_metric_and_uses_no_other() -> None:
     manual = (CHECKOUT / "docs/operations/alerts.md").read_text()
     found = replace(FOUND, hosts={"n1": replace(N1, expiries=(Mock(layer="engine", end=datetime.now(UTC)),))})
     found = replace(found, volumes=(VolumeStatus("shop_data", "blue", ("n1",), backup=BackupStatus(age=60)),))
+    jobs = ClusterJobs("blue", "n1", (JobStatus("shop_report", "0 3 * * *", False, 1, "", ""),))
+    found = replace(found, features=(jobs, NotifyStatus("blue", "ops")))
     printed = re.findall(r"^# TYPE (\w+) gauge$", format_metrics(found, "dev"), re.MULTILINE)
     assert re.findall(r"^\| `(metalswarm_\w+)`", manual, re.MULTILINE) == printed
     assert set(re.findall(r"metalswarm_\w+", manual)) == set(printed)
