@@ -141,7 +141,8 @@ def with_part(fleet: Fleet, part: str, value: Any) -> Fleet:
     return replace(fleet, clusters={"blue": value if part == "cluster" else replace(blue, **{part: value})})
 
 
-def test_no_setting_changes_silently(edits) -> None:
+def test_no_setting_changes_silently(edits, monkeypatch) -> None:
+    monkeypatch.setenv("METALSWARM_SEED", "QUJD" * 10 + "QUI=")  # for the digest of the Docker stack that `https` adds
     old = edits["nothing"]
     silent = []
     for part, now in settings_of(old).items():
