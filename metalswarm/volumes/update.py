@@ -10,7 +10,7 @@ from metalswarm.compose.stacks import stack_names
 from metalswarm.compose.volumes import Consumer
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
-from metalswarm.errors import ClusterError
+from metalswarm.errors import ClusterError, PlanRefused
 from metalswarm.locks import timeout
 from metalswarm.settings.spec import Availability, Moment
 from metalswarm.swarm.drain import needed_services
@@ -275,15 +275,32 @@ class ClusterVolumes:
 
         Otherwise Swarm rejects their tasks, and starts the next ones without waiting until those have stopped.
         """
+        for service in self._needing_new_placement(host):
+            self._record.constrain(service.name, own=service.constraints)
+
+    def _needing_new_placement(self, host: str) -> list[Consumer]:
+        """Return the services with volumes on a host that will meet their new placement, but not the running one."""
         seen = self._record.look()
         bound = seen.bound_to([name for name, one in seen.bindings.items() if one.host == host])
         if not bound:
-            return
+            return []
         live = {one.name: one for one in seen.consumers if one.name in bound}
         place = next(one for one in list_hosts(self._ctx, self._cluster, seen) if one.name == host)
-        for wanted in self._wanted():
-            if wanted.name in live and place.fits([wanted]) and not place.fits([live[wanted.name]]):
-                self._record.constrain(wanted.name, own=wanted.constraints)
+        return [
+            wanted
+            for wanted in read_declared(self._ctx, self._cluster).services
+            if wanted.name in live and place.fits([wanted]) and not place.fits([live[wanted.name]])
+        ]
+
+    def _refuse_without_deployment(self, host: str) -> None:
+        """Refuse a change of a host that would move volumes only because their deployment was refused."""
+        if self._cluster in self._notes.refused and (services := self._needing_new_placement(host)):
+            names = ", ".join(service.name for service in services)
+            raise PlanRefused(
+                f"its node is not changed, because the deployment of the new placement of {names} was refused",
+                host=host,
+                next_step="correct the cause of that refusal, and run `pulumi up` again",
+            )
 
     def _use(self, swarm: str | None, *peers: str) -> None:
         self._record = Record(self._ctx, self._cluster, swarm, peers)
@@ -340,6 +357,8 @@ class ClusterVolumes:
         ctx, record = self._ctx, self._record
 
         def step() -> Pending | None:
+            if not leaving:
+                self._refuse_without_deployment(host)
             now = self._bind(hosts=[host])
             refuse(ctx, [*dict.fromkeys((*now.doubts_about(host), *roaming(now, host)))])
             here = {name for name, one in now.seen.bindings.items() if one.host == host}

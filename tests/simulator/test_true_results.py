@@ -71,6 +71,11 @@ HISTORIES = {
         "start large 6345; image a; up; reinstall @b; up off=63:@b; place a manager; avoid b; up refresh; revert; up",
         "cannot move from n5: the host is unreachable",
     ),
+    "a label waits for the placement of a refused deployment": (
+        "start large 63; replicas b 0; up flap=3:n2; delete-volume b; replicas b 1; place b n5; up die=1:n3; follow 0; "
+        "place a any; up fill=35:others; label @a; up",
+        "its node is not changed",
+    ),
     "a revert undoes the placements of a deployment that was refused halfway": (
         "start mixed 0; die @a; place b n4; place a n1; up; repair; revert; up",
         "its last release did not finish",
