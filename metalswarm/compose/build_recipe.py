@@ -48,12 +48,15 @@ class RecipeReader:
 
     :ivar root: the project's directory.
     :ivar folder: in which relative paths begin.
+    :ivar unneeded: the Compose files and those of their secrets. Only a `!` in .dockerignore adds them to a context.
+    :ivar private: directories that no context gets.
     :ivar secrets: content of the top-level secrets that this machine has, by name.
     """
 
     root: Path
     folder: Path
-    compose_files: Collection[str]
+    unneeded: Collection[str]
+    private: Collection[Path]
     secrets: Mapping[str, bytes] = field(repr=False)
     _contexts: dict[tuple[Path, Path], BuildContext] = field(default_factory=dict)
 
@@ -114,8 +117,9 @@ class RecipeReader:
 
         written = read_file(file).decode("utf-8-sig", "replace").splitlines() if file.is_file() else []
         # With these, each commit and each change of `replicas` would be a new image.
-        usual = ["**/.git", *map(pattern, self.compose_files)]
-        return IgnoreRules([*usual, *written, *_PRIVATE, *(f"{pattern('.')}/{name}" for name in _OF_PROJECT)])
+        usual = ["**/.git", *map(pattern, self.unneeded)]
+        private = [pattern(str(path.resolve())) for path in self.private]
+        return IgnoreRules([*usual, *written, *_PRIVATE, *private, *(f"{pattern('.')}/{name}" for name in _OF_PROJECT)])
 
     def _secret(self, used: Mapping[str, str]) -> tuple[str, bytes]:
         name = used["source"]
@@ -123,6 +127,12 @@ class RecipeReader:
             allowed = "a secret with `file` or `environment`, or one in `secrets` of the stack"
             raise BadBuild("secrets", f"{name} has no value on this machine", allowed)
         return used.get("target") or name, self.secrets[name]
+
+
+def key_of(flag: str) -> str:
+    """Return the key below `build` that an option of `docker build` comes from."""
+    flags = {**_OPTIONS, **_HINTS, "additional_contexts": "--build-context"}
+    return next(key for key in flags if flags[key] == flag)
 
 
 def _read_dockerfile(path: Path) -> bytes:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path
 
 from metalswarm.cluster.preview import names_in_short
-from metalswarm.compose.build_recipe import BadBuild, RecipeReader
+from metalswarm.compose.build_recipe import BadBuild, RecipeReader, key_of
 from metalswarm.compose.builds.spec import Build, Recipe
 from metalswarm.compose.document import entries
 from metalswarm.compose.names import BUILT_LABEL, FOR_HOSTS, FOR_REGISTRY
@@ -17,20 +17,27 @@ from metalswarm.compose.source import Source
 from metalswarm.compose.translated import Translated
 
 
-def tag_built_images(result: Translated, source: Source, root: Path, folder: str) -> tuple[Build, ...]:
+def tag_built_images(
+    result: Translated, source: Source, root: Path, folder: str, private: Collection[Path]
+) -> tuple[Build, ...]:
     """Write the images into the translation, with faults and notes. Return the builds that make them.
 
     :param source: has the stack's secrets and the names of its files.
     :param folder: directory of the first Compose file, relative to `root`.
+    :param private: directories that no build gets.
     """
-    reader = RecipeReader(root, root / folder, source.written, dict(_secret_contents(result, source.secrets)))
+    secret_files = [
+        os.path.join(folder, entry["file"]) for _, entry in entries(result.read, "secrets") if "file" in entry
+    ]
+    unneeded = [*source.written, *secret_files]
+    reader = RecipeReader(root, root / folder, unneeded, private, dict(_secret_contents(result, source.secrets)))
     recipes = _read_recipes(result, reader, source)
     services = result.document["services"]
     # As in Compose, a service without `build` can use the image that another one builds.
-    by_image = {services[name]["image"]: recipe for name, recipe in recipes.items()}
+    by_image = {services[name]["image"].removesuffix(":latest"): recipe for name, recipe in recipes.items()}
     builds: dict[tuple[str, bool], Build] = {}
     for name, service in services.items():
-        if recipe := recipes.get(name) or by_image.get(service.get("image")):
+        if recipe := recipes.get(name) or by_image.get(service.get("image", "").removesuffix(":latest")):
             service["image"] = image = f"{_repository(service['image'])}:{recipe.tag}"
             has_registry = names_registry(image)
             labels = service.setdefault("deploy", {}).setdefault("labels", {})
@@ -48,24 +55,38 @@ def _repository(image: str) -> str:
 
 
 def _read_recipes(result: Translated, reader: RecipeReader, source: Source) -> dict[str, Recipe]:
-    recipes = {}
+    recipes: dict[str, Recipe] = {}
     for name, service in entries(result.read, "services"):
         if not service.get("build"):
             continue
         try:
             recipes[name] = reader.read(service["build"])
-            _check_arguments(recipes[name], source)
+            _check_exposure(recipes[name], source)
+            _check_shared_tag(recipes[name], recipes)
         except BadBuild as fault:
             result.refuse(("services", name, "build", fault.key), fault.what, fault.allowed)
     return recipes
 
 
-def _check_arguments(recipe: Recipe, source: Source) -> None:
+def _check_exposure(recipe: Recipe, source: Source) -> None:
     only_secrets = Source(source.name, {}, secrets=source.secrets)
+    allowed = "`build.secrets`, with `RUN --mount=type=secret` in the Dockerfile"
     for name, value in recipe.arguments.items():
         if only_secrets.holds_secret(value):
-            what = f"{name} has a secret of the stack, which the image's history would show"
-            raise BadBuild("args", what, "`build.secrets`, with `RUN --mount=type=secret` in the Dockerfile")
+            raise BadBuild("args", f"{name} has a secret of the stack, which the image's history would show", allowed)
+    if only_secrets.holds_secret(recipe.dockerfile.decode(errors="replace")):
+        raise BadBuild("dockerfile", "has a secret of the stack, which the image's history would show", allowed)
+    for option in (*recipe.options, *recipe.hints):
+        flag, _, value = option.partition("=")
+        if only_secrets.holds_secret(value):
+            raise BadBuild(key_of(flag), "has a secret of the stack, which the process list would show", allowed)
+
+
+def _check_shared_tag(recipe: Recipe, recipes: Mapping[str, Recipe]) -> None:
+    for name, other in recipes.items():
+        if other.secrets != recipe.secrets and other.tag == recipe.tag:
+            what = f"is the only difference from the build of {name}, so both would get the same image"
+            raise BadBuild("secrets", what, "the same secrets, or another value in `args`")
 
 
 def _secret_contents(result: Translated, given: Mapping[str, str]) -> Iterator[tuple[str, bytes]]:

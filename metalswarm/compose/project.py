@@ -6,7 +6,7 @@ import os
 import re
 import shlex
 import shutil
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -44,6 +44,7 @@ def read_project(
     place: Place = (),
     *,
     last_plans: LastPlans = dict,
+    private: Collection[Path] = (),
 ) -> Source | None:
     """Read the files of a Docker stack with Docker Compose. Return None after adding a problem.
 
@@ -52,6 +53,7 @@ def read_project(
     :param root: the project's folder.
     :param values: secrets by profile.
     :param place: path of the stack in the settings.
+    :param private: directories that no build gets.
     """
     before = len(problems.lines)
     given = secret_values(spec, values, problems, place)
@@ -81,7 +83,7 @@ def read_project(
         # As in a new clone, where the update would take away the passwords.
         what = f"no value for {', '.join(reading.unset)}, and there is no {project.dotenv}"
         result.refuse((), what, "a value in that file, or in `environment` or `secrets` of the stack")
-    builds = tag_built_images(result, project.source(), root, project.folder) if spec.build else ()
+    builds = tag_built_images(result, project.source(), root, project.folder, private) if spec.build else ()
     by_default = spec.adapt is None and result.adapt and bool(result.risks)
     source = replace(project.source(result), renamed=renamed, is_adapted=result.adapt, adapts_by_default=by_default)
     source = replace(source, builds=builds, builder=spec.builder)

@@ -44,7 +44,7 @@ def read_sources(
     spec = fleet.clusters[cluster]
     place: Place = ("clusters", spec.name)
     found = [portainer_stack(spec, fleet.docker, values, problems), proxy_stack(spec, root, values, problems)]
-    projects = _read_projects(spec, root, values, problems, last_plans)
+    projects = _read_projects(fleet, spec, root, values, problems, last_plans)
     for name, stack in spec.stacks.items():
         if stack.compose:
             found.append(projects[name])
@@ -57,18 +57,27 @@ def read_sources(
 
 
 def _read_projects(
-    cluster: ClusterSpec, root: Path, values: Mapping[str, str], problems: Problems, last_plans: LastPlans
+    fleet: Fleet, cluster: ClusterSpec, root: Path, values: Mapping[str, str], problems: Problems, last_plans: LastPlans
 ) -> dict[str, Source | None]:
     """Read the stacks with `compose: true` in parallel, because most of the time goes into starting Compose."""
     problems_of = {name: Problems() for name, stack in cluster.stacks.items() if stack.compose}
+    private = _private_directories(fleet, root)
 
     def read(name: str) -> Source | None:
         place = ("clusters", cluster.name, "stacks", name)
-        return read_project(name, cluster.stacks[name], root, values, problems_of[name], place, last_plans=last_plans)
+        return read_project(
+            name, cluster.stacks[name], root, values, problems_of[name], place, last_plans=last_plans, private=private
+        )
 
     sources = in_parallel(read, problems_of, limit=_COMPOSE_PROCESSES)
     problems.lines += [line for own in problems_of.values() for line in own.lines]
     return sources
+
+
+def _private_directories(fleet: Fleet, root: Path) -> list[Path]:
+    """Return the data directory, and the directories of the clusters' backups."""
+    backups = [cluster.backup.folder for cluster in fleet.clusters.values()]
+    return [fleet.data(root).path, *(root / Path(folder).expanduser() for folder in backups if folder)]
 
 
 def _in_cluster(source: Source, cluster: ClusterSpec) -> Source:

@@ -34,5 +34,8 @@ def _check_job(service: CheckedService) -> None:
         service.refuse(("deploy", "mode"), one_task, "replicated or replicated-job", value=service.mode)
     if int(service.deploy.get("replicas", 1)) > 1:
         service.refuse(("deploy", "replicas"), one_task, "1", value=service.deploy["replicas"])
+    if int(service.deploy.get("replicas", 1)) == 0:
+        allowed = f"1, or 0 without the label {SCHEDULE_LABEL}"
+        service.refuse(("deploy", "replicas"), "does not switch a schedule off", allowed, value=0)
     if service.name in service.stack.source.awaited:
         service.refuse(_PATH, *AWAITED_JOB)

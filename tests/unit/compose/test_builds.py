@@ -12,9 +12,12 @@ import pytest
 
 from metalswarm.compose.changes import StacksUpdate
 from metalswarm.compose.prepare import Prepared
+from metalswarm.compose.stacks import read_sources
+from metalswarm.errors import SettingsError
 from metalswarm.settings.codec import pack, unpack
 from metalswarm.settings.docker import DockerStackSpec
 from tests.unit.compose.projects import SECRET, SEED, prepare, refusals, services
+from tests.unit.small_fleet import document, small_fleet
 
 pytestmark = pytest.mark.usefixtures("compose_bin")
 
@@ -163,3 +166,36 @@ def test_bad_values_are_refused(tmp_path: Path, build: str, settings: dict[str, 
 def test_the_provider_can_read_the_settings() -> None:
     spec = DockerStackSpec(("compose.yaml",), compose=True, build=True, builder="cluster")
     assert unpack(DockerStackSpec, pack(spec)) == spec
+
+
+def test_an_image_without_a_tag_is_the_latest_one(tmp_path):
+    text = 'services: {web: {build: ., image: app}, worker: {image: "app:latest"}}'
+    prepared = built(tmp_path, {"compose.yaml": text})
+    assert services(prepared)["worker"]["image"] == image(prepared)
+
+
+def test_the_file_of_a_secret_stays_out_of_the_context(tmp_path, first):
+    text = "services: {web: {build: ., secrets: [key]}}\nsecrets: {key: {file: ./key.txt}}"
+    assert image(built(tmp_path, {"compose.yaml": text, "key.txt": "private"})) == image(first)
+
+
+def test_the_data_directory_and_backups_stay_out_of_the_context(tmp_path, first):
+    built(tmp_path, {"data/ledger/a": "", "saved/a": ""})
+    wanted = document() | {"folder": "shop/data"}
+    stack = {"files": "shop/compose.yaml", "compose": True, "build": True}
+    wanted["clusters"]["blue"] |= {"backup": {"folder": "shop/saved"}, "stacks": {"shop": stack}}
+    (source,) = read_sources(small_fleet(tmp_path, wanted), "blue", tmp_path, {})
+    assert source.builds[0].recipe.tag == first.sources[0].builds[0].recipe.tag
+
+
+@pytest.mark.parametrize("keys", ['dockerfile_inline: "FROM a:$KEY"', 'labels: {a: "$KEY"}', 'cache_to: ["$KEY"]'])
+def test_a_secret_is_refused_wherever_the_build_would_show_it(tmp_path, keys):
+    with pytest.raises(SettingsError, match="has a secret of the stack") as refused:
+        built(tmp_path, web(f"build: {{{keys}}}"), secrets={"KEY": "db"})
+    assert SECRET not in str(refused.value)
+
+
+def test_builds_that_differ_only_in_their_secrets_are_refused(tmp_path):
+    text = "services: {web: {build: {secrets: [key]}}, api: {build: .}}\nsecrets: {key: {file: ./key.txt}}"
+    with pytest.raises(SettingsError, match="both would get the same image"):
+        built(tmp_path, {"compose.yaml": text, "key.txt": "private"})

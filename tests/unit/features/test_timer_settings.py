@@ -73,6 +73,7 @@ def test_a_release_deploys_no_task(tmp_path, deploy):
             "deploy: {labels: {metalswarm.schedule: 0 25 * * *}}",
             r"shop.yml.* line \d.*0 25 .*hour outside 0 to 23; allowed: a cron",
         ),
+        ("deploy: {replicas: 0}", "replicas = 0: does not switch a schedule off"),
         ("deploy: {replicas: 2}", "replicas = 2: does not fit a scheduled job"),
         ("deploy: {mode: global}", "mode = global: does not fit a scheduled job"),
         ("{deploy: null, labels: [metalswarm.schedule=@daily]}", "the same label under `deploy.labels`"),
