@@ -164,7 +164,9 @@ def test_the_commands_that_build_and_push_are_printed(tmp_path: Path) -> None:
     text = case("build")["compose.yaml"] + "  web: {build: .}\n  job: {build: ., image: 'registry.example.net/job:1'}"
     prepared = prepare(tmp_path, text, compose=True)
     assert services(prepared)["web"]["image"] == "shop-web"
-    assert prepared.notes[-1].split("`")[1].split(" && ") == [
+    setting, commands = prepared.notes[-1].split("`")[1::2]
+    assert setting == "build: true"
+    assert commands.split(" && ") == [
         "docker compose -p shop -f shop/compose.yaml build",
         "docker push registry.example.net/job:1",
         "metalswarm image push shop-web shop/api:latest",
