@@ -18,6 +18,7 @@ import pytest
 from lab.api import Lab
 from lab.host import SSH_OPTIONS
 from lab.install import missing
+from lab.machine.modern import is_modern
 from lab.modern import make_modern
 from lab.spec import LabSpec, System, read_lab
 from tests.engine.project import CHECKOUT
@@ -160,6 +161,7 @@ def small_lab(
             if modern and os.environ.get("METALSWARM_TEST_MODERN") != "no":
                 make_modern(lab.spec, modern)
             yield lab
+            _check_modern_engines(lab.spec)
         except BaseException:
             keep_logs()
             raise
@@ -169,6 +171,14 @@ def small_lab(
             else:
                 STANDING.remove(lab.spec)
                 lab.down()
+
+
+def _check_modern_engines(spec: LabSpec) -> None:
+    """Fail if `docker.version` has given a modern host Debian's engine, with which its test proves too little."""
+    for directory in filter(is_modern, (host.machine_directory for host in spec.machines)):
+        data = directory / "disk" / "docker"
+        if (data / "volumes").exists():
+            assert (data / "containerd-root").exists(), f"{directory} did not get containerd's image store"
 
 
 def fresh_hosts(lab: Lab) -> Lab:

@@ -22,6 +22,7 @@ import yaml
 
 from lab.api import Lab
 from lab.host import SSH_OPTIONS
+from lab.machine.modern import is_modern
 from metalswarm.pki.authority import Authority
 from metalswarm.pki.certificates import client_certificate
 from metalswarm.pki.secrets import ClusterSecrets
@@ -106,6 +107,8 @@ MANAGER_KEY = "tests-only-stackengine-key-4711"
 def fleet_document(lab: Lab, **changes: Any) -> dict[str, Any]:
     """Return the dev stack's document for this lab: n1 to n3 managers, n4 and n5 workers, n6 spare and off."""
     document = demo_fleet()
+    if any(is_modern(host.machine_directory) for host in lab.spec.machines):
+        document["docker"]["version"] = "*"  # each host gets the newest of its own sources
     text = json.dumps(document).replace("10.77.0.", str(lab.spec.subnet.network_address).rsplit(".", 1)[0] + ".")
     document = {**json.loads(text), "inventory": ["inventory.yaml"], **changes}
     # Most tests need no services.
@@ -196,6 +199,8 @@ class LabStack:
         """Add the demo's Docker stacks, which :func:`fleet_document` leaves out."""
         shutil.copytree(CHECKOUT / "stacks", self.project.folder / "stacks", dirs_exist_ok=True)
         document = demo_fleet()
+    if any(is_modern(host.machine_directory) for host in lab.spec.machines):
+        document["docker"]["version"] = "*"  # each host gets the newest of its own sources
         self.fleet["clusters"]["blue"]["stacks"] = document["clusters"]["blue"]["stacks"]
 
     def move(self, host: str, pool: str) -> None:
