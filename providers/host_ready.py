@@ -16,7 +16,7 @@ from metalswarm.providers.features import FeatureResource
 from metalswarm.providers.members import admit_host
 from metalswarm.providers.resource import incarnation_of, pinned_access, spec_of
 from metalswarm.runtime.provider.process import process
-from metalswarm.settings.spec import Moment, OnLeave
+from metalswarm.settings.spec import OnLeave
 
 __all__ = ["HostReady"]
 
@@ -35,7 +35,7 @@ class HostReadyProvider(FeatureResource):
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
 
         from metalswarm.machine.lifecycle import begin_incarnation
-        from metalswarm.rollout.system import change_system
+        from metalswarm.rollout.system import change_system, passed_moments
         from metalswarm.runtime.provider.partial import left_out_layers
 
         owner = str(props["owner"])
@@ -54,7 +54,7 @@ class HostReadyProvider(FeatureResource):
         known = replace(access, host_key=report.host_key)
         changes = self.features(before if "machine_id" in before else {}, props)
         skipped = left_out_layers(owner, spec.host)
-        left = change_system(ctx, known, changes, process.warn, _moments(before, props), skipped)
+        left = change_system(ctx, known, changes, process.warn, passed_moments(before, props), skipped)
         outputs = _outputs(report)
         for change in changes:
             outputs |= change.feature.outputs(change.old, change.new)
@@ -136,13 +136,6 @@ def _spec(props: dict[str, Any], *, known: dict[str, Any]) -> ReadySpec:
     incarnation = incarnation_of(props)
     generation = generation_of(incarnation)
     return replace(spec_of(ReadySpec, props), generation=generation, incarnation=incarnation, known=known)
-
-
-def _moments(before: dict[str, Any], props: dict[str, Any]) -> tuple[Moment, ...]:
-    """Return the moments of hooks that the host has passed."""
-    if "machine_id" not in before:
-        return ()
-    return (Moment.READY, Moment.JOIN) if before.get("assignment") == props["assignment"] else (Moment.READY,)
 
 
 def _known(outputs: dict[str, Any]) -> dict[str, Any]:

@@ -8,6 +8,8 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
+from metalswarm.compose.volumes import Mount
+
 __all__ = [
     "DEFINITION",
     "Entry",
@@ -16,6 +18,7 @@ __all__ = [
     "is_defined_by",
     "is_overlay",
     "labels_of",
+    "mounts_of",
     "name_of",
     "networks_of",
     "overlap",
@@ -57,10 +60,28 @@ def networks_of(service: Entry) -> set[str]:
     return {str(one["Target"]) for one in template.get("Networks") or service["Spec"].get("Networks") or ()}
 
 
+def mounts_of(service: Entry) -> list[Mount]:
+    container = service["Spec"]["TaskTemplate"].get("ContainerSpec") or {}
+    return [_mount(given) for given in container.get("Mounts") or ()]
+
+
+def _mount(given: Mapping[str, Any]) -> Mount:
+    volume = given.get("VolumeOptions") or {}
+    driver = volume.get("DriverConfig") or {}
+    return Mount(
+        given.get("Type") or "bind",
+        given.get("Source") or "",
+        given.get("Target") or "",
+        bool(given.get("ReadOnly")),
+        driver.get("Name") or "local",
+        driver.get("Options") or {},
+        volume.get("Labels") or {},
+    )
+
+
 def written_by(service: Entry) -> set[str]:
     """Return the volumes that a service can write to."""
-    mounts = (service["Spec"]["TaskTemplate"].get("ContainerSpec") or {}).get("Mounts") or ()
-    return {str(one.get("Source")) for one in mounts if one.get("Type") == "volume" and not one.get("ReadOnly")}
+    return {mount.source for mount in mounts_of(service) if mount.kind == "volume" and not mount.read_only}
 
 
 def ports_of(service: Entry) -> frozenset[tuple[int, str]]:

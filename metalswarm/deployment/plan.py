@@ -195,12 +195,8 @@ class _Plan:
         names = {stack.name for stack in self._wanted}
         for service in self._seen.services:
             labels, name = labels_of(service), name_of(service)
-            if (
-                OWNER_LABEL not in labels
-                and labels.get(NAMESPACE) in names
-                and not self._has_deployed(service)
-                and name not in self._services
-            ):
+            is_known = OWNER_LABEL in labels or name in self._services or name in self._deployed
+            if labels.get(NAMESPACE) in names and not is_known:
                 found.setdefault(labels[NAMESPACE], []).append(name)
         return found
 

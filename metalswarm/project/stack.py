@@ -256,7 +256,8 @@ def open_context(fleet: Fleet, credentials: Credentials, run: Run, stack: Stack 
         run,
         folder=stack.folder,
         pins=keys,
-        known_guid=lambda host: saved_guid(stack.state(), host),
+        # An unreadable state must raise its error again, because an unknown GUID is no permission.
+        known_guid=lambda host: saved_guid(state or stack.state(), host),
         revoked_keys=lambda: saved_revocations(state),
     )
 

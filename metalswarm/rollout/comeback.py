@@ -51,8 +51,7 @@ def admit(node: RolledNode) -> None:
 def await_first_tasks(node: RolledNode, services: tuple[str, ...]) -> None:
     availability = node.ctx.fleet.hosts[node.host].availability.value
     if availability == "active" and node.health.learn():
-        note = DrainNote(availability, node.layer.value, services)
-        node.ask_manager("runs its services", lambda manager, view: _await_tasks(node, manager, note, ()))
+        node.ask_manager("runs its services", lambda manager, view: _await_tasks(node, manager, services, ()))
 
 
 def finish(node: RolledNode) -> None:
@@ -151,7 +150,7 @@ def _reactivate(node: RolledNode, manager: DockerApi, note: DrainNote) -> None:
             await_container(node.ctx, node.health.ssh())
         node.set_availability(manager, note.availability)
         if active and note.services:
-            _await_tasks(node, manager, note, ended)
+            _await_tasks(node, manager, note.services, ended)
         if tasks_first:
             await_container(node.ctx, node.health.ssh())
     except Unhealthy:
@@ -161,9 +160,9 @@ def _reactivate(node: RolledNode, manager: DockerApi, note: DrainNote) -> None:
         raise
 
 
-def _await_tasks(node: RolledNode, manager: DockerApi, note: DrainNote, ended: Collection[str]) -> None:
+def _await_tasks(node: RolledNode, manager: DockerApi, services: tuple[str, ...], ended: Collection[str]) -> None:
     try:
-        await_tasks(node.ctx, manager, node.health.node or "", note.services, ended=ended, host=node.host)
+        await_tasks(node.ctx, manager, node.health.node or "", services, ended=ended, host=node.host)
     except Unhealthy as error:
         if not node.is_forced():
             raise

@@ -171,3 +171,13 @@ class _Engine(Step):
     def _put_off(self, error: MetalError) -> None:
         """Leave the engine to its own resource, which fails before a drain if the error persists."""
         self.ctx.run.progress(f"{self.host}: Docker Engine is updated after the other changes: {error.brief}")
+
+
+def passed_moments(before: dict[str, Any], props: dict[str, Any]) -> tuple[Moment, ...]:
+    """Return the moments of hooks that the host has passed.
+
+    :param before, props: the last outputs and the new inputs of its `HostReady`.
+    """
+    if "machine_id" not in before:
+        return ()
+    return (Moment.READY, Moment.JOIN) if before.get("assignment") == props["assignment"] else (Moment.READY,)

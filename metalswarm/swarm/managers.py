@@ -144,17 +144,15 @@ class ReachableManagers:
             return f"its engine is {local.state}"
         if swarm is not None and local.swarm != swarm:
             return f"is in another swarm ({local.swarm})"
-        if local.role is not Role.MANAGER:
-            self.learn(addresses=local.managers)
-            return "is a worker"
-        view = observe_view(api, local.settings)
-        own = view.node(local.node)
-        # A manager gets a worker's certificate only after the leader has noted its demotion.
-        is_demoted = own is None or own.spec.get("Role") != Role.MANAGER
-        if is_demoted and observe_local(ssh, api).role is not Role.MANAGER:
-            self.learn(addresses=local.managers)
-            return "is a worker"
-        return view if any(node.leader for node in view.nodes) else "knows no leader"
+        if local.role is Role.MANAGER:
+            view = observe_view(api, local.settings)
+            own = view.node(local.node)
+            # A manager gets a worker's certificate only after the leader has noted its demotion.
+            is_demoted = own is None or own.spec.get("Role") != Role.MANAGER
+            if not is_demoted or observe_local(ssh, api).role is Role.MANAGER:
+                return view if any(node.leader for node in view.nodes) else "knows no leader"
+        self.learn(addresses=local.managers)
+        return "is a worker"
 
     def _order(self) -> Iterator[str]:
         """Yield the hosts to ask, including hosts found meanwhile. Skip hosts that did not answer a moment ago."""

@@ -19,6 +19,7 @@ from metalswarm.compose.volumes import (
     bound_volumes,
     with_volumes,
 )
+from metalswarm.deployment.objects import mounts_of
 from metalswarm.docker.api import DockerApi
 from metalswarm.settings.codec import decode
 from metalswarm.settings.spec import Fleet
@@ -85,8 +86,7 @@ class Seen:
         return str((self.entries[service]["Spec"].get("Labels") or {}).get(NAMESPACE, ""))
 
     def mounts_of(self, service: str) -> list[Mount]:
-        container = self.entries[service]["Spec"]["TaskTemplate"].get("ContainerSpec") or {}
-        return [*map(_mount, container.get("Mounts") or ())]
+        return mounts_of(self.entries[service])
 
     def writers_of(self, volume: str) -> set[str]:
         return {one.name for one in self.consumers if volume in one.written}
@@ -192,7 +192,7 @@ def consumer_of(entry: Mapping[str, Any], *, by_hand: bool = False) -> Consumer:
         cpus=int(reserved.get("NanoCPUs") or 0),
         memory=int(reserved.get("MemoryBytes") or 0),
         ports=_host_ports(spec),
-    ).mounting(map(_mount, container.get("Mounts") or ()), labels)
+    ).mounting(mounts_of(entry), labels)
 
 
 def _obstacle_to_binding(entry: Mapping[str, Any], labels: Mapping[str, str], *, by_hand: bool) -> str:
@@ -213,18 +213,4 @@ def _host_ports(spec: Mapping[str, Any]) -> tuple[str, ...]:
         f"{port['PublishedPort']}/{port.get('Protocol') or 'tcp'}"
         for port in (spec.get("EndpointSpec") or {}).get("Ports") or ()
         if port.get("PublishMode") == "host" and port.get("PublishedPort")
-    )
-
-
-def _mount(given: Mapping[str, Any]) -> Mount:
-    volume = given.get("VolumeOptions") or {}
-    driver = volume.get("DriverConfig") or {}
-    return Mount(
-        given.get("Type") or "bind",
-        given.get("Source") or "",
-        given.get("Target") or "",
-        bool(given.get("ReadOnly")),
-        driver.get("Name") or "local",
-        driver.get("Options") or {},
-        volume.get("Labels") or {},
     )

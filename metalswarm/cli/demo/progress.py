@@ -24,12 +24,13 @@ _MISLEADING = re.compile(r"unchanged|\bstack\b")
 def shorten(lines: Iterable[str]) -> Iterator[str]:
     """Yield one line for each host and stage, then Pulumi's result."""
     seen = set()
-    updating = destroying = result = False
+    verb, result = "", False
     for line in lines:
-        updating = updating or line.startswith(("Updating", "Destroying"))
-        destroying = destroying or line.startswith("Destroying")
-        result = result or (updating and line.startswith(_SHOWN_SECTIONS))
-        if result and line.strip() and not (destroying and _MISLEADING.search(line)):
+        if line.startswith(("Updating", "Destroying")):
+            verb = line.split()[0]
+        if verb and line.startswith(_SHOWN_SECTIONS):
+            result = True
+        if result and line.strip() and not (verb == "Destroying" and _MISLEADING.search(line)):
             yield line.rstrip()
         elif (done := _DONE.search(line)) and done[1] in _STAGES and done[0] not in seen:
             seen.add(done[0])
