@@ -19,6 +19,7 @@ __all__ = [
     "PowerOn",
     "Rule",
     "Sweep",
+    "goal_table",
     "markdown",
     "memory_gib",
     "plot",
@@ -85,6 +86,11 @@ def markdown(figures: Sequence[Figure], *, goals: bool = True) -> str:
     for figure in figures:
         times = [cell(seconds) for seconds in (figure.measured, figure.against) for cell in (_median, range_of)]
         rows.append([figure.title, *times, f"{figure.ratio:.2f}", figure.rule(), "yes" if figure.met else "**no**"])
+    return goal_table(rows, goals=goals)
+
+
+def goal_table(rows: Sequence[Sequence[str]], *, goals: bool) -> str:
+    """Make a table with or without its last two columns, which have a goal and whether it was met."""
     return table_of(rows if goals else [row[:-2] for row in rows])
 
 

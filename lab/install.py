@@ -6,6 +6,7 @@ import os
 import shutil
 import subprocess
 import sys
+from collections.abc import Iterable
 from pathlib import Path
 
 from lab.bmc.service import ensure_modules
@@ -16,7 +17,7 @@ from lab.process import made_once, output, run
 from lab.spec import LabError, System
 from metalswarm.wait import Run
 
-__all__ = ["docker_cli", "docker_compose", "fill_cache", "install", "missing"]
+__all__ = ["docker_cli", "docker_compose", "fill_cache", "install", "install_packages", "missing"]
 
 _NEEDED = {
     "curl": ("curl",),
@@ -67,11 +68,7 @@ def install(run_: Run | None = None, *, emulated: bool = False) -> bool:
     if os.geteuid() != 0:
         raise LabError(f"Debian packages are missing: {' '.join(packages)}", next_step="run this as root")
     progress(f"installing Debian packages: {' '.join(packages)}")
-    # Another process may hold apt's lock: wait for it instead of failing.
-    apt = ["apt-get", "-qq", "-oDPkg::Lock::Timeout=300"]
-    quiet = {"DEBIAN_FRONTEND": "noninteractive"}
-    output([*apt, "update"], env=quiet)
-    output([*apt, "install", "--yes", "--no-install-recommends", *packages], env=quiet)
+    install_packages(packages)
     if still := missing(emulated=emulated):
         raise LabError(
             f"packages do not provide what the lab needs: {' '.join(still)}",
@@ -79,6 +76,14 @@ def install(run_: Run | None = None, *, emulated: bool = False) -> bool:
             next_step="install them by hand and read what apt says",
         )
     return True
+
+
+def install_packages(packages: Iterable[str]) -> None:
+    # Another process may hold apt's lock: wait for it instead of failing.
+    apt = ["apt-get", "-qq", "-oDPkg::Lock::Timeout=300"]
+    quiet = {"DEBIAN_FRONTEND": "noninteractive"}
+    output([*apt, "update"], env=quiet)
+    output([*apt, "install", "--yes", "--no-install-recommends", *packages], env=quiet)
 
 
 def fill_cache(cache: Path, system: System, run_: Run, *, emulated: bool = False) -> None:

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
+from lab.install import install_packages
 from lab.network import BRIDGE
 from lab.process import output, run
 from lab.spec import LabError, LabSpec
@@ -79,5 +80,4 @@ def round_trip(spec: LabSpec) -> float:
 
 def _install() -> None:
     if not all(map(shutil.which, ("vde_switch", "wirefilter"))):
-        install = ["apt-get", "-qq", "install", "--yes", "--no-install-recommends", *_PACKAGES]
-        output(install, env={"DEBIAN_FRONTEND": "noninteractive"})
+        install_packages(_PACKAGES)

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from bench.ansible.install import CORE
 from bench.ansible.processor import Used
 from bench.ansible.steps import RACK_STEPS, STEPS, Step
-from bench.figures import Figure, markdown, range_of, table_of
+from bench.figures import Figure, goal_table, markdown, range_of, table_of
 
 __all__ = [
     "SUMMARY",
@@ -96,7 +96,7 @@ def table(ours: Measured, theirs: Measured, steps: Mapping[str, Step] = STEPS, *
             ratio = statistics.median(others) / statistics.median(mine)
             met = "yes" if ratio >= step.goal else "**no**"
             rows.append([step.title, *_times(mine), *_times(others), f"{ratio:.1f}", f"at least {step.goal:g}", met])
-    return table_of(rows if goals else [row[:-2] for row in rows])
+    return goal_table(rows, goals=goals)
 
 
 def floor_table(ours: Measured, theirs: Measured, steps: Mapping[str, Step] = STEPS, *, cores: int) -> str:
@@ -173,7 +173,7 @@ def distance_table(far: Measured, near: Measured, *, goals: bool = True) -> str:
                 "yes" if figure.met else "**no**",
             ]
         )
-    return table_of(rows if goals else [row[:-2] for row in rows])
+    return goal_table(rows, goals=goals)
 
 
 def _rounds(seconds: Sequence[float]) -> str:

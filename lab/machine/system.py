@@ -144,11 +144,11 @@ def cgroups_of(lab: str, machine: str) -> list[Path]:
     return [hierarchy / lab / machine for hierarchy in _hierarchies()]
 
 
-def remove_cgroups(lab: str, machine: str | None = None) -> bool:
+def remove_cgroups(lab: str, machine: str = "") -> bool:
     """Remove the groups of a machine, or of the whole lab, after their processes; True when there were some."""
     removed = False
-    for hierarchy in _hierarchies():
-        removed |= _remove(hierarchy / lab / machine if machine else hierarchy / lab)
+    for group in cgroups_of(lab, machine):
+        removed |= _remove(group)
     return removed
 
 

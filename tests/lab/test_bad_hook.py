@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from tests.lab.labs import small_lab
+from tests.lab.rolling import BOOT, asked
 from tests.lab.stack import PORT, LabStack
-from tests.lab.test_waves_stack import BOOT, asked
 from tests.lab.two_pools import (
     IDLE,
     ON_WORKERS,

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from tests.lab.labs import small_lab
+from tests.lab.rolling import BOOT, offer_newer
 from tests.lab.test_bad_change import AGENT, NO_LOG_SERVER
-from tests.lab.test_waves_stack import BOOT, offer_newer
 from tests.lab.two_pools import out_of_service, set_services, two_pools
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]

@@ -14,8 +14,8 @@ from lab.mirror import ensure_packages
 from lab.process import put_link
 from metalswarm.wait import Run
 from tests.lab.labs import small_lab
+from tests.lab.rolling import BOOT
 from tests.lab.stack import warnings
-from tests.lab.test_waves_stack import BOOT
 from tests.lab.two_pools import IDLE, set_services, two_pools
 from tests.waiting import wait_for
 

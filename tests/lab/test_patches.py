@@ -14,8 +14,8 @@ from lab.process import put_link
 from metalswarm.docker.package import RUNTIME_RULE
 from metalswarm.wait import Run
 from tests.lab.labs import small_lab
+from tests.lab.rolling import BOOT, WORKERS, offer_newer, sampled, seen
 from tests.lab.stack import LabStack, busybox_image, replicated_service
-from tests.lab.test_waves_stack import BOOT, WORKERS, offer_newer, sampled, seen
 from tests.unit.host.debian_root import build_package
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]

@@ -36,7 +36,7 @@ from tests.simulator.ledger import Command
 from tests.simulator.swarm import VERSION
 from tests.simulator.world import World
 
-_SECRETS = {"metalswarm:seed": "QUJD" * 10 + "QUI="}
+SECRETS = {"metalswarm:seed": "QUJD" * 10 + "QUI="}
 _DATA = Path(".metalswarm")
 _program = wiring.remembered(program, wiring.with_stacks)
 
@@ -94,22 +94,22 @@ class Simulation:
     @contextmanager
     def running(self) -> Iterator[Simulation]:
         """Connect the product to this world, in the project's folder. One simulation runs at a time."""
-        with chdir(_folder(os.getpid())), wiring.wired():
+        with chdir(project_of_process(os.getpid())), wiring.wired():
             wiring.now.simulation, wiring.now.world = self, self.world
             self.files = {}
-            _write_data(self._data)
+            write_data(self._data)
             try:
                 yield self
             finally:
                 self.world.killed = True
                 self.world.clock.kill()
                 self.world.killed = False
-                self._data = _read_data()
+                self._data = read_data()
 
     def change_workstation(self) -> None:
         """Go to the other of two workstations, which has a data directory of its own."""
-        data, self._other_data = self._other_data, _read_data()
-        _write_data(data)
+        data, self._other_data = self._other_data, read_data()
+        write_data(data)
 
     def open_stack(self) -> tuple[Fleet, Credentials]:
         """Write the files, and return what they say."""
@@ -124,7 +124,7 @@ class Simulation:
                 Path(name).write_text(text)
                 self.files[name] = text
         self.fleet["clusters"]["blue"]["stacks"] = {name: f"{name}.yml" for name in sorted(self.stacks)}
-        return {**_SECRETS, "metalswarm:fleet": json.dumps(self.fleet)}
+        return {**SECRETS, "metalswarm:fleet": json.dumps(self.fleet)}
 
     def up(
         self, *, refresh: bool = False, preview: bool = False, faults: dict[int, Callable[[], None]] | None = None
@@ -162,9 +162,9 @@ class Simulation:
             except Killed:
                 world.log("the update is killed")
                 # Unlike a killed process, the threads unwind. What they write meanwhile does not count.
-                data = _read_data()
+                data = read_data()
                 world.clock.kill()
-                _write_data(data)
+                write_data(data)
             outcome.stopped = world.killed or process.session.cancel_event().is_set()
             if not outcome.stopped:
                 world.ledger.check_returned()
@@ -242,18 +242,18 @@ class Simulation:
 
 
 @cache
-def _folder(process_id: int) -> str:
+def project_of_process(process_id: int) -> str:
     folder = tempfile.mkdtemp(prefix="simulator-", dir="/dev/shm" if os.access("/dev/shm", os.W_OK) else None)
     Finalize(None, shutil.rmtree, (folder,), exitpriority=0)  # unlike atexit, also in the process of a pool
     return folder
 
 
-def _read_data() -> dict[Path, bytes]:
+def read_data() -> dict[Path, bytes]:
     paths = (Path(folder, name) for folder, _, names in os.walk(_DATA) for name in names)
     return {path: path.read_bytes() for path in paths}
 
 
-def _write_data(files: dict[Path, bytes]) -> None:
+def write_data(files: dict[Path, bytes]) -> None:
     for folder, _, names in os.walk(_DATA):
         for name in names:
             os.unlink(f"{folder}/{name}")

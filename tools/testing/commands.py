@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import fcntl
+import functools
 import importlib.util
 import json
 import os
@@ -213,4 +214,9 @@ def _of_group(group: Group) -> Check:
 
 
 def _check(name: str, command: Sequence[str], size: int = 1) -> Check:
-    return Check(name, command, json.loads(_DURATIONS.read_text(encoding="utf-8")).get(name, _UNKNOWN), size)
+    return Check(name, command, _durations().get(name, _UNKNOWN), size)
+
+
+@functools.cache
+def _durations() -> dict[str, float]:
+    return dict(json.loads(_DURATIONS.read_text(encoding="utf-8")))

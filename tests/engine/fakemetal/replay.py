@@ -30,7 +30,7 @@ from tests.engine.fakemetal.changes import BLUE, CHANGES, TAKEN_BACK, Cluster, c
 from tests.engine.fakemetal.world import refresh
 from tests.simulator import engine, wiring
 from tests.simulator.clock import Killed
-from tests.simulator.simulation import _SECRETS, _folder, _read_data, _write_data
+from tests.simulator.simulation import SECRETS, project_of_process, read_data, write_data
 from tests.simulator.world import World
 from tests.unit.previewing import registered
 from tests.unit.small_fleet import write_inventory
@@ -59,11 +59,11 @@ class Stack:
         self._kills: dict[str, str] = {}
 
     def save(self) -> SimpleNamespace:
-        return SimpleNamespace(state=self.engine.state, data=_read_data(), metal=refresh())
+        return SimpleNamespace(state=self.engine.state, data=read_data(), metal=refresh())
 
     def restore(self, saved: SimpleNamespace) -> None:
         self.engine.state = saved.state
-        _write_data(saved.data)
+        write_data(saved.data)
         _WORLD.write_text(json.dumps(saved.metal))
 
     def chains(self) -> dict[str, Any]:
@@ -87,7 +87,7 @@ class Stack:
         document, outcome = json.dumps(wanted.document()), engine.Outcome()
         self.steps, self._kills = set(), {boundary: victim} if victim else {}
         run = engine._Run(self.world, program(document), dict(self.engine.state), outcome, dry=False)
-        with self.engine.provider({**_SECRETS, "metalswarm:fleet": document}, outcome):
+        with self.engine.provider({**SECRETS, "metalswarm:fleet": document}, outcome):
             try:
                 run.run()
             except Killed:
@@ -97,7 +97,7 @@ class Stack:
         if victim not in ("engine", "runner"):
             self.engine.state = run.state
         if victim == "runner":
-            _write_data({})
+            write_data({})
         self.world.killed, self.world.trace = False, []
         assert not self._kills, f"the boundary was not reached: {outcome.output}"
         return outcome
@@ -155,7 +155,7 @@ def replay(stack: Stack, change: str) -> dict[str, list[str]]:
 
 def main(change: str) -> None:
     import_module("tests.engine.fakemetal.wiring")
-    os.chdir(_folder(os.getpid()))
+    os.chdir(project_of_process(os.getpid()))
     os.environ["FAKE_METAL"] = "."
     write_inventory(Path.cwd(), **{f"n{number}": {"blank": True} for number in range(1, 6)})
     stack = Stack()
