@@ -199,8 +199,6 @@ class LabStack:
         """Add the demo's Docker stacks, which :func:`fleet_document` leaves out."""
         shutil.copytree(CHECKOUT / "stacks", self.project.folder / "stacks", dirs_exist_ok=True)
         document = demo_fleet()
-    if any(is_modern(host.machine_directory) for host in lab.spec.machines):
-        document["docker"]["version"] = "*"  # each host gets the newest of its own sources
         self.fleet["clusters"]["blue"]["stacks"] = document["clusters"]["blue"]["stacks"]
 
     def move(self, host: str, pool: str) -> None:
