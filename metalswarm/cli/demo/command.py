@@ -81,7 +81,7 @@ def down(
             print(f"\nLab {demo.lab.name} is up from another checkout, and stays: {other}")
         elif demo.exists:
             user = _User(demo)
-            code = user.run(*user.select) or user.logged("destroy")
+            code = user.run(*user.select) or user.destroy(keeps_log=not force)
             if code and not force:
                 _fail(
                     "pulumi destroy",
@@ -91,7 +91,8 @@ def down(
                 )
         Lab.from_spec(demo.lab).down()
         demo.remove()
-    print(f"\nThe demo is gone. What stays: {demo.lab.cache} (downloads and builds), .venv, and Debian packages.")
+    caches = " and ".join(map(str, dict.fromkeys((demo.lab.cache, CHECKOUT / ".metalswarm" / "cache"))))
+    print(f"\nThe demo is gone. What stays: {caches} (downloads and builds), .venv, and Debian packages.")
 
 
 class _User:
@@ -117,13 +118,25 @@ class _User:
 
     def update(self) -> None:
         """Run `pulumi up`, with a line for each host and stage; end this program if it fails."""
-        if code := self.logged("up"):
+        file = self._folder / "pulumi-up.log"
+        print(f"\n$ pulumi up --yes  # full output: {file.relative_to(CHECKOUT)}", flush=True)
+        if code := self._logged("up", file):
             _fail("pulumi up", f"exit code {code}, see above", _AGAIN)
 
-    def logged(self, verb: str) -> int:
+    def destroy(self, *, keeps_log: bool) -> int:
+        """Run `pulumi destroy` and return its exit code.
+
+        :param keeps_log: the demo's folder stays after a failure. After a success it never does.
+        """
+        file = self._folder / "pulumi-destroy.log"
+        print("\n$ pulumi destroy --yes", flush=True)
+        code = self._logged("destroy", file)
+        if code and keeps_log:
+            print(f"full output: {file.relative_to(CHECKOUT)}", flush=True)
+        return code
+
+    def _logged(self, verb: str, file: Path) -> int:
         """Run `pulumi VERB --yes` with its full output in a file, and show its errors. Return its exit code."""
-        file = self._folder / f"pulumi-{verb}.log"
-        print(f"\n$ pulumi {verb} --yes  # full output: {file.relative_to(CHECKOUT)}", flush=True)
         code = run(("pulumi", verb, "--yes"), environment=self._environment, follow=partial(self._show, file))[0]
         if code:
             print(file.read_text(encoding="utf-8").rpartition("Diagnostics:")[2].partition("\nOutputs:")[0])
