@@ -55,10 +55,18 @@ def test_status_does_not_wait_for_a_host_on_hold(start, status):
     assert status(user, math.inf)[1] < 1
 
 
+@pytest.mark.parametrize("delay", [12, 28])
+def test_an_old_result_is_no_fault_if_the_swarm_answers_slowly(start, status, monkeypatch, delay):
+    user = start("small")
+    monkeypatch.setattr(observe, "observe_volumes", lambda *_: user.world.clock.spend(delay) or ())
+    found, _ = status(user, delay + CHECK_SECONDS)
+    assert found.good, found.hosts["n4"].consul
+
+
 def test_a_slow_cluster_does_not_spend_its_last_seconds_on_the_wait(start, status, monkeypatch):
     user = start("small")
-    monkeypatch.setattr(observe, "observe_volumes", lambda *_: user.world.clock.spend(24) or ())
-    assert 24 <= status(user, math.inf)[1] < 25
+    monkeypatch.setattr(observe, "observe_volumes", lambda *_: user.world.clock.spend(39) or ())
+    assert 39 <= status(user, math.inf)[1] < 40
 
 
 @pytest.mark.parametrize(

@@ -69,7 +69,9 @@ T = TypeVar("T")
 
 # Limits for the examination of all hosts, and then of all clusters.
 _HOSTS_SECONDS = 60.0
-_CLUSTERS_SECONDS = 30.0
+_CLUSTERS_SECONDS = 45.0
+# A cluster that exceeds its limit loses all answers, so the wait for Consul's next check ends well before.
+_RECHECK_SECONDS = _CLUSTERS_SECONDS - 10
 # restic needs 45 s to report an unreachable backup server, and three managers try in turn.
 _FEATURES_SECONDS = 150.0
 # A cluster without a leader elects one within a few seconds.
@@ -269,15 +271,14 @@ def _ask_cluster(
 
     :param fleet: the settings. In those of `ctx`, silent hosts are on hold.
     """
-    # A cluster that exceeds its limit loses all answers, so a slow one gets no time for repeated checks.
-    halfway = ctx.run.deadline(_CLUSTERS_SECONDS / 2)
+    last_recheck = ctx.run.deadline(_RECHECK_SECONDS)
 
     def catalogue(nodes: Collection[Node]) -> dict[str, CatalogMember]:
         answering = {name for name, host in ctx.fleet.hosts.items() if not host.hold}
         ready = answering & {node.host for node in nodes if node.ready}
         spec = MemberSpec.asking(ctx.fleet, cluster.id)
         with leader_api(ctx, spec, deadline=ctx.run.deadline(_LEADER_SECONDS)) as api:
-            return read_settled_catalog(api, ready, deadline=halfway)
+            return read_settled_catalog(api, ready, deadline=last_recheck)
 
     def ask(hosts: Collection[str], question: Callable[[], T]) -> Answer[T]:
         if not all(ctx.fleet.hosts[name].hold for name in hosts):
