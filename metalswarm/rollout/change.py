@@ -102,7 +102,7 @@ def disruptions(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection
 
 def _engine_restart(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection[str]) -> Line | None:
     reasons = [*_edits_of_engine(old, new, keys), *(text for key, text in _ENGINE if key in keys)]
-    if "engine_version" in old and _new_address(old, new) and not new.get("keep"):
+    if "engine_version" in old and _new_address(old, new).text and not new.get("keep"):
         reasons.append("certificate for its new address")
     if "reconfigured" in keys:
         reasons.append("unless an unfinished update has left it as wanted")
@@ -131,7 +131,7 @@ def _installed_version_stays(old: Mapping[str, Any], new: Mapping[str, Any]) -> 
 
 def _consul_restart(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection[str]) -> Line | None:
     reasons = []
-    if "access" in keys and "artifact" in old and _new_address(old, new):
+    if "access" in keys and "artifact" in old and _new_address(old, new).text:
         reasons.append("new address")
     if "artifact" in keys:
         versions = dict.fromkeys(str((props.get("artifact") or {}).get("version", "none")) for props in (old, new))
@@ -148,7 +148,7 @@ def _rejoin(old: Mapping[str, Any], new: Mapping[str, Any]) -> Line | None:
     exception = ", unless the quorum needs it" if new["role"] == "manager" else ""
     text = f"the {new['role']} leaves its swarm and joins again{exception} ({why})"
     line = Line(text, [Action(Verb.LEAVE), Action(Verb.JOIN)])
-    return line.doubting(line.will) if "unless" in text else line
+    return line.doubting(line.will) if exception or _new_address(old, new).may_stay else line
 
 
 def explained(old: Mapping[str, Any], new: Mapping[str, Any], keys: Collection[str]) -> tuple[str, ...]:
@@ -161,16 +161,29 @@ def joins_again(old: Mapping[str, Any], new: Mapping[str, Any]) -> str:
 
     :param old: outputs of the resource; empty for a new one.
     """
-    return _new_address(old, new) if "node_id" in old and "swarm" in new else ""
+    return _new_address(old, new).text if "node_id" in old and "swarm" in new else ""
 
 
-def _new_address(old: Mapping[str, Any], new: Mapping[str, Any]) -> str:
-    """Describe the change of the address or interface that a host advertises. Return an empty string without one."""
+@dataclass(frozen=True)
+class _AddressChange:
+    """A change of the address or interface that a host advertises.
+
+    :ivar text: empty if there is none.
+    :ivar may_stay: the swarm uses an interface, whose address only the host knows.
+    """
+
+    text: str
+    may_stay: bool = False
+
+
+def _new_address(old: Mapping[str, Any], new: Mapping[str, Any]) -> _AddressChange:
     card, interface = ((each.get("swarm") or {}).get("interface") for each in (old, new))
     was, will = ((each.get("access") or {}).get("address") for each in (old, new))
     if card != interface:
-        return f"address: {card or was} to {interface or will}"
+        return _AddressChange(f"address: {card or was} to {interface or will}")
+    if was != will and interface:
+        return _AddressChange(f"address: {was} to {will}, unless {interface} keeps its own", may_stay=True)
     if was != will:
-        return f"address: {was} to {will}{f', unless {interface} keeps its own' if interface else ''}"
+        return _AddressChange(f"address: {was} to {will}")
     found = str(old.get("membership", ""))
-    return found if found.startswith("moved: ") else ""
+    return _AddressChange(found if found.startswith("moved: ") else "")
