@@ -163,8 +163,6 @@ def listening_drop_in(fragment: str, *, host: str, address: str) -> str:
 _NAME = "metalswarm-swarm-port"
 # /lib where /usr is not merged.
 _PROXIES = ("/usr/lib/systemd/systemd-socket-proxyd", "/lib/systemd/systemd-socket-proxyd")
-# Without these, it may use only ports with its own label, and Docker Engine's port is not its own.
-_PROXY_BOOLEANS = ("systemd_socket_proxyd_bind_any", "systemd_socket_proxyd_connect_any")
 
 
 def port_units(port: int, proxy: str, address: str, *, confined: bool = False) -> tuple[str, str]:
@@ -194,7 +192,7 @@ def ensure_swarm_port(ssh: Ssh, port: int, *, deadline: Deadline) -> bool:
     confined = selinux.read_mode(ssh) is not selinux.Mode.DISABLED
     socket, service = port_units(port, _proxy(ssh), ssh.access.address, confined=confined)
     if confined:
-        selinux.enable_booleans(deadline.run, ssh, _PROXY_BOOLEANS)
+        selinux.enable_booleans(deadline.run, ssh, paths.PROXY_BOOLEANS)
     units = {f"{_NAME}.service": service, f"{_NAME}.socket": socket}
     changed = ensure_units(ssh, units, enabled=[f"{_NAME}.socket"])
     if changed or f":{port} " not in _listening(ssh):

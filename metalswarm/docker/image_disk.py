@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
+from metalswarm.docker.store import CONTAINERD_ROOT
 from metalswarm.host.script import HostScript
 from metalswarm.host.service import ensure_units
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Run
 
-__all__ = ["CONTAINERD_ROOT", "place_images"]
+__all__ = ["place_images"]
 
-CONTAINERD_ROOT = "/var/lib/containerd"
 _NEEDS_MOUNT = HostScript.load(__package__, "image-disk.sh")
 _UNIT = "var-lib-containerd.mount"
 # Without the disk, the host boots and containerd does not start.

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from fnmatch import fnmatchcase
 from typing import Any
 
-from metalswarm.docker.store import major_version
+from metalswarm.docker.store import major_version, may_reach
 
 __all__ = ["LOW_LIMIT", "RAISE_LIMIT", "capped", "configured_limit", "may_drop"]
 
@@ -36,5 +35,4 @@ def may_drop(running: str, wanted: str, daemon: Mapping[str, Any]) -> bool:
     """Return True if an upgrade from the version `running` to the pattern `wanted` may lower the limit."""
     if configured_limit(daemon) is not None or not 0 < major_version(running) < _FIRST_LOW_VERSION:
         return False
-    first_part = wanted.split(":", 1)[-1].partition(".")[0]
-    return any(fnmatchcase(str(major), first_part) for major in range(_FIRST_LOW_VERSION, 100))
+    return may_reach(wanted, _FIRST_LOW_VERSION)

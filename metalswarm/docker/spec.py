@@ -17,6 +17,7 @@ from metalswarm.settings.spec import DATA_ROOT, DockerSpec, EngineRule, Fleet
 __all__ = [
     "ACCEPTS_HOSTS",
     "FLEET",
+    "PROXY_BOOLEANS",
     "REFUSE_HOSTS",
     "RENEW_BEFORE_DAYS",
     "TLS_PORT",
@@ -28,6 +29,9 @@ __all__ = [
 
 
 TLS_PORT = 2376
+
+PROXY_BOOLEANS = ("systemd_socket_proxyd_bind_any", "systemd_socket_proxyd_connect_any")
+"""Without these, SELinux lets the proxy of a manager's port use only ports with its own label."""
 
 # A certificate with fewer days left is renewed, which restarts the engine.
 RENEW_BEFORE_DAYS = ENGINE_RENEW_DAYS

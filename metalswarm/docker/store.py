@@ -8,20 +8,25 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from enum import StrEnum
+from fnmatch import fnmatchcase
 from typing import Any
 
 from metalswarm.errors import PlanRefused
 
 __all__ = [
+    "CONTAINERD_ROOT",
     "ImageStore",
     "chosen_store",
     "hidden_images",
     "major_version",
+    "may_reach",
+    "may_use_containerd",
     "requested_store",
     "store_in_use",
     "store_left_by",
 ]
 
+CONTAINERD_ROOT = "/var/lib/containerd"
 _FEATURE = "containerd-snapshotter"
 _CLASSIC_DRIVERS = ("overlay2", "fuse-overlayfs", "btrfs", "zfs", "vfs")
 _CONTAINERD_BY_DEFAULT = 29
@@ -36,6 +41,12 @@ def major_version(version: str) -> int:
     """Return the first number in the version of an engine or its package; 0 without one."""
     number = re.match(r"\d+", version.split(":", 1)[-1])
     return int(number[0]) if number else 0
+
+
+def may_reach(pattern: str, major: int) -> bool:
+    """Return True if a value of `docker.version` allows this major version or a later one."""
+    first_part = pattern.split(":", 1)[-1].partition(".")[0]
+    return any(fnmatchcase(str(later), first_part) for later in range(major, 100))
 
 
 def store_in_use(info: Mapping[str, Any]) -> ImageStore:
@@ -61,6 +72,13 @@ def chosen_store(daemon: Mapping[str, Any], version: str, *, has_classic_data: b
     if has_classic_data or major_version(version) < _CONTAINERD_BY_DEFAULT:
         return ImageStore.CLASSIC
     return ImageStore.CONTAINERD
+
+
+def may_use_containerd(daemon: Mapping[str, Any], pattern: str) -> bool:
+    """Return True if a new engine with this value of `docker.version` may choose containerd's store."""
+    if requested := requested_store(daemon):
+        return requested is ImageStore.CONTAINERD
+    return may_reach(pattern, _CONTAINERD_BY_DEFAULT)
 
 
 def store_left_by(old: Mapping[str, Any], new: Mapping[str, Any], version: str) -> ImageStore | None:

@@ -16,6 +16,7 @@ from metalswarm.cluster.quorum import Member
 from metalswarm.compose.changes import StacksUpdate
 from metalswarm.features.plan import FEATURES
 from metalswarm.machine.plan import DiskLoss
+from metalswarm.rollout.adaptations import describe_adaptations
 from metalswarm.rollout.change import Change, Installed, Operation
 from metalswarm.rollout.disks import (
     Erased,
@@ -131,6 +132,7 @@ class _Summary:
         yield from self._repairs
         yield from self._removed()
         yield from self._taken_engines()
+        yield from describe_adaptations(self._new, self._changes)
         yield from self._power()
         yield from self._unreachable_leavers()
         yield from describe_additions(self._plans[1], self._stacks)
