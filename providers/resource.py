@@ -25,7 +25,7 @@ from metalswarm.errors import SILENT, BmcFault, Cancelled, HostFault, MetalError
 from metalswarm.machine.plan import OFF, DeleteReason, unseen
 from metalswarm.machine.unsaved import UnsavedChange
 from metalswarm.rollout.change import Change, Operation, disruptions, explained
-from metalswarm.runtime.provider.destroying import name_services
+from metalswarm.runtime.provider.destroying import prepare_destroy
 from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.provider.stall import note_path
 from metalswarm.runtime.server.compared import keeps_inputs
@@ -384,7 +384,7 @@ class HostResource(ResourceProvider):
     def _refuse_destroy(self, seen: dict[str, Any]) -> None:
         # The engine checks the protection of a resource only after it has deleted the resources that depend on it.
         process.refuse_destroy(str(seen["owner"]))
-        name_services(str(seen["owner"]))
+        prepare_destroy(str(seen["owner"]))
 
     def _learn_host_key(self, seen: dict[str, Any]) -> None:
         if "host" in seen:

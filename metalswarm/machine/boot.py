@@ -8,8 +8,9 @@ from metalswarm.bmc.interface import BootTarget, Power
 from metalswarm.cluster.quorum import Rule, waives
 from metalswarm.context import Context
 from metalswarm.errors import BmcError, HostError, HostFault
-from metalswarm.host.identity import accept_metal, other_bmc, same_guid
+from metalswarm.host.identity import other_bmc, same_guid
 from metalswarm.machine.boot_device import request_boot
+from metalswarm.machine.identity import other_machine_error
 from metalswarm.machine.install import boot_installer, cancel_install, is_dropped, is_installed, is_underway
 from metalswarm.machine.observe import is_off, observe_marker, observe_power
 from metalswarm.machine.plan import (
@@ -322,16 +323,7 @@ def _check_same(ctx: Context, spec: MachineSpec, known: str, seen: str) -> None:
     if waives(ctx.fleet.overrides_of(spec.host), Rule.IDENTITY):
         ctx.run.progress(f"{spec.host}: identity overridden: {other.reason}")
         return
-    raise HostError(
-        f"{other.reason}; nothing was changed on it",
-        fault=HostFault.NOT_OURS,
-        host=spec.host,
-        tried=("read the GUID of its BMC",),
-        seen=f"GUID {seen}",
-        next_step=f"correct `hosts.{spec.host}.bmc` in the inventory. If the server, its mainboard or its BMC was "
-        "replaced, "
-        f"{accept_metal(spec.host, spec.assignment)}",
-    )
+    raise other_machine_error(spec.host, spec.assignment, other.reason, guid=seen)
 
 
 def _set_device(

@@ -9,7 +9,7 @@ from metalswarm.errors import HostError, HostFault, SettingsError
 from metalswarm.host.identity import accept_metal, other_bmc, same_guid
 from metalswarm.settings.access import BmcAddress
 
-__all__ = ["other_machine", "refuse_other_machine"]
+__all__ = ["other_machine", "other_machine_error", "refuse_other_machine"]
 
 
 def other_machine(ctx: Context, address: BmcAddress, bmc: Bmc, *, erases: bool = False) -> str:
@@ -47,10 +47,20 @@ def refuse_other_machine(ctx: Context, address: BmcAddress, bmc: Bmc) -> None:
     """
     if other := other_machine(ctx, address, bmc):
         host, wanted = address.host, ctx.fleet.hosts.get(address.host)
-        raise HostError(
-            f"{other}; nothing was changed on it",
-            fault=HostFault.NOT_OURS,
-            host=host,
-            next_step=f"correct `hosts.{host}.bmc` in the inventory. If the server, its mainboard or its BMC was "
-            f"replaced, {accept_metal(host, wanted.assignment if wanted else '')}",
-        )
+        raise other_machine_error(host, wanted.assignment if wanted else "", other)
+
+
+def other_machine_error(host: str, assignment: str, reason: str, *, guid: str = "") -> HostError:
+    """Return the refusal for a BMC that is not the host's own.
+
+    :param guid: what the BMC has reported, if the error is to show it.
+    """
+    return HostError(
+        f"{reason}; nothing was changed on it",
+        fault=HostFault.NOT_OURS,
+        host=host,
+        tried=("read the GUID of its BMC",) if guid else (),
+        seen=f"GUID {guid}" if guid else "",
+        next_step=f"correct `hosts.{host}.bmc` in the inventory. If the server, its mainboard or its BMC was "
+        f"replaced, {accept_metal(host, assignment)}",
+    )

@@ -11,10 +11,10 @@ from metalswarm.runtime.provider.partial import check_destroy
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.codec import encode
 
-__all__ = ["look_at_clusters", "name_services"]
+__all__ = ["look_at_clusters", "prepare_destroy"]
 
 
-def name_services(owner: str) -> None:
+def prepare_destroy(owner: str) -> None:
     """Back up the living clusters and name their contents, before a destroy deletes the first resource.
 
     The engine deletes many resources at once, so all of them wait for this, and fail with it.

@@ -71,7 +71,7 @@ def begin(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, told: Told) -> Callab
             Path(last.name).unlink(missing_ok=True)  # the engine has saved the state of the run before
         monkeypatch.setattr(process, "__dict__", {})
         process.__init__(session)
-        monkeypatch.setattr("metalswarm.providers.resource.name_services", lambda owner: None)
+        monkeypatch.setattr("metalswarm.providers.resource.prepare_destroy", lambda owner: None)
         wanted = wanted or document()
         fleet = small_fleet(tmp_path, wanted, **facts)
         # Without keys, no test can contact a host by mistake.

@@ -18,8 +18,8 @@ def living(monkeypatch, fleet, act) -> None:
 
 def test_a_destroy_writes_one_backup_and_says_that_volumes_stay(act, told) -> None:
     act("metalswarm.commands.cluster_backup.backup.back_up_destroyed", ["blue: backup"])
-    destroying.name_services(OWNER)
-    destroying.name_services(OWNER)
+    destroying.prepare_destroy(OWNER)
+    destroying.prepare_destroy(OWNER)
     assert told.warnings == ["blue: backup", "blue: deletes 1 service (db); the hosts keep 1 volume (rows)"]
 
 
@@ -29,5 +29,5 @@ def test_a_failed_backup_stops_every_deletion(act) -> None:
     )
     for _ in range(2):
         with pytest.raises(ClusterError, match="damaged"):
-            destroying.name_services(OWNER)
+            destroying.prepare_destroy(OWNER)
     backup.assert_called_once()
