@@ -45,6 +45,8 @@ def one_off(ctx: Context, cluster: str, listing: Listing, service: Entry, reques
                 manager.service_remove(id_of(leftover))
             manager.service_create(spec, _login(ctx, image_of(service)))
         container = _await_container(ctx, cluster, spec["Name"])
+        for port in request.ports:
+            ctx.run.progress(f"port {port.target} is published on {node.host} as {port.published}/{port.protocol}")
         image_id = ssh.run([*DOCKER, "container", "inspect", "--format={{.Image}}", container.id]).stdout.strip()
         image = json.loads(ssh.run([*DOCKER, "image", "inspect", image_id]).stdout)[0].get("Config") or {}
         command, variables = command_of(service, image, request), variables_of(service, image, request)

@@ -29,6 +29,24 @@ _PRELOAD = "LD_PRELOAD"
 
 
 @dataclass(frozen=True)
+class Port:
+    """A port of the container's host, and the container's port behind it."""
+
+    published: int
+    target: int
+    protocol: str
+
+    @classmethod
+    def parse(cls, text: str) -> Port:
+        """Read a value of `--publish`."""
+        parts = re.fullmatch(r"([1-9][0-9]{0,4}):([1-9][0-9]{0,4})(?:/(tcp|udp))?", text)
+        if not parts or max(int(parts[1]), int(parts[2])) > 65535:
+            allowed = "8080:80 or 5353:53/udp, without an address, because Swarm publishes on all of a host's addresses"
+            raise InputError([f"--publish = {text}: is not valid; allowed: {allowed}"])
+        return cls(int(parts[1]), int(parts[2]), parts[3] or "tcp")
+
+
+@dataclass(frozen=True)
 class Request:
     """The arguments of `metalswarm run`."""
 
@@ -38,6 +56,7 @@ class Request:
     user: str | None = None
     workdir: str | None = None
     write_volumes: bool = False
+    ports: Sequence[Port] = ()
 
 
 def choose_node(listing: Listing, service: Entry, reachable: Sequence[str]) -> NodeCandidate:
@@ -63,16 +82,20 @@ def written_data(service: Entry) -> list[str]:
 
 
 def one_off_spec(service: Entry, request: Request, node: str, suffix: str, ldd: str) -> dict[str, Any]:
-    """Return a copy of a service that gets none of its requests: no ports, aliases, host name or labels.
+    """Return a copy of a service that gets none of its requests: without its ports, aliases, host name or labels.
 
     :param ldd: output of `ldd` for bash on that node.
     """
     template = service["Spec"]["TaskTemplate"]
+    ports = [
+        {"PublishedPort": port.published, "TargetPort": port.target, "Protocol": port.protocol, "PublishMode": "host"}
+        for port in request.ports
+    ]
     return {
         "Name": f"{name_of(service)[:50]}-run-{suffix}",
         "Labels": {ONE_OFF_LABEL: name_of(service)},
         "Mode": {"ReplicatedJob": {"MaxConcurrent": 1, "TotalCompletions": 1}},
-        "EndpointSpec": {"Mode": "dnsrr"},
+        "EndpointSpec": {"Mode": "dnsrr", **({"Ports": ports} if ports else {})},
         "TaskTemplate": {
             "ContainerSpec": _idle_container(service, request, re.findall(r"(/\S+) \(0x", ldd)),
             "Networks": [{"Target": network} for network in sorted(networks_of(service))],

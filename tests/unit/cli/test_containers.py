@@ -12,7 +12,7 @@ from typer.testing import CliRunner
 from metalswarm.cli.main import app
 from metalswarm.commands.containers.execution import read_variables
 from metalswarm.commands.containers.listing import Listing
-from metalswarm.commands.containers.one_off_plan import Request, abandoned, choose_node, command_of, one_off_spec
+from metalswarm.commands.containers.one_off_plan import Port, Request, abandoned, choose_node, command_of, one_off_spec
 from metalswarm.errors import ClusterError, InputError
 from metalswarm.swarm.placement import NodeCandidate
 from metalswarm.swarm.spec import NAMESPACE
@@ -116,3 +116,22 @@ def test_variables_come_from_the_option_or_the_shell() -> None:
 @pytest.mark.parametrize("line", ["logs -n few", "logs -f --until 1m", "exec web", "ps --format xml"])
 def test_bad_arguments_are_refused_before_any_connection(line: str) -> None:
     assert CliRunner().invoke(app, line.split()).exit_code == 2
+
+
+@pytest.mark.parametrize("option", ["-d", "-v .:/code", "--service-ports", "--build"])
+def test_run_explains_the_options_of_compose_that_it_lacks(option: str) -> None:
+    result = CliRunner().invoke(app, f"run {option} web".split())
+    assert result.exit_code == 2
+    assert "because" in result.output
+
+
+def test_run_publishes_a_port_only_on_its_own_host() -> None:
+    spec = one_off_spec(service("shop_web"), Request(ports=[Port.parse("5353:53/udp")]), "n1", "abc", LDD)
+    port = {"PublishedPort": 5353, "TargetPort": 53, "Protocol": "udp", "PublishMode": "host"}
+    assert spec["EndpointSpec"]["Ports"] == [port]
+
+
+@pytest.mark.parametrize("text", ["127.0.0.1:8080:80", "80", "0:80", "80:65536"])
+def test_a_port_that_swarm_would_publish_differently_is_refused(text: str) -> None:
+    with pytest.raises(InputError, match="allowed: 8080:80"):
+        Port.parse(text)
