@@ -96,6 +96,12 @@ class Job:
     def replicas(self) -> int:
         return int(self.service["Spec"]["Mode"]["Replicated"].get("Replicas") or 0)
 
+    @property
+    def runs_on_rollback(self) -> bool:
+        """True if `docker service rollback` would restore the spec of a run, and so repeat it."""
+        previous = self.service.get("PreviousSpec") or {}
+        return bool(schedule_of(previous) and previous["Mode"]["Replicated"].get("Replicas"))
+
     @cached_property
     def cron(self) -> Cron:
         return Cron.parse(self.record.schedule)

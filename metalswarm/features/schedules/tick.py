@@ -51,6 +51,8 @@ def _advance(engine: Engine, job: Job, now: int) -> JobRecord:
         _log(job, record)
     if decision.replicas is not None and decision.replicas != job.replicas:
         _scale(engine, job, decision.replicas)
+    elif record.phase == "idle" and job.runs_on_rollback:
+        _scale(engine, job, 0)  # each update makes the present spec the previous one
     return record
 
 

@@ -54,6 +54,25 @@ def test_a_job_runs_once_for_its_due_time_and_keeps_its_output(world, running):
     assert world.runs == 2
 
 
+@pytest.mark.parametrize("state", ["complete", "failed"])
+def test_a_rollback_repeats_no_run(world, running, state):
+    world.end_task(state)
+    at(world, 11)
+    version = world.job.version
+    at(world, 12)
+    assert world.job.version == version
+    world.roll_back("report")
+    assert (world.runs, world.job.replicas) == (1, 0)
+
+
+def test_a_release_can_be_rolled_back_before_the_next_run(world):
+    for image in ("shop:1", "shop:2"):
+        world.deploy("report", "@daily", ContainerSpec={"Image": image})
+    at(world, 1)
+    world.roll_back("report")
+    assert (world.runs, world.job.service["Spec"]["TaskTemplate"]["ContainerSpec"]) == (0, {"Image": "shop:1"})
+
+
 def test_a_leader_whose_clock_is_behind_repeats_no_run(world, running):
     world.end_task()
     at(world, 11, 9, 10, 11)

@@ -68,6 +68,9 @@ class World:
         labels, mode = {SCHEDULE_LABEL: schedule} if schedule else {}, {"Replicated": {"Replicas": replicas}}
         self._update({"Name": name, "Labels": labels, "Mode": mode, "TaskTemplate": {"ContainerSpec": {}, **template}})
 
+    def roll_back(self, name):
+        self._update(self.services[name]["PreviousSpec"])
+
     def add_task(self, service, state="running", node="n2", error="", wanted="running"):
         self.tasks.append(
             {
@@ -88,7 +91,9 @@ class World:
 
     def _update(self, spec):
         name = spec["Name"]
+        previous = {"PreviousSpec": self.services[name]["Spec"]} if name in self.services else {}
         self._store(self.services, spec)
+        self.services[name] |= previous
         own = [task for task in self.tasks if task["ServiceID"] == name]
         if spec["Mode"]["Replicated"]["Replicas"]:
             self.runs += 1
