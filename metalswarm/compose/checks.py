@@ -12,6 +12,7 @@ from metalswarm.compose.constraints import Constraint, facts_of
 from metalswarm.compose.conversion_checks import check_conversion
 from metalswarm.compose.definition_checks import check_files, check_objects, check_service
 from metalswarm.compose.following_checks import check_followers
+from metalswarm.compose.label_checks import find_unknown_labels
 from metalswarm.compose.objects import object_name
 from metalswarm.compose.overlay_size import check_overlay_sizes
 from metalswarm.compose.source import Source
@@ -44,10 +45,11 @@ def check_stacks(
     stacks = [CheckedStack(source, normal.get(source.name) or {}, problems) for source in sources]
     facts = {host.name: facts_of(host) for host in hosts}
     services = [CheckedService(stack, name, one, facts) for stack in stacks for name, one in stack.services.items()]
+    notes: list[str] = []
     for stack in stacks:
         check_files(stack)
         check_objects(stack)
-    notes = []
+        notes += find_unknown_labels(stack)
     for service in services:
         check_service(service)
         check_conversion(service)

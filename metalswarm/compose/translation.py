@@ -11,6 +11,7 @@ from typing import Any
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
 from metalswarm.compose import translated_mounts as mounts
+from metalswarm.compose.routes import DOMAIN, service_labels
 from metalswarm.compose.schedules import AWAITED_JOB, is_scheduled
 from metalswarm.compose.translated import Local, Service, Translated
 from metalswarm.compose.translated_health import adapt_health_check
@@ -290,7 +291,7 @@ def _one_shot(service: Service) -> None:
         if _COMPLETED in awaited:
             service.refuse(f"deploy.labels.{SCHEDULE_LABEL}", *AWAITED_JOB)
         return
-    serves = "service_healthy" in awaited or any(read.get(key) for key in ("ports", "expose", "healthcheck"))
+    serves = "service_healthy" in awaited or _takes_requests(read)
     ends = _COMPLETED in awaited or (_restarts(read) == "none" and not serves and not awaited)
     deploy = service.keys.get("deploy", {})
     if _COMPLETED in awaited and deploy.get("mode") in ("replicated", "global"):
@@ -307,6 +308,10 @@ def _one_shot(service: Service) -> None:
         how += f", with up to {_ATTEMPTS} retries"
     if _COMPLETED not in awaited:
         service.note(f"{service.name} is a job that {how}. If it should keep running, set `deploy.mode: replicated`")
+
+
+def _takes_requests(read: Mapping[str, Any]) -> bool:
+    return DOMAIN in service_labels(read) or any(read.get(key) for key in ("ports", "expose", "healthcheck"))
 
 
 def _add_restart_policy(job: Service) -> bool:

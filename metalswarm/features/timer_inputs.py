@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from dataclasses import replace
+from typing import Any
 
 from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
 from metalswarm.compose.digest import digest_with
 from metalswarm.compose.document import entries, read_document
-from metalswarm.compose.schedules import is_scheduled
 from metalswarm.compose.source import Source
+from metalswarm.compose.variables import substitute
 from metalswarm.features.notify.plan import FEATURE as NOTIFY
 from metalswarm.features.notify.spec import read_urls
 from metalswarm.features.schedules.plan import FEATURE as SCHEDULES
@@ -20,8 +21,18 @@ from metalswarm.settings.spec import Fleet
 
 def has_schedules(source: Source) -> bool:
     """Read the files themselves, so that a machine without Docker gets the same result."""
-    documents = (read_document(text) for text in source.files.values() if SCHEDULE_LABEL in text)
-    return any(is_scheduled(service) for document in documents for _, service in entries(document, "services"))
+    documents = (read_document(text) for text in source.files.values() if "labels" in text)
+    services = (service for document in documents for _, service in entries(document, "services"))
+    return any(SCHEDULE_LABEL in _label_names(service, source.environment) for service in services)
+
+
+def _label_names(service: Mapping[str, Any], variables: Mapping[str, str]) -> list[str]:
+    """Return the names in `deploy.labels`. Docker replaces variables in a list, but not in the keys of a map."""
+    deploy = service.get("deploy")
+    labels = deploy.get("labels") if isinstance(deploy, Mapping) else None
+    if isinstance(labels, list):
+        return [substitute(str(label), variables).partition("=")[0] for label in labels]
+    return list(labels or ())
 
 
 def with_timers(fleet: Fleet, scheduling: Collection[str], credentials: Credentials) -> Fleet:

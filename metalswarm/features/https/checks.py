@@ -18,6 +18,7 @@ from metalswarm.compose.routes import (
     service_labels,
     split_list,
 )
+from metalswarm.compose.schedules import is_scheduled
 from metalswarm.features.firewall.published import firewalls_of
 from metalswarm.features.https.program.settings import CHALLENGE_PORT
 from metalswarm.settings.https import LETS_ENCRYPT, HttpsSpec
@@ -108,7 +109,7 @@ def _check_reachable(service: CheckedService) -> None:
     stack, labels = service.stack, service_labels(service.settings)
     if "host" in (object_name(stack.name, "networks", name, stack.normal) for name in used_networks(service.settings)):
         service.refuse(("networks",), "has the host's network, so it cannot join that of the proxy", "overlay networks")
-    if service.mode.endswith("-job"):
+    if service.mode.endswith("-job") or is_scheduled(service.settings):
         service.refuse(_LABELS, "sends requests to a job", "a domain on a service that keeps running")
     if DOMAIN not in labels and not any(re.search(r"\.loadbalancer\.server\.(port|url)$", key) for key in labels):
         allowed = f"traefik.http.services.{service.name}.loadbalancer.server.port, or {DOMAIN}"

@@ -1,0 +1,56 @@
+"""A label of Metalswarm has its effect, or the user is told."""
+
+from __future__ import annotations
+
+import pytest
+
+from metalswarm.compose.normal_form import normalise_here
+from metalswarm.compose.prepare import prepare_stacks
+from metalswarm.errors import SettingsError
+from metalswarm.features.timer_inputs import has_schedules
+from tests.unit.compose.projects import db, services
+from tests.unit.small_fleet import document, small_fleet
+
+pytestmark = pytest.mark.usefixtures("compose_bin")
+
+DOMAIN, SCHEDULE = "metalswarm.domain=shop.test:80", "metalswarm.schedule=@daily"
+
+
+def prepare(root, text, **settings):
+    (root / "shop.yml").write_text(text)
+    wanted, stacks = document(), {"shop": {"files": "shop.yml", **settings}}
+    wanted["clusters"]["blue"] |= {"https": {"email": "ops@example.net"}, "safe_updates": True, "stacks": stacks}
+    return prepare_stacks(small_fleet(root, wanted), "blue", root, {}, normalise=normalise_here)
+
+
+def labelled(*labels, more=""):
+    return db(f"deploy: {{labels: {[*labels]}}}, {more}")
+
+
+def test_a_misspelt_label_gets_a_warning_with_the_right_one(tmp_path):
+    right = (DOMAIN, "metalswarm.rebalance=false", "swarm.cronjob.enable=true")
+    text = labelled("metalswarm.shedule=@daily", "metalswam.pinned=true", *right, more="volumes: ['data:/data']")
+    notes = prepare(tmp_path, text + "volumes: {data: {labels: [metalswarm.backup=no]}}").notes
+    assert [note.removeprefix("shop: warning: the label ") for note in notes if "unknown" in note] == [
+        "metalswam.pinned of db is unknown. Did you mean metalswarm.pinned?",
+        "metalswarm.shedule of db is unknown. Did you mean metalswarm.schedule?",
+        "metalswarm.backup of data is unknown. Metalswarm reads metalswarm.disposable",
+    ]
+
+
+def test_a_scheduled_job_cannot_have_a_domain(tmp_path):
+    with pytest.raises(SettingsError, match="sends requests to a job"):
+        prepare(tmp_path, labelled(DOMAIN, SCHEDULE))
+
+
+def test_a_service_with_a_domain_becomes_no_job(tmp_path):
+    service = services(prepare(tmp_path, labelled(DOMAIN, more="restart: 'no'"), compose=True))["db"]
+    assert not {"mode", "restart_policy"} & service["deploy"].keys()
+
+
+@pytest.mark.parametrize("compose", [False, True])
+def test_a_schedule_from_a_variable_gets_the_timer_and_no_automatic_rollback(tmp_path, compose):
+    prepared = prepare(tmp_path, labelled("${LABEL}"), environment={"LABEL": SCHEDULE}, compose=compose)
+    assert any(map(has_schedules, prepared.sources))
+    assert services(prepared)["db"]["deploy"]["replicas"] == 0
+    assert "update_config" not in services(prepared)["db"]["deploy"]
