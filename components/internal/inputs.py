@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 from collections.abc import Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -14,6 +15,7 @@ from metalswarm.cluster.fleet_plan import FleetPlan
 from metalswarm.cluster.quorum import abandons_data
 from metalswarm.compose.names import secret_name
 from metalswarm.compose.normal_form import has_docker, normalise_here
+from metalswarm.compose.output_cache import OutputCache
 from metalswarm.compose.prepare import prepare_stacks
 from metalswarm.deployment.values import digest_logins, read_values
 from metalswarm.errors import SettingsError
@@ -127,10 +129,13 @@ class StackSecrets(dict[str, tuple[str, str]]):
     def read(cls, fleet: Fleet, cluster: ClusterSpec, credentials: Credentials) -> StackSecrets:
         values, seed = read_values(cluster, credentials), credentials.seed()
         found = cls({name: (secret_name(name, value.encode(), seed), value) for name, value in values.items()})
+        outputs = OutputCache(seed)
         # A machine without the command leaves the check of the files to a manager.
-        normalise = normalise_here if has_docker() else None
+        normalise = partial(normalise_here, outputs=outputs) if has_docker() else None
         last_plans = last_plans_of(fleet.owner, cluster.id)
-        prepared = prepare_stacks(fleet, cluster.id, Path.cwd(), values, normalise=normalise, last_plans=last_plans)
+        prepared = prepare_stacks(
+            fleet, cluster.id, Path.cwd(), values, normalise=normalise, last_plans=last_plans, outputs=outputs
+        )
         found.stacks, found.plan = prepared.digests(seed), prepared.plan(seed)
         found.notes = (*prepared.notes, *prepared.unguarded)
         found.has_schedules = any(map(has_schedules, prepared.sources))

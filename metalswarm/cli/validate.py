@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping
+from functools import partial
 from pathlib import Path
 from typing import Annotated
 
@@ -13,6 +14,7 @@ import yaml
 from metalswarm.compose.deployment import shown_document
 from metalswarm.compose.names import UNREAD_SECRET
 from metalswarm.compose.normal_form import has_docker, normalise_here
+from metalswarm.compose.output_cache import OutputCache
 from metalswarm.compose.prepare import Prepared, prepare_stacks
 from metalswarm.errors import SettingsError
 from metalswarm.project.pulumi_cli import find_project
@@ -81,11 +83,12 @@ def _check_compose_files(fleet: Fleet, root: Path) -> tuple[SettingsError | None
     """Return the problems of all Docker stacks, and the stacks of each cluster without a problem."""
     problems: list[str] = []
     prepared = {}
-    normalise = normalise_here if has_docker() else None
+    outputs = OutputCache(seed=b"")
+    normalise = partial(normalise_here, outputs=outputs) if has_docker() else None
     for name, cluster in fleet.clusters.items():
         values = dict.fromkeys(cluster.secrets, UNREAD_SECRET)
         try:
-            prepared[cluster.name] = prepare_stacks(fleet, name, root, values, normalise=normalise)
+            prepared[cluster.name] = prepare_stacks(fleet, name, root, values, normalise=normalise, outputs=outputs)
         except SettingsError as error:
             problems += error.problems
     return SettingsError(problems) if problems else None, prepared

@@ -48,7 +48,7 @@ class RecipeReader:
 
     :ivar root: the project's directory.
     :ivar folder: in which relative paths begin.
-    :ivar unneeded: the Compose files and those of their secrets. Only a `!` in .dockerignore adds them to a context.
+    :ivar unneeded: files that describe the deployment. Only a `!` in .dockerignore adds them to a context.
     :ivar private: directories that no context gets.
     :ivar secrets: content of the top-level secrets that this machine has, by name.
     """
@@ -117,7 +117,7 @@ class RecipeReader:
 
         written = read_file(file).decode("utf-8-sig", "replace").splitlines() if file.is_file() else []
         # With these, each commit and each change of `replicas` would be a new image.
-        usual = ["**/.git", *map(pattern, self.unneeded)]
+        usual = ["**/.git", "**/__pycache__", *map(pattern, self.unneeded)]
         private = [pattern(str(path.resolve())) for path in self.private]
         return IgnoreRules([*usual, *written, *_PRIVATE, *private, *(f"{pattern('.')}/{name}" for name in _OF_PROJECT)])
 

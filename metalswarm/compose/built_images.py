@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.build_recipe import BadBuild, RecipeReader, key_of
+from metalswarm.compose.builds.project_files import ProjectFiles
 from metalswarm.compose.builds.spec import Build, Recipe
 from metalswarm.compose.document import entries
 from metalswarm.compose.names import BUILT_LABEL, FOR_HOSTS, FOR_REGISTRY
@@ -18,18 +19,18 @@ from metalswarm.compose.translated import Translated
 
 
 def tag_built_images(
-    result: Translated, source: Source, root: Path, folder: str, private: Collection[Path]
+    result: Translated, source: Source, root: Path, folder: str, left_out: ProjectFiles | None
 ) -> tuple[Build, ...]:
     """Write the images into the translation, with faults and notes. Return the builds that make them.
 
     :param source: has the stack's secrets and the names of its files.
     :param folder: directory of the first Compose file, relative to `root`.
-    :param private: directories that no build gets.
     """
     secret_files = [
         os.path.join(folder, entry["file"]) for _, entry in entries(result.read, "secrets") if "file" in entry
     ]
-    unneeded = [*source.written, *secret_files]
+    left_out = left_out or ProjectFiles()
+    unneeded, private = [*source.written, *secret_files, *left_out.unneeded], left_out.private
     reader = RecipeReader(root, root / folder, unneeded, private, dict(_secret_contents(result, source.secrets)))
     recipes = _read_recipes(result, reader, source)
     services = result.document["services"]

@@ -10,13 +10,14 @@ import subprocess
 import tempfile
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from functools import cache
+from functools import cache, partial
 from pathlib import Path, PurePosixPath
 from typing import Any
 
 import yaml
 
 from metalswarm.compose.document import entries, find_line, read_document
+from metalswarm.compose.output_cache import Output, OutputCache
 from metalswarm.compose.source import Source, below
 from metalswarm.compose.variables import WITH_COMPOSE
 from metalswarm.errors import SettingsError
@@ -82,12 +83,19 @@ def config_command(source: Source) -> ConfigCommand:
     )
 
 
-def normalise_here(source: Source) -> dict[str, Any]:
+def normalise_here(source: Source, outputs: OutputCache | None = None) -> dict[str, Any]:
     """Return the normal form from this machine's own `docker` command, which needs no engine.
 
     :raises SettingsError: Docker refuses the files.
     """
-    command = config_command(source)
+    program, command = shutil.which("docker") or "docker", config_command(source)
+    inputs = (command.arguments, sorted(command.environment.items()), sorted(command.files.items()), command.folder)
+    run = partial(_run_here, program, command)
+    output = outputs.output(program, lambda: inputs, run) if outputs else run()
+    return read_config(source, output.status, output.stdout, output.stderr, folder=output.directory)
+
+
+def _run_here(program: str, command: ConfigCommand) -> Output:
     with tempfile.TemporaryDirectory() as temporary:
         for path, content in command.files.items():
             file = Path(temporary, path)
@@ -96,7 +104,7 @@ def normalise_here(source: Source) -> dict[str, Any]:
         folder = Path(temporary, command.folder)
         folder.mkdir(parents=True, exist_ok=True)
         asked = subprocess.run(
-            [shutil.which("docker") or "docker", "--config", temporary, *command.arguments[1:]],
+            [program, "--config", temporary, *command.arguments[1:]],
             cwd=folder,
             # Docker reads and writes UTF-8 in any locale.
             env={name.encode(): value.encode() for name, value in command.environment.items()},
@@ -106,7 +114,7 @@ def normalise_here(source: Source) -> dict[str, Any]:
             timeout=_SECONDS,
             check=False,
         )
-        return read_config(source, asked.returncode, asked.stdout, asked.stderr, folder=os.path.realpath(temporary))
+        return Output(asked.returncode, asked.stdout, asked.stderr, os.path.realpath(temporary))
 
 
 class _NormalLoader(yaml.CSafeLoader):

@@ -11,6 +11,7 @@ from metalswarm.compose.checks import check_stacks
 from metalswarm.compose.differences import find_differences
 from metalswarm.compose.history import LastPlans, remembered
 from metalswarm.compose.notes import find_notes
+from metalswarm.compose.output_cache import OutputCache
 from metalswarm.compose.plan import plan_stack
 from metalswarm.compose.routes import with_routes
 from metalswarm.compose.safe_updates import warn_of_unguarded, with_safe_updates
@@ -61,6 +62,7 @@ def prepare_stacks(
     *,
     normalise: Callable[[Source], Mapping[str, Any]] | None,
     last_plans: LastPlans = dict,
+    outputs: OutputCache | None = None,
 ) -> Prepared:
     """Read the Docker stacks of a cluster and check them together.
 
@@ -69,9 +71,10 @@ def prepare_stacks(
     :param values: secrets by profile.
     :param normalise: returns the result of `docker stack config`. With None, only what needs no result is checked.
     :param last_plans: by default, all stacks count as new.
+    :param outputs: earlier results of Docker Compose.
     :raises SettingsError: with every problem found.
     """
-    sources = read_sources(fleet, cluster, root, values, last_plans)
+    sources = read_sources(fleet, cluster, root, values, last_plans, outputs)
     problems = Problems()
     normal: dict[str, Mapping[str, Any]] = {}
     for source in sources if normalise else ():

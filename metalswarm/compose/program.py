@@ -9,10 +9,12 @@ import shutil
 import subprocess
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
+from metalswarm.compose.input_files import describe_input_files
+from metalswarm.compose.output_cache import Output, OutputCache
 from metalswarm.errors import SettingsError
 
 __all__ = ["FIXED_VARIABLES", "Reading", "find_compose", "read_with_compose"]
@@ -55,7 +57,13 @@ def find_compose() -> str | None:
 
 
 def read_with_compose(
-    program: str, project: str, folder: Path, files: Sequence[str], variables: Mapping[str, str], text: str = ""
+    program: str,
+    project: str,
+    folder: Path,
+    files: Sequence[str],
+    variables: Mapping[str, str],
+    text: str = "",
+    outputs: OutputCache | None = None,
 ) -> Reading:
     """Run `docker compose config`.
 
@@ -66,9 +74,29 @@ def read_with_compose(
     """
     options = ["--context", "default", f"--project-name={project}", *(f"--file={file}" for file in files)]
     environment = {**FIXED_VARIABLES, **variables}
+    command = [program, *options, "config", "--format=json", _RELATIVE]
+
+    def inputs() -> object:
+        states = describe_input_files(folder, files, environment, text)
+        return states and (command, str(folder.resolve()), sorted(environment.items()), text, states)
+
+    run = partial(_run, command, folder, environment, text)
+    asked = outputs.output(program, inputs, run) if outputs else run()
+    if asked.status:
+        said = "; ".join(line.strip() for line in asked.stderr.splitlines() if line.strip() and line[:5] != "time=")
+        # Compose repeats the line of a broken file of variables, which may have a password.
+        said = re.sub(r"(line \d+: (?:unterminated quoted value|unexpected character)).*", r"\1 in a variable", said)
+        broken = "a value has a `${` that begins no variable; put it in single quotes"
+        said = re.sub("(?i)invalid template.*", broken, said)
+        raise SettingsError([said.replace(f"{folder.resolve()}/", "") or f"exit status {asked.status}"])
+    unset = re.findall(r'The \\?"(\w+)\\?" variable is not set', asked.stderr)
+    return Reading(json.loads(asked.stdout.replace("$$", "$")), tuple(sorted(set(unset))))
+
+
+def _run(command: Sequence[str], folder: Path, environment: Mapping[str, str], text: str) -> Output:
     try:
-        asked = subprocess.run(
-            [program, *options, "config", "--format=json", _RELATIVE],
+        done = subprocess.run(
+            command,
             cwd=folder,
             env={name.encode(): value.encode() for name, value in environment.items()},
             input=text,
@@ -80,12 +108,4 @@ def read_with_compose(
         )
     except subprocess.TimeoutExpired:
         raise SettingsError([f"`docker compose config` did not finish within {_SECONDS} s"]) from None
-    if asked.returncode:
-        said = "; ".join(line.strip() for line in asked.stderr.splitlines() if line.strip() and line[:5] != "time=")
-        # Compose repeats the line of a broken file of variables, which may have a password.
-        said = re.sub(r"(line \d+: (?:unterminated quoted value|unexpected character)).*", r"\1 in a variable", said)
-        broken = "a value has a `${` that begins no variable; put it in single quotes"
-        said = re.sub("(?i)invalid template.*", broken, said)
-        raise SettingsError([said.replace(f"{folder.resolve()}/", "") or f"exit status {asked.returncode}"])
-    unset = re.findall(r'The \\?"(\w+)\\?" variable is not set', asked.stderr)
-    return Reading(json.loads(asked.stdout.replace("$$", "$")), tuple(sorted(set(unset))))
+    return Output(done.returncode, done.stdout, done.stderr)

@@ -6,7 +6,7 @@ import os
 import re
 import shlex
 import shutil
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -14,9 +14,11 @@ from itertools import islice
 from pathlib import Path
 from typing import Any
 
+from metalswarm.compose.builds.project_files import ProjectFiles
 from metalswarm.compose.built_images import tag_built_images
 from metalswarm.compose.document import check_aliases, entries, read_document, texts, write_document
 from metalswarm.compose.history import LastPlans, runs_unadapted, unadapted_warning
+from metalswarm.compose.output_cache import OutputCache
 from metalswarm.compose.program import FIXED_VARIABLES, Reading, find_compose, read_with_compose
 from metalswarm.compose.project_notes import build_commands, hidden_clients, undecodable_values, used_defaults
 from metalswarm.compose.renaming import replace_dots
@@ -44,7 +46,8 @@ def read_project(
     place: Place = (),
     *,
     last_plans: LastPlans = dict,
-    private: Collection[Path] = (),
+    left_out: ProjectFiles | None = None,
+    outputs: OutputCache | None = None,
 ) -> Source | None:
     """Read the files of a Docker stack with Docker Compose. Return None after adding a problem.
 
@@ -53,7 +56,7 @@ def read_project(
     :param root: the project's folder.
     :param values: secrets by profile.
     :param place: path of the stack in the settings.
-    :param private: directories that no build gets.
+    :param left_out: of the contexts of builds.
     """
     before = len(problems.lines)
     given = secret_values(spec, values, problems, place)
@@ -62,7 +65,7 @@ def read_project(
         problems.add((*place, "compose"), f"needs Docker Compose on this machine, but no engine; {_INSTALL}")
     if program is None or len(problems.lines) > before:
         return None
-    project = _Project(program, name, spec, root, given)
+    project = _Project(program, name, spec, root, given, outputs)
     try:
         reading = project.read()
         renamed = replace_dots(name, reading.document)
@@ -83,7 +86,7 @@ def read_project(
         # As in a new clone, where the update would take away the passwords.
         what = f"no value for {', '.join(reading.unset)}, and there is no {project.dotenv}"
         result.refuse((), what, "a value in that file, or in `environment` or `secrets` of the stack")
-    builds = tag_built_images(result, project.source(), root, project.folder, private) if spec.build else ()
+    builds = tag_built_images(result, project.source(), root, project.folder, left_out) if spec.build else ()
     by_default = spec.adapt is None and result.adapt and bool(result.risks)
     source = replace(project.source(result), renamed=renamed, is_adapted=result.adapt, adapts_by_default=by_default)
     source = replace(source, builds=builds, builder=spec.builder)
@@ -109,7 +112,16 @@ def _check_builder(spec: DockerStackSpec, problems: Problems, place: Place) -> N
 class _Project:
     """The files of a Docker stack: those of the settings, those that they include or extend, and `.env`."""
 
-    def __init__(self, program: str, name: str, spec: DockerStackSpec, root: Path, secrets: Mapping[str, str]) -> None:
+    def __init__(
+        self,
+        program: str,
+        name: str,
+        spec: DockerStackSpec,
+        root: Path,
+        secrets: Mapping[str, str],
+        outputs: OutputCache | None,
+    ) -> None:
+        self._outputs = outputs
         self._program, self._name, self._root, self._secrets = program, name, root, secrets
         self._files = [os.path.normpath(path) for path in spec.files]
         self._given = {**spec.environment, **secrets}
@@ -166,7 +178,7 @@ class _Project:
     def _run(self, shown: str, files: list[str], variables: Mapping[str, str], text: str = "") -> Reading:
         try:
             return read_with_compose(
-                self._program, self._name.lower(), self._root / self.folder, files, variables, text
+                self._program, self._name.lower(), self._root / self.folder, files, variables, text, self._outputs
             )
         except OSError as error:
             raise SettingsError([f"{shown}: Docker Compose cannot be started ({error.strerror})"]) from None

@@ -6,8 +6,10 @@ from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
+from metalswarm.compose.builds.project_files import ProjectFiles
 from metalswarm.compose.history import LastPlans
 from metalswarm.compose.names import HTTPS, PORTAINER, WORKLOADS
+from metalswarm.compose.output_cache import OutputCache
 from metalswarm.compose.portainer import portainer_stack
 from metalswarm.compose.project import read_project
 from metalswarm.compose.proxy import proxy_stack
@@ -31,7 +33,12 @@ def stack_names(cluster: ClusterSpec) -> frozenset[str]:
 
 
 def read_sources(
-    fleet: Fleet, cluster: str, root: Path, values: Mapping[str, str], last_plans: LastPlans = dict
+    fleet: Fleet,
+    cluster: str,
+    root: Path,
+    values: Mapping[str, str],
+    last_plans: LastPlans = dict,
+    outputs: OutputCache | None = None,
 ) -> tuple[Source, ...]:
     """Read the Docker stacks of a cluster.
 
@@ -44,7 +51,7 @@ def read_sources(
     spec = fleet.clusters[cluster]
     place: Place = ("clusters", spec.name)
     found = [portainer_stack(spec, fleet.docker, values, problems), proxy_stack(spec, root, values, problems)]
-    projects = _read_projects(fleet, spec, root, values, problems, last_plans)
+    projects = _read_projects(fleet, spec, root, values, problems, last_plans, outputs)
     for name, stack in spec.stacks.items():
         if stack.compose:
             found.append(projects[name])
@@ -57,27 +64,35 @@ def read_sources(
 
 
 def _read_projects(
-    fleet: Fleet, cluster: ClusterSpec, root: Path, values: Mapping[str, str], problems: Problems, last_plans: LastPlans
+    fleet: Fleet,
+    cluster: ClusterSpec,
+    root: Path,
+    values: Mapping[str, str],
+    problems: Problems,
+    last_plans: LastPlans,
+    outputs: OutputCache | None,
 ) -> dict[str, Source | None]:
     """Read the stacks with `compose: true` in parallel, because most of the time goes into starting Compose."""
     problems_of = {name: Problems() for name, stack in cluster.stacks.items() if stack.compose}
-    private = _private_directories(fleet, root)
+    left_out = ProjectFiles.read(fleet, root) if any(stack.build for stack in cluster.stacks.values()) else None
 
     def read(name: str) -> Source | None:
-        place = ("clusters", cluster.name, "stacks", name)
+        stack, place = cluster.stacks[name], ("clusters", cluster.name, "stacks", name)
         return read_project(
-            name, cluster.stacks[name], root, values, problems_of[name], place, last_plans=last_plans, private=private
+            name,
+            stack,
+            root,
+            values,
+            problems_of[name],
+            place,
+            last_plans=last_plans,
+            left_out=left_out,
+            outputs=outputs,
         )
 
     sources = in_parallel(read, problems_of, limit=_COMPOSE_PROCESSES)
     problems.lines += [line for own in problems_of.values() for line in own.lines]
     return sources
-
-
-def _private_directories(fleet: Fleet, root: Path) -> list[Path]:
-    """Return the data directory, and the directories of the clusters' backups."""
-    backups = [cluster.backup.folder for cluster in fleet.clusters.values()]
-    return [fleet.data(root).path, *(root / Path(folder).expanduser() for folder in backups if folder)]
 
 
 def _in_cluster(source: Source, cluster: ClusterSpec) -> Source:

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from metalswarm.compose.deployment import Deployment, deployment_of
 from metalswarm.compose.normal_form import has_docker, normalise_here
+from metalswarm.compose.output_cache import OutputCache
 from metalswarm.compose.prepare import Prepared, prepare_stacks
 from metalswarm.context import Context
 from metalswarm.deployment.builds.stock import find_missing, remove_old_images
@@ -223,9 +224,10 @@ def check_stacks(ctx: Context, clusters: Collection[str], root: Path) -> None:
 def read_stacks(ctx: Context, cluster: str, root: Path) -> Prepared:
     """Read and check the files, as the program has done before this run."""
     values = read_values(ctx.fleet.clusters[cluster], ctx.credentials)
-    last_plans = partial(ctx.last_plans, cluster)
+    last_plans, outputs = partial(ctx.last_plans, cluster), OutputCache(ctx.credentials.seed())
+    prepare = partial(prepare_stacks, ctx.fleet, cluster, root, values, last_plans=last_plans, outputs=outputs)
     if has_docker():
-        return prepare_stacks(ctx.fleet, cluster, root, values, normalise=normalise_here, last_plans=last_plans)
+        return prepare(normalise=partial(normalise_here, outputs=outputs))
     manager = newest_manager(ctx, cluster, any_manager(ctx, cluster))
     if manager.major < _CONFIG_VERSION:
         raise ClusterError(
@@ -234,4 +236,4 @@ def read_stacks(ctx: Context, cluster: str, root: Path) -> Prepared:
             next_step=f"install Docker's command line on this machine, version {_CONFIG_VERSION} or newer. It needs no "
             "engine",
         )
-    return prepare_stacks(ctx.fleet, cluster, root, values, normalise=normalise_on(manager.ssh), last_plans=last_plans)
+    return prepare(normalise=normalise_on(manager.ssh))

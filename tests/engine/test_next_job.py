@@ -62,7 +62,7 @@ def expect_plan(job: subprocess.Popen[str]) -> None:
 def test_jobs_share_an_environment_that_is_made_once_and_whole(team: Project, tmp_path: Path) -> None:
     for job in [start(team, "first"), start(team, "second")]:
         expect_plan(job)
-    (environment,) = (tmp_path / "kept").iterdir()
+    (environment,) = (tmp_path / "kept").glob("python-*")
     assert (tmp_path / "first" / ".venv").resolve() == (tmp_path / "second" / ".venv").resolve() == environment
 
     (wheel,) = (tmp_path / "sources" / "dist").iterdir()
@@ -85,4 +85,4 @@ def test_a_changed_file_that_the_requirements_include_makes_a_new_environment(te
         commit = "-c user.name=CI -c user.email=ci@example.net commit --message=change"
         subprocess.run(["git", *commit.split()], cwd=team.folder, check=True, capture_output=True)
         expect_plan(start(team, f"job-{number}"))
-        assert len([*(tmp_path / "kept").iterdir()]) == number
+        assert len([*(tmp_path / "kept").glob("python-*")]) == number

@@ -76,7 +76,7 @@ for _path, _result in {
 
 _FUNCTIONS |= {
     "cli.interrupt.begin_run": lambda: Run(),
-    "compose.normal_form.normalise_here": lambda source: json.loads(next(iter(source.files.values()))),
+    "compose.normal_form.normalise_here": lambda source, outputs=None: json.loads(next(iter(source.files.values()))),
     "host.lock.try_lock": locks.try_lock,
     "consul.secrets.has_agent_token": lambda api, spec, secrets: spec.host in now.world.consul,
     "features.watchdog.host.install": watchdog.install,

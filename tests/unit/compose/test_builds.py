@@ -199,3 +199,30 @@ def test_builds_that_differ_only_in_their_secrets_are_refused(tmp_path):
     text = "services: {web: {build: {secrets: [key]}}, api: {build: .}}\nsecrets: {key: {file: ./key.txt}}"
     with pytest.raises(SettingsError, match="both would get the same image"):
         built(tmp_path, {"compose.yaml": text, "key.txt": "private"})
+
+
+def test_a_project_that_is_its_own_context_gives_the_build_only_the_application(tmp_path, monkeypatch):
+    monkeypatch.setenv("METALSWARM_CACHE", str(tmp_path / "cache"))
+    wanted = document()
+    shop = {"files": "compose.yaml", "compose": True, "build": True}
+    wanted["clusters"]["blue"]["stacks"] = {"shop": shop, "wiki": "wiki.yml"}
+    application = FILES | {"requirements.txt": "", "lib/__main__.py": "", "plugin/pay.py": ""}
+    others = ["__main__.py", "racks/a.yaml", "envs/pulumi/bin/pip", "venv/pyvenv.cfg", "lib/__pycache__/a.pyc"]
+    project = {
+        "Pulumi.yaml": "runtime: {name: python, options: {virtualenv: envs/pulumi}}",
+        "Pulumi.dev.yaml": f"config: {{'metalswarm:fleet': {{inventory: {wanted['inventory']}}}}}",
+        "Pulumi.prod.yaml": "config: {'metalswarm:fleet': {include: common.yaml}}",
+        "common.yaml": "inventory: [racks/a.yaml]",
+        "wiki.yml": "services: {wiki: {image: wiki}}",
+        **dict.fromkeys([*others, "plugin/pulumi-resource-pulumi-python", "cache/compose/a.output"], ""),
+    }
+    for name, text in (application | project | web("build: .")).items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(text)
+
+    def context():
+        return {*read_sources(small_fleet(tmp_path, wanted), "blue", tmp_path, {})[0].builds[0].recipe.context.files}
+
+    assert context() == {*application}
+    (tmp_path / ".dockerignore").write_text("!racks")
+    assert context() == {*application, "racks/a.yaml"}

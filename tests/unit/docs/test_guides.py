@@ -102,7 +102,7 @@ class Reader:
         self._resources[id(fleet)] = self._register(fleet)
         return fleet
 
-    def _normal_form(self, source: Source) -> Mapping[str, Any]:
+    def _normal_form(self, source: Source, outputs: object) -> Mapping[str, Any]:
         forms, key = json.loads(NORMAL_FORMS.read_text(encoding="utf-8")), "".join(source.files.values())
         if UPDATE and key not in forms:
             forms[key] = self._normalise(source)

@@ -1,0 +1,67 @@
+"""The files that describe the cluster, which may be in the same directory as an application's code."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from metalswarm.compose.output_cache import cache_directory
+from metalswarm.settings.problems import Problems
+from metalswarm.settings.spec import Fleet
+from metalswarm.settings.yaml_files import StackLoader, read_yaml
+
+_OF_PULUMI = ("Pulumi.yaml", "Pulumi.yml", "plugin/pulumi-resource-pulumi-python")
+
+
+@dataclass(frozen=True)
+class ProjectFiles:
+    """Paths that are left out of a build's context.
+
+    :ivar unneeded: relative to the project's directory. A `!` in .dockerignore adds them.
+    :ivar private: directories with secrets, or that change during an update. No build gets them.
+    """
+
+    unneeded: tuple[str, ...] = ()
+    private: tuple[Path, ...] = ()
+
+    @classmethod
+    def read(cls, fleet: Fleet, root: Path) -> ProjectFiles:
+        clusters = fleet.clusters.values()
+        compose_files = [file for cluster in clusters for stack in cluster.stacks.values() for file in stack.files]
+        backups = [root / Path(cluster.backup.folder).expanduser() for cluster in clusters if cluster.backup.folder]
+        return cls(
+            unneeded=(*_OF_PULUMI, *_program_files(root), *_settings_files(root), *compose_files),
+            private=(fleet.data(root).path, cache_directory(), *backups),
+        )
+
+
+def _program_files(root: Path) -> Iterator[str]:
+    """Yield the Pulumi program, which may declare the hosts, and the virtual environments beside it."""
+    if project := _read(root / "Pulumi.yaml") or _read(root / "Pulumi.yml"):
+        yield from (main for main in _paths(project, "main") or ["__main__.py"] if main.endswith(".py"))
+        yield from _paths(project, "runtime", "options", "virtualenv")
+    yield from (marker.parent.name for marker in root.glob("*/pyvenv.cfg"))
+
+
+def _settings_files(root: Path) -> Iterator[str]:
+    """Yield the included files and inventories of all Pulumi stacks, so that an edit for one rebuilds no other."""
+    for file in root.glob("Pulumi.*.yaml"):
+        config = _read(file).get("config")
+        for key in ("metalswarm:fleet", "fleet"):
+            yield from _paths(config, key, "inventory")
+            for included in _paths(config, key, "include"):
+                yield included
+                yield from _paths(_read(root / included), "inventory")
+
+
+def _read(file: Path) -> Mapping[str, Any]:
+    """Return the map in a file. Its problems are reported where its own Pulumi stack is loaded."""
+    return read_yaml(file, file.name, Problems(), StackLoader) or {}
+
+
+def _paths(value: Any, *keys: str) -> list[str]:
+    for key in keys:
+        value = value.get(key) if isinstance(value, Mapping) else None
+    return [path for path in (value if isinstance(value, list) else [value]) if path and isinstance(path, str)]
