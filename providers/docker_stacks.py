@@ -74,7 +74,7 @@ class DockerStacksProvider(HostResource):
                 record=note_release,
                 warn=process.warn,
                 before={PORTAINER: prepare_update, HTTPS: await_managers},
-                after={PORTAINER: register, HTTPS: partial(provide_certificates, root=Path.cwd(), warn=process.warn)},
+                after={PORTAINER: register, HTTPS: partial(provide_certificates, warn=process.warn)},
             )
             volumes.warn_of_unbound()
             volumes.verify()

@@ -2,25 +2,24 @@
 
 from __future__ import annotations
 
-from importlib.resources import files
-
+from metalswarm.features.timers.files import ENGINE_MODULES, program_files
 from metalswarm.host.script import HostScript
 
 HOME = "/var/lib/metalswarm-https"
 SETTINGS = f"{HOME}/settings.json"
 COMMAND = HostScript(
     "metalswarm-https",
-    f'#!/bin/sh\ncd {HOME} && exec python3 -m program.main {HOME} "$@"\n',
+    f'#!/bin/sh\nexec python3 -IS {HOME} "$@"\n',
     installed="/usr/local/sbin/metalswarm-https",
 )
-PROGRAM = {
-    f"{HOME}/program/{file.name}": file.read_text(encoding="utf-8")
-    for file in sorted(files(f"{__package__}.program").iterdir(), key=str)
-    if file.name.endswith(".py")
-}
-FOLLOWER, TIMER = "metalswarm-https.service", "metalswarm-https-renew.timer"
+_MODULES = ("consul", "main", "orders", "plan", "proxy", "settings", "store", "swarm")
+PROGRAM = program_files(
+    HOME,
+    (*ENGINE_MODULES, *(f"features/https/program/{name}" for name in _MODULES)),
+    main="features.https.program.main",
+)
 UNITS = {
-    TIMER: """\
+    "metalswarm-https-renew.timer": """\
 [Unit]
 Description=Look for missing and due HTTPS certificates every minute
 
@@ -46,16 +45,31 @@ TimeoutStartSec=1h
 SyslogLevel=notice
 LogLevelMax=notice
 """,
-    FOLLOWER: f"""\
+    # A timer of its own, because the proxy needs the route for challenges while `renew` waits for the lock.
+    # `consul watch` would keep its first token and CA after their rotation.
+    "metalswarm-https-sync.timer": """\
+[Unit]
+Description=Copy HTTPS certificates every 5 seconds
+
+[Timer]
+OnActiveSec=1s
+OnUnitInactiveSec=5s
+AccuracySec=100ms
+
+[Install]
+WantedBy=timers.target
+""",
+    "metalswarm-https-sync.service": f"""\
 [Unit]
 Description=Copy HTTPS certificates between Consul and the proxy
 
 [Service]
-ExecStart=/usr/bin/env sh {COMMAND.installed} follow
-Restart=always
-RestartSec=5
-
-[Install]
-WantedBy=multi-user.target
+Type=oneshot
+# Consul does not answer early in a boot. That must not mark the system as degraded.
+ExecStart=-/usr/bin/env sh {COMMAND.installed} sync
+TimeoutStartSec=5min
+SyslogLevel=notice
+LogLevelMax=notice
 """,
 }
+TIMERS = tuple(name for name in UNITS if name.endswith(".timer"))

@@ -9,7 +9,7 @@ from metalswarm.compose.proxy import PROXY_DIRECTORY
 from metalswarm.consul import spec as consul
 from metalswarm.errors import HostError
 from metalswarm.features.contract import OnHost
-from metalswarm.features.https.files import COMMAND, FOLLOWER, HOME, PROGRAM, SETTINGS, TIMER, UNITS
+from metalswarm.features.https.files import COMMAND, HOME, PROGRAM, SETTINGS, TIMERS, UNITS
 from metalswarm.features.https.plan import State
 from metalswarm.features.https.program.settings import Settings
 from metalswarm.features.https.spec import HttpsRole
@@ -21,7 +21,6 @@ from metalswarm.wait import Deadline
 
 # The proxy's directory itself stays: a proxy that still runs would not see a new one.
 _REMOVE = f"rm -rf {HOME} {PROXY_DIRECTORY}/*"
-_ALWAYS_ACTIVE = (FOLLOWER, TIMER)
 
 
 class Host(OnHost[HttpsRole, State]):
@@ -37,7 +36,7 @@ class Host(OnHost[HttpsRole, State]):
             return State.OTHER_FILES
         if missing_programs(self.ssh):
             return State.NO_PROGRAM
-        units = observe_units(self.ssh, *_ALWAYS_ACTIVE).values()
+        units = observe_units(self.ssh, *TIMERS).values()
         return State.INSTALLED if all(unit.up and unit.enabled for unit in units) else State.STOPPED
 
     def prepare(self) -> None:
@@ -62,11 +61,12 @@ class Host(OnHost[HttpsRole, State]):
         ssh.run(["install", "-d", "-m", "700", HOME, PROXY_DIRECTORY])
         modes = {COMMAND.installed: 0o755}
         files = [File(path, text, modes.get(path, 0o600)) for path, text in self._files(role).items()]
-        ensure_units(ssh, UNITS, files, enabled=_ALWAYS_ACTIVE)
-        for unit in _ALWAYS_ACTIVE:
+        ensure_units(ssh, UNITS, files, enabled=TIMERS)
+        for unit in TIMERS:
             ensure_active(ssh, unit, deadline=self._deadline(), restarted=True)
 
     def _remove(self) -> None:
+        remove_unit(self.ssh, *TIMERS, deadline=self._deadline())  # first, so that no further run starts
         remove_unit(self.ssh, *UNITS, deadline=self._deadline())
         cluster = self.ctx.fleet.clusters.get(self.change.old.cluster) if self.change.old else None
         if cluster and not cluster.https:

@@ -6,7 +6,6 @@ import json
 from collections.abc import Callable, Iterable
 from dataclasses import asdict
 from functools import partial
-from pathlib import Path
 
 from metalswarm.compose.own_certificates import KeyPair, read_own_certificates
 from metalswarm.context import Context
@@ -58,17 +57,14 @@ def _obstacle(ctx: Context, host: str) -> str:
     return ""
 
 
-def provide_certificates(ctx: Context, cluster: str, *, root: Path, warn: Callable[[str], None]) -> None:
-    """Deliver the user's certificates, and order the others. A failed order is a warning, because it is retried.
-
-    :param root: the project's directory.
-    """
+def provide_certificates(ctx: Context, cluster: str, *, warn: Callable[[str], None]) -> None:
+    """Deliver the user's certificates, and order the others. A failed order is a warning, because it is retried."""
     spec = ctx.fleet.clusters[cluster]
     if spec.https is None:
         return
     problems = Problems()
     keys = {own.key: ctx.credentials.secret(own.key) for own in spec.https.certificates}
-    own = encode_pairs(read_own_certificates(spec, root, keys, problems))
+    own = encode_pairs(read_own_certificates(spec, ctx.folder, keys, problems))
     problems.raise_if_any()
     _order(ctx, spec, own)
     status = _await_proxies(ctx, spec)

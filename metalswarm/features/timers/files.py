@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from functools import cached_property
 from importlib.resources import files
 
 from metalswarm.host.script import revision_of
 
-_SHARED = ("cluster/cron", "cluster/scheduled_job", "cluster/timer_records", "features/timers/engine")
+ENGINE_MODULES = ("cluster/timer_records", "features/timers/engine")
+_SHARED = ("cluster/cron", "cluster/scheduled_job", *ENGINE_MODULES)
 _SERVICE = """\
 [Unit]
 Description={description}
@@ -65,11 +67,16 @@ class TimerProgram:
     def sources(self) -> dict[str, str]:
         """Texts by their paths on a host."""
         names = (*_SHARED, *(f"features/{self.feature}/{module}" for module in ("tick", *self.modules)))
-        package = files("metalswarm")
-        texts = {f"metalswarm/{name}.py": package.joinpath(f"{name}.py").read_text("utf-8") for name in names}
-        texts["__main__.py"] = f"from metalswarm.features.{self.feature}.tick import main\n\nmain()\n"
-        return {f"{self.folder}/{path}": text for path, text in texts.items()}
+        return program_files(self.folder, names, main=f"features.{self.feature}.tick")
 
     @property
     def revision(self) -> str:
         return revision_of(*self.sources.values(), *self.units.values())
+
+
+def program_files(folder: str, modules: Iterable[str], *, main: str) -> dict[str, str]:
+    """Return the texts, by path, with which `python3 -IS FOLDER` calls the function `main` of that module."""
+    package = files("metalswarm")
+    texts = {f"metalswarm/{name}.py": package.joinpath(f"{name}.py").read_text("utf-8") for name in modules}
+    texts["__main__.py"] = f"from metalswarm.{main} import main\n\nmain()\n"
+    return {f"{folder}/{path}": text for path, text in texts.items()}

@@ -14,17 +14,15 @@ from pathlib import Path
 
 from .settings import HttpsError, Settings
 
-_WAIT_SECONDS = 60
 _LOCK_TIMEOUT = "5m"
 
 
 @dataclass(frozen=True)
 class Listing:
-    """The entries by name, the index of each one's last change, and that of the whole list."""
+    """The entries by name, and the index of each one's last change."""
 
     values: dict[str, bytes]
     indexes: dict[str, int]
-    index: int
 
 
 class Consul:
@@ -34,17 +32,15 @@ class Consul:
         self._settings = settings
         self._directory = f"{settings.prefix}seed-{settings.seed_number}/"
 
-    def read(self, after: int = 0) -> Listing:
-        """With the index of an earlier listing, wait up to a minute for a change."""
-        path = f"{self._directory}?recurse&consistent&index={after}&wait={_WAIT_SECONDS}s"
-        body, index = self._request("GET", path, waits=_WAIT_SECONDS if after else 0)
+    def read(self) -> Listing:
+        body = self._request("GET", f"{self._directory}?recurse&consistent")
         rows = {row["Key"].removeprefix(self._directory): row for row in json.loads(body or "[]")}
         values = {name: base64.b64decode(row["Value"] or "") for name, row in rows.items()}
-        return Listing(values, {name: row["ModifyIndex"] for name, row in rows.items()}, index)
+        return Listing(values, {name: row["ModifyIndex"] for name, row in rows.items()})
 
     def write(self, name: str, value: bytes, index: int) -> bool:
         """Return False if the entry has changed since `index`."""
-        return bool(json.loads(self._request("PUT", f"{self._directory}{name}?cas={index}", value)[0]))
+        return bool(json.loads(self._request("PUT", f"{self._directory}{name}?cas={index}", value)))
 
     def delete_all(self) -> None:
         self._request("DELETE", f"{self._settings.prefix}?recurse")
@@ -66,11 +62,11 @@ class Consul:
     def _token(self) -> str:
         return Path(self._settings.token_header).read_text().partition(":")[2].strip()
 
-    def _request(self, method: str, path: str, body: bytes | None = None, waits: int = 0) -> tuple[bytes, int]:
+    def _request(self, method: str, path: str, body: bytes | None = None) -> bytes:
         try:
             tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
             tls.load_verify_locations(self._settings.consul_ca)
-            agent = HTTPSConnection("localhost", self._settings.consul_port, timeout=waits + 15, context=tls)
+            agent = HTTPSConnection("localhost", self._settings.consul_port, timeout=15, context=tls)
             with closing(agent):
                 agent.request(method, f"/v1/kv/{path}", body, {"X-Consul-Token": self._token()})
                 response = agent.getresponse()
@@ -81,4 +77,4 @@ class Consul:
             raise HttpsError(f"Consul answers {response.status}: {answer.decode(errors='replace').strip()}")
         if response.getheader("X-Consul-Results-Filtered-By-ACLs"):
             raise HttpsError("Consul does not let this host read the certificates")
-        return answer, int(response.getheader("X-Consul-Index") or 0)
+        return answer

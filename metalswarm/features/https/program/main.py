@@ -4,7 +4,7 @@ renew            order the certificates that are missing or due; a timer does th
 renew DOMAIN...  order these now, without regard to the ACME server's rate limits
 report           print the state of each domain as JSON
 join             prove that this host may share certificates, and fetch them
-follow           exchange certificates with Consul at each change
+sync             exchange certificates with Consul; a timer does this every 5 seconds
 own              replace the user's own certificates with those on standard input
 forget           delete everything in Consul
 """
@@ -18,14 +18,12 @@ from collections.abc import Callable
 from dataclasses import asdict
 from pathlib import Path
 
-from .orders import attract_challenges, due_domains, order
+from .orders import await_proxies, due_domains, order
 from .plan import OWN, DomainReport, day
 from .proxy import serves_another
 from .settings import JOINED, HttpsError, Settings
 from .store import Store, write_file
 from .swarm import wanted_domains
-
-_RETRY_SECONDS = 2
 
 
 def renew(store: Store, *forced: str) -> None:
@@ -38,9 +36,7 @@ def renew(store: Store, *forced: str) -> None:
         # Waiting for the lock also awaits the result of another manager's order.
         is_ordering = any(attempt.failures and not attempt.error for attempt in map(records.attempt, domains))
         if forced or is_ordering or due_domains(records, domains):
-            store.consul.run_locked(
-                [sys.executable, "-m", f"{__package__}.main", store.settings.home, "order", *forced]
-            )
+            store.consul.run_locked([sys.executable, "-IS", store.settings.home, "order", *forced])
     finally:
         _write_faults(store, domains)
     if failed := [domain for domain in forced if store.records().attempt(domain).error]:
@@ -49,10 +45,14 @@ def renew(store: Store, *forced: str) -> None:
 
 def order_under_lock(store: Store, *forced: str) -> None:
     store.sync()  # the last holder of the lock may have done the work
-    if domains := forced or due_domains(store.records(), wanted_domains(store.settings)):
-        attract_challenges(store)
+    domains = forced or due_domains(store.records(), wanted_domains(store.settings))
+    if not domains:
+        return
+    if not await_proxies(store):
+        raise HttpsError("no proxy forwards challenges on port 80, so nothing was ordered")
     for domain in domains:
         _log(f"{domain}: {order(store, domain) or 'has a new certificate'}")
+    await_proxies(store)
 
 
 def report(store: Store) -> None:
@@ -73,19 +73,6 @@ def join(store: Store) -> None:
     store.consul.write("probe", b"", 0)
     store.sync()
     Path(store.settings.home, JOINED).touch()
-
-
-def follow(store: Store) -> None:
-    """Unlike `consul watch`, this reads the token and the CA for each request, so it outlasts their rotation."""
-    index, last_error = 0, ""
-    while True:
-        try:
-            index, last_error = store.sync(index), ""
-        except HttpsError as error:
-            if str(error) != last_error:
-                _log(str(error))
-            index, last_error = 0, str(error)
-            time.sleep(_RETRY_SECONDS)
 
 
 def replace_own(store: Store) -> None:
@@ -111,20 +98,20 @@ _COMMANDS: dict[str, Callable[..., object]] = {
     "order": order_under_lock,
     "report": report,
     "join": join,
-    "follow": follow,
+    "sync": Store.sync,
     "own": replace_own,
     "forget": lambda store: store.consul.delete_all(),
 }
 
 
-def main(home: str, command: str = "", *domains: str) -> None:
+def main() -> None:
+    _run(*sys.argv)
+
+
+def _run(home: str, command: str = "", *domains: str) -> None:
     if command not in _COMMANDS or (domains and command not in ("renew", "order")):
         sys.exit(__doc__)
     try:
         _COMMANDS[command](Store(Settings(**json.loads(Path(home, "settings.json").read_text()))), *domains)
     except HttpsError as error:
         sys.exit(str(error))
-
-
-if __name__ == "__main__":
-    main(*sys.argv[1:])

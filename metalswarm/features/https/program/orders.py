@@ -30,10 +30,11 @@ def due_domains(records: Records, domains: list[str]) -> list[str]:
     return sorted(due, key=lambda domain: attempts[domain].failures)
 
 
-def attract_challenges(store: Store) -> None:
-    """Make all running proxies send challenges to this host, because DNS may name any of them.
+def await_proxies(store: Store) -> bool:
+    """Wait until all running proxies have the current entries, and send challenges to this host.
 
-    One that lags behind for long does not stop the orders: it may not be in DNS at all.
+    DNS may name any of them. One that lags behind for long does not stop the orders: it may not be in DNS at all.
+    Return False if no proxy is up to date.
     """
     marker = f"metalswarm-{secrets.token_hex(8)}"
     store.save(CHALLENGE, {"address": store.settings.challenge_address, "marker": marker})
@@ -41,10 +42,8 @@ def attract_challenges(store: Store) -> None:
     while True:
         answers = {has_marker(address, marker) for address in store.settings.proxies} - {None}
         if answers == {True} or time.monotonic() > deadline:
-            break
+            return True in answers
         time.sleep(0.2)
-    if True not in answers:
-        raise HttpsError(f"no proxy forwards challenges on port 80 after {_PROXY_SECONDS} s, so nothing was ordered")
 
 
 def order(store: Store, domain: str) -> str:

@@ -42,9 +42,9 @@ class Store:
             entries[name] = Entry(max(time.time_ns(), entries.get(name, Entry()).version + 1), value)
         self.sync()
 
-    def sync(self, after: int = 0) -> int:
-        """Exchange entries with Consul. With the result of an earlier call, wait for a change first."""
-        listing = self.consul.read(after)
+    def sync(self) -> None:
+        """Exchange entries with Consul."""
+        listing = self.consul.read()
         versions = {name: self._version(name, sealed) for name, sealed in listing.values.items()}
         with self._editing() as entries:
             for name, version in versions.items():
@@ -55,7 +55,8 @@ class Store:
             for name, entry in entries.items()
             if entry.version > versions.get(name, 0)
         ]
-        return listing.index if all(written) else self.sync()
+        if not all(written):
+            self.sync()
 
     @contextmanager
     def _editing(self) -> Iterator[dict[str, Entry]]:
