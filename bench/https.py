@@ -18,7 +18,7 @@ from lab.spec import LabSpec
 from metalswarm.wait import Run
 from tests.engine.project import CHECKOUT
 from tests.lab.labs import ssh
-from tests.lab.tutorial import Reader, tutorial_reader
+from tests.lab.tutorial import MANAGERS, WORKER, Reader, tutorial_reader
 from tests.waiting import wait_for
 from tools.pulumi import pulumi
 
@@ -29,8 +29,9 @@ PAUSE, WINDOW, PATIENCE = 0.2, 40, 10
 TEXT = """## HTTPS site
 
 Measured with `{command}`, on {cores} cores with {memory} GiB of memory. In the [tutorial](tutorial.md)'s cluster, the
-holder of the address loses its power while it runs one of the two replicas. For {window} s, a client starts a request
-every {pause} s. The downtime lasts until the first answer, or until the start of the last failed request if that is
+holder of the address loses its power while it runs one of the two replicas. In every other run, it is also Swarm's
+leader. For {window} s, a client starts a request every {pause} s. The downtime lasts
+until the first answer, or until the start of the last failed request if that is
 later. In {turns} runs, its median was {median:.1f} s and its maximum {longest:.1f} s (goal: {goal:.0f} s). {failed} of
 {sent} requests failed. Until Swarm drops the dead replica, requests that try it first are slower: the slowest took
 {slowest:.1f} s.
@@ -50,7 +51,7 @@ def main() -> int:
     os.environ["PATH"] += f":{docker_compose(LabSpec.cache, Run()).parent}"
     with tempfile.TemporaryDirectory(prefix="metalswarm-") as home, tutorial_reader(Path(home), pulumi()) as reader:
         reader.deploy()
-        turns = [_cut(reader) for _ in range(TURNS)]
+        turns = [_cut(reader, leader=turn % 2 == 0) for turn in range(TURNS)]
     downtimes, requests = [*map(_downtime, turns)], [request for turn in turns for request in turn]
     text = TEXT.format(
         command=COMMAND,
@@ -76,9 +77,11 @@ def _downtime(requests: list[Request]) -> float:
     return max([first_answer, *(request.began for request in requests if request.error)])
 
 
-def _cut(reader: Reader) -> list[Request]:
-    name = _holder_with_replica(reader)
-    role = ssh(reader.lab, name, "docker node inspect self --format 'leader: {{.ManagerStatus.Leader}}'")
+def _cut(reader: Reader, *, leader: bool) -> list[Request]:
+    name = next(host for host in MANAGERS if _leads(reader, host) == leader)
+    _give_replica(reader, name)
+    _give_address(reader, name)
+    assert _leads(reader, name) == leader
     cut = time.monotonic()
     reader.lab.host(name).kill()
 
@@ -92,24 +95,44 @@ def _cut(reader: Reader) -> list[Request]:
             sent.append(threads.submit(send))
             time.sleep(PAUSE)
     requests = [future.result() for future in sent]
-    say(f"{name} ({role}): {_downtime(requests):.1f} s; failed: {[request for request in requests if request.error]}")
+    failed = [request for request in requests if request.error]
+    say(f"{name} (leader: {leader}): {_downtime(requests):.1f} s; failed: {failed}")
     reader.lab.host(name).power(PowerAct.ON)
     wait_for(f"{name} serves again", lambda: not reader.visit(host=name).error, seconds=240, interval=1)
     return requests
 
 
-def _holder_with_replica(reader: Reader) -> str:
-    """Keep the replicas on two managers, and move the address away from the third."""
-    lab = reader.lab
-    placement = "--constraint-add node.role==manager --replicas-max-per-node 1"
-    reader.type(f"metalswarm ssh n1 'docker service update --quiet {placement} shop_web'")
-    holder = reader.holder()
-    if not ssh(lab, holder, "docker ps -qf name=shop_web"):
-        ssh(lab, holder, "systemctl restart metalswarm-floating")
-        wait_for("the address has moved", lambda: not reader.visit().error)
-        holder = reader.holder()
-    assert ssh(lab, holder, "docker ps -qf name=shop_web")
-    return holder
+def _leads(reader: Reader, host: str) -> bool:
+    return ssh(reader.lab, host, "docker node inspect self --format '{{.ManagerStatus.Leader}}'") == "true"
+
+
+def _give_replica(reader: Reader, name: str) -> None:
+    """Put exactly one of the two replicas on a manager."""
+
+    def replicas() -> int:
+        return len(ssh(reader.lab, name, "docker service ps -q shop_web -f desired-state=running -f node=self").split())
+
+    def docker(arguments: str) -> None:
+        reader.type(f"metalswarm ssh {name} 'docker {arguments}'")
+
+    docker("service update --quiet --replicas 1 shop_web")
+    paused = {name} if replicas() else {*MANAGERS, WORKER} - {name}
+    for host in paused:
+        docker(f"node update --availability pause {host}")
+    docker("service update --quiet --replicas 2 shop_web")
+    for host in paused:
+        docker(f"node update --availability active {host}")
+    assert replicas() == 1
+
+
+def _give_address(reader: Reader, name: str) -> None:
+    others = {*MANAGERS} - {name}
+    for host in others:
+        ssh(reader.lab, host, "systemctl stop metalswarm-floating")
+    wait_for("the address has moved", lambda: not reader.visit().error)
+    for host in others:
+        ssh(reader.lab, host, "systemctl start metalswarm-floating")
+    assert reader.holder() == name
 
 
 if __name__ == "__main__":

@@ -83,6 +83,9 @@ class Pebble(ExitStack):
         record = {"host": domain, "addresses": [address]}
         httpx.post(f"http://{self._address}:8055/add-a", json=record, trust_env=False).raise_for_status()
 
+    def forget(self, domain: str) -> None:
+        httpx.post(f"http://{self._address}:8055/clear-a", json={"host": domain}, trust_env=False).raise_for_status()
+
     @property
     def orders(self) -> int:
         return (self._folder / "pebble.log").read_text().count("orders in the db")

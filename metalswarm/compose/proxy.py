@@ -36,7 +36,7 @@ _OPTIONS = (
     "--providers.swarm.refreshseconds=1s",
     "--providers.providersthrottleduration=100ms",
     # Swarm lists the tasks of a dead host for some time. Requests are retried only if no connection is made.
-    "--serverstransport.forwardingtimeouts.dialtimeout=1s",
+    "--serverstransport.forwardingtimeouts.dialtimeout=250ms",
     "--serverstransport.forwardingtimeouts.idleconntimeout=1s",
 )
 

@@ -18,8 +18,10 @@ NETWORK = "zz-metalswarm-https"
 _DOMAIN_NAME = re.compile(r"(?=.{4,253}$)(?:[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z][a-z0-9-]{0,61}[a-z0-9]")
 _HOST_MATCHER = re.compile(r"""(?<![!\w])Host\(\s*[`"]([^`"]*)[`"]""")
 _NETWORK_LABELS = ("traefik.docker.network", "traefik.swarm.network")
-# Concurrent requests share one round robin, so a retry can meet the same dead task again.
-_ATTEMPTS = 8
+# All requests share one round robin, so a retry can meet the same dead task again, and under steady traffic it does
+# so every time. Traefik varies the pause at random, which breaks that rhythm. Its other means do harm: the passive
+# health check drops a task that answers 500, and the strategy `p2c` prefers a dead task to one with open requests.
+_ATTEMPTS, _PAUSE = 30, "100ms"
 
 _Settings = Mapping[str, Any]
 
@@ -106,6 +108,7 @@ def _traefik_labels(service: str, routes: list[Route]) -> Iterator[tuple[str, st
         yield f"traefik.http.routers.{name}.service", name
         yield f"traefik.http.routers.{name}.middlewares", f"{name}-retry"
         yield f"traefik.http.middlewares.{name}-retry.retry.attempts", str(_ATTEMPTS)
+        yield f"traefik.http.middlewares.{name}-retry.retry.initialinterval", _PAUSE
         yield f"traefik.http.services.{name}.loadbalancer.server.port", str(port)
 
 

@@ -33,6 +33,7 @@ from metalswarm.features.notify.tick import CERTIFICATE_FAULTS
 from metalswarm.settings.https import HttpsSpec
 from tests.acme import Page, Pebble, listens, running, self_signed, visit
 from tests.waiting import wait_for
+from tools.acme import traefik
 
 ADDRESSES, APP_PORT = ("127.0.0.11", "127.0.0.12"), 8000
 _CLONE_NEWNET = 0x40000000
@@ -52,9 +53,53 @@ def own_network() -> Iterator[None]:
             assert libc.setns(former.fileno(), _CLONE_NEWNET) == 0
 
 
-class _Swarm(BaseHTTPRequestHandler):
-    """Docker's API, and at `/` the application. Each service has a second task that refuses connections."""
+@contextmanager
+def serving(server):
+    with server:
+        threading.Thread(target=server.serve_forever).start()
+        try:
+            yield server
+        finally:
+            server.shutdown()
 
+
+class Swarm(socketserver.ThreadingUnixStreamServer):
+    """Docker's API. Each service has two tasks, at 127.0.0.1 and 127.0.0.2."""
+
+    def __init__(self, folder: Path) -> None:
+        super().__init__(str(folder / "docker.sock"), _Api)
+        self.services, self.has_leader = [], True
+
+    def deploy(self, **labels: dict[str, str]) -> None:
+        """Replace all services. Each argument has the `deploy.labels` of one."""
+        normal = {"services": {name: {"deploy": {"labels": given}} for name, given in labels.items()}}
+        services = with_routes([Source("shop", {}, is_proxied=True)], {"shop": normal})["shop"]["services"]
+        specs = ({"Name": name, "Labels": service["deploy"]["labels"]} for name, service in services.items())
+        self.services = [{"ID": spec["Name"], "Spec": spec} for spec in specs]
+
+    @contextmanager
+    def proxy(self, address: str, home: Path) -> Iterator[None]:
+        """Run Traefik with the options of the proxy's Docker stack."""
+        (home / "proxy").mkdir(exist_ok=True)
+        options = (
+            f"--entrypoints.web.address={address}:80",
+            f"--entrypoints.websecure.address={address}:443",
+            f"--providers.file.directory={home}/proxy",
+            f"--providers.swarm.endpoint=unix://{self.server_address}",
+        )
+        with running(home / "traefik.log", traefik(), *proxy_service(HttpsSpec("", options=options))["command"]):
+            wait_for("Traefik listens", lambda: listens(address, 443))
+            yield
+
+
+class _Application(BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response_only(200)
+        self.end_headers()
+        self.wfile.write(b"hello")
+
+
+class _Api(BaseHTTPRequestHandler):
     def do_GET(self):
         network = {"ID": "net", "Id": "net", "Name": NETWORK, "Scope": "swarm"}
         attachments = ([{"Network": network, "Addresses": [f"127.0.0.{last}/8"]}] for last in (1, 2))
@@ -62,14 +107,14 @@ class _Swarm(BaseHTTPRequestHandler):
             {"ID": str(slot), "Slot": slot, "Status": {"State": "running"}, "NetworksAttachments": attached}
             for slot, attached in enumerate(attachments)
         ]
-        answers = {"/services": self.server.services, "/tasks": tasks, "/networks": [network], "/": "hello"}
+        answers = {"/services": self.server.services, "/tasks": tasks, "/networks": [network]}
         self.do_HEAD()
         self.wfile.write(
             json.dumps(answers.get(re.sub(r"^/v[\d.]+|\?.*", "", self.path), {"ApiVersion": "1.45"})).encode()
         )
 
     def do_HEAD(self):
-        self.send_response(200)
+        self.send_response(200 if self.server.has_leader else 503)
         self.send_header("Api-Version", "1.45")
         self.end_headers()
 
@@ -80,6 +125,7 @@ class _Swarm(BaseHTTPRequestHandler):
 class Manager:
     def __init__(self, cluster: Cluster, address: str) -> None:
         self.cluster, self.address, self.home = cluster, address, cluster.folder / address
+        self.faults_file = self.home / Path(CERTIFICATE_FAULTS).relative_to(HOME)
         role = HttpsRole(
             "blue", "ops@shop.test", **cluster.pebble.settings, address=address, proxies=ADDRESSES, seed_number=1
         )
@@ -94,32 +140,30 @@ class Manager:
         )
         for path, text in PROGRAM.items():
             write_file(self.home / Path(path).relative_to(HOME), text)
-        (self.home / "proxy").mkdir()
         (self.home / "token").write_text(f"X-Consul-Token: {cluster.token(https=True)}\n")
-        # -S leaves only the standard library, as on a host.
-        self._command = [sys.executable, "-S", "-m", "program.main", str(self.home)]
-        self.follower = self._proxy = None
-        self.configure()
+        self._command = [sys.executable, "-IS", str(self.home)]
+        self.timer, self._proxy = cluster.enter_context(ExitStack()), cluster.enter_context(ExitStack())
         self.restart_proxy()
+        self.configure()
 
     def configure(self, **changes) -> None:
         self.settings = replace(self.settings, **changes)
-        _stop(self.follower)
+        self.timer.close()
         (self.home / "settings.json").write_text(json.dumps(asdict(self.settings)))
         (self.home / "key").write_text(str(self.settings.seed_number) * 64)
-        self.follower = self.cluster.enter_context(running(self.home / "follow.log", *self._command, "follow"))
+        stopped = threading.Event()
+        thread = threading.Thread(target=self._play_timer, args=(stopped,))
+        thread.start()
+        self.timer.callback(thread.join)
+        self.timer.callback(stopped.set)
+
+    def _play_timer(self, stopped: threading.Event) -> None:
+        while not stopped.wait(1):
+            subprocess.run([*self._command, "sync"], check=False)
 
     def restart_proxy(self) -> None:
-        _stop(self._proxy)
-        options = (
-            f"--entrypoints.web.address={self.address}:80",
-            f"--entrypoints.websecure.address={self.address}:443",
-            f"--providers.file.directory={self.settings.proxy_directory}",
-            f"--providers.swarm.endpoint=unix://{self.settings.docker_socket}",
-        )
-        command = [self.cluster.programs.traefik, *proxy_service(HttpsSpec("", options=options))["command"]]
-        self._proxy = self.cluster.enter_context(running(self.home / "traefik.log", *command))
-        wait_for("Traefik listens", lambda: listens(self.address, 443))
+        self._proxy.close()
+        self._proxy.enter_context(self.cluster.swarm.proxy(self.address, self.home))
 
     def run(self, *arguments: str, stdin: str = "", fails: bool = False) -> str:
         environment = os.environ | {"PATH": f"{self.cluster.programs.lego}:{os.environ['PATH']}"}
@@ -134,7 +178,7 @@ class Manager:
         return [DomainReport(**row) for row in json.loads(self.run("report"))]
 
     def faults(self) -> str:
-        return (self.home / Path(CERTIFICATE_FAULTS).relative_to(HOME)).read_text()
+        return self.faults_file.read_text()
 
     def visit(self, domain: str, root: Path | None = None) -> Page:
         return visit(self.address, domain, root or self.cluster.pebble.root)
@@ -151,10 +195,10 @@ class Manager:
 
 class Cluster(ExitStack):
     def start(self, folder: Path, programs: SimpleNamespace) -> Cluster:
-        self.folder, self.programs, self._services = folder, programs, []
+        self.folder, self.programs = folder, programs
         self.enter_context(own_network())
-        self._serve(socketserver.ThreadingUnixStreamServer(str(folder / "docker.sock"), _Swarm))
-        self._serve(ThreadingHTTPServer(("127.0.0.1", APP_PORT), _Swarm))
+        self.swarm = self.enter_context(serving(Swarm(folder)))
+        self.enter_context(serving(ThreadingHTTPServer(("127.0.0.1", APP_PORT), _Application)))
         self.pebble = self.enter_context(Pebble(folder / "pebble", "127.0.0.1")).start()
         certificate, _ = self_signed(folder, "consul", "DNS:localhost")
         tls, headers = ssl.create_default_context(cafile=certificate), {"X-Consul-Token": _MANAGEMENT}
@@ -166,19 +210,12 @@ class Cluster(ExitStack):
         self.managers = [Manager(self, address) for address in ADDRESSES]
         return self
 
-    def deploy(self, **labels: dict[str, str]) -> None:
-        """Replace all services. Each argument has the `deploy.labels` of one."""
-        normal = {"services": {name: {"deploy": {"labels": given}} for name, given in labels.items()}}
-        services = with_routes([Source("shop", {}, is_proxied=True)], {"shop": normal})["shop"]["services"]
-        specs = ({"Name": name, "Labels": service["deploy"]["labels"]} for name, service in services.items())
-        self._services[:] = [{"ID": spec["Name"], "Spec": spec} for spec in specs]
-
     def await_site(self, domain: str, *, root: Path | None = None, former: str = "") -> str:
         """Wait until both proxies serve the application with one certificate, and return its serial number."""
 
         def is_served() -> bool:
             first, second = (manager.visit(domain, root) for manager in self.managers)
-            return first == second and first.text == '"hello"' and first.serial != former
+            return first == second and first.text == "hello" and first.serial != former
 
         wait_for(f"both proxies serve {domain}", is_served)
         return self.managers[0].visit(domain, root).serial
@@ -219,11 +256,6 @@ class Cluster(ExitStack):
         wait_for(
             "Consul leads", lambda: listens("127.0.0.1", 8501) and "passing" in self.consul.get("health/node/n1").text
         )
-
-    def _serve(self, server: socketserver.BaseServer) -> None:
-        server.services = self._services
-        threading.Thread(target=self.enter_context(server).serve_forever).start()
-        self.callback(server.shutdown)
 
 
 def _stop(process: subprocess.Popen | None) -> None:

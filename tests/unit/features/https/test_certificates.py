@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import os
+import re
 from types import SimpleNamespace
 
 import httpx
@@ -13,13 +14,17 @@ from lab.mirror import ensure_program
 from metalswarm.compose.own_certificates import read_own_certificates
 from metalswarm.features.https.release import encode_pairs
 from metalswarm.features.https.status import HttpsStatus
+from metalswarm.features.notify import tick
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.https import HttpsSpec, OwnCertificate
 from metalswarm.settings.problems import Problems
 from tests.acme import always_answering, self_signed
 from tests.unit.features.https.proxies import ADDRESSES, APP_PORT, Cluster
+from tests.unit.features.test_notify import watch as watch
+from tests.unit.features.test_notify import webhook as webhook
+from tests.unit.features.timer_world import world as world
 from tests.waiting import wait_for
-from tools.acme import acme_programs, traefik
+from tools.acme import acme_programs
 
 pytestmark = [pytest.mark.root, pytest.mark.full, pytest.mark.skipif(os.geteuid() != 0, reason="namespaces need root")]
 COVERS = ("metalswarm/features/https", "metalswarm/compose/proxy.py", "metalswarm/compose/routes.py")
@@ -31,13 +36,13 @@ ENTRIES = "kv/metalswarm/https/?recurse"
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
-    programs = SimpleNamespace(lego=acme_programs(), traefik=traefik(), consul=ensure_program("consul"))
+    programs = SimpleNamespace(lego=acme_programs(), consul=ensure_program("consul"))
     with Cluster() as cluster:
         yield cluster.start(tmp_path_factory.mktemp("https"), programs)
 
 
 def serve(cluster, *domains):
-    cluster.deploy(web={"metalswarm.domain": ", ".join(f"{domain}:{APP_PORT}" for domain in domains)})
+    cluster.swarm.deploy(web={"metalswarm.domain": ", ".join(f"{domain}:{APP_PORT}" for domain in domains)})
 
 
 @pytest.fixture
@@ -105,6 +110,31 @@ def test_another_server_that_fails_leaves_the_certificate_in_service(cluster, sh
         first.configure(**cluster.pebble.settings)
 
 
+def test_the_webhook_hears_once_of_a_failed_renewal_and_once_of_its_end(cluster, shop, watch, monkeypatch):
+    issuer, leader = cluster.managers
+    monkeypatch.setattr(tick, "CERTIFICATE_FAULTS", leader.faults_file)
+
+    def messages_after(seconds):
+        issuer.pass_time("shop.test", seconds)
+        issuer.run("renew")
+        leader.run("renew")
+        return watch()
+
+    cluster.pebble.forget("shop.test")
+    (failure,) = messages_after(UNTIL_DUE)
+    assert re.match("blue: the certificate for shop.test expires on .*, and was not renewed: .*resolve", failure)
+    assert not messages_after(3600)
+    assert cluster.await_site("shop.test") == shop
+    cluster.pebble.point("shop.test", ADDRESSES[1])
+    (end,) = messages_after(3600)
+    assert re.match("blue: resolved at .*: the certificate for shop.test", end)
+
+
+def test_all_proxies_serve_a_certificate_when_its_order_ends(cluster, shop):
+    cluster.managers[0].run("renew", "shop.test")
+    assert cluster.managers[1].visit("shop.test").serial not in (shop, "")
+
+
 def test_traefik_labels_of_the_user_work_and_get_a_certificate(cluster):
     labels = {
         "traefik.enable": "true",
@@ -115,7 +145,7 @@ def test_traefik_labels_of_the_user_work_and_get_a_certificate(cluster):
         "traefik.http.middlewares.again.retry.attempts": "2",
         "traefik.http.services.wiki.loadbalancer.server.port": str(APP_PORT),
     }
-    cluster.deploy(wiki=labels)
+    cluster.swarm.deploy(wiki=labels)
     cluster.pebble.point("wiki.test", ADDRESSES[0])
     cluster.managers[1].run("renew")
     cluster.await_site("wiki.test")
@@ -162,8 +192,7 @@ def test_a_proxy_starts_without_consul(cluster, shop):
 @pytest.mark.parametrize("event", ["Consul loses its data", "an entry is damaged", "the seed is rotated"])
 def test_a_new_manager_gets_the_certificate_without_an_order(cluster, shop, event):
     first, second = cluster.managers
-    second.follower.kill()
-    second.follower.wait()
+    second.timer.close()
     for name in ("entries.json", "proxy/certificates.yml"):
         (second.home / name).unlink()
     second.restart_proxy()
@@ -182,8 +211,7 @@ def test_a_new_manager_gets_the_certificate_without_an_order(cluster, shop, even
 
 def test_a_proxy_that_does_not_serve_its_hosts_copy_is_reported(cluster, shop):
     second = cluster.managers[1]
-    second.follower.kill()
-    second.follower.wait()
+    second.timer.close()
     (second.home / "proxy/certificates.yml").unlink()
     second.restart_proxy()
     assert f"is not served by {second.address}" in problems(cluster)[0].what
