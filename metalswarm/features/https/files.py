@@ -37,6 +37,8 @@ Description=Order missing and due HTTPS certificates
 
 [Service]
 Type=oneshot
+# For the proxy of the host, through which lego reaches the ACME server.
+EnvironmentFile=-/etc/environment
 # A request to its socket would start a stopped engine.
 ExecCondition=systemctl --quiet is-active docker.service
 ExecStart=/usr/bin/env sh {COMMAND.installed} renew
