@@ -65,7 +65,8 @@ def is_routed(service: _Settings) -> bool:
 
 def may_have_routes(source: Source) -> bool:
     """Decide from the text, because a stack's digest must be the same on machines without a `docker` command."""
-    return any(label in text.lower() for text in source.files.values() for label in (DOMAIN, "traefik.enable"))
+    texts = (*source.files.values(), *source.environment.values())
+    return any(label in text.lower() for text in texts for label in (DOMAIN, "traefik.enable"))
 
 
 def with_routes(sources: Sequence[Source], normal: Mapping[str, _Settings]) -> dict[str, _Settings]:

@@ -6,6 +6,7 @@ import pytest
 
 from metalswarm.compose.normal_form import normalise_here
 from metalswarm.compose.prepare import prepare_stacks
+from metalswarm.compose.routes import NETWORK
 from metalswarm.errors import SettingsError
 from metalswarm.features.timer_inputs import has_schedules
 from tests.unit.compose.projects import db, services
@@ -54,3 +55,8 @@ def test_a_schedule_from_a_variable_gets_the_timer_and_no_automatic_rollback(tmp
     assert any(map(has_schedules, prepared.sources))
     assert services(prepared)["db"]["deploy"]["replicas"] == 0
     assert "update_config" not in services(prepared)["db"]["deploy"]
+
+
+def test_a_domain_from_a_variable_reaches_the_proxy(tmp_path):
+    prepared = prepare(tmp_path, labelled("${LABEL}"), environment={"LABEL": DOMAIN})
+    assert NETWORK in services(prepared)["db"]["networks"]
