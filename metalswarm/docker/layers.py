@@ -11,7 +11,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO
 
+from metalswarm.docker.api import DockerApi
 from metalswarm.docker.image_copy import copy_archive
+from metalswarm.docker.store import store_in_use
 from metalswarm.host.script import HostScript
 from metalswarm.ssh.session import Ssh
 
@@ -42,7 +44,9 @@ class StoredLayers:
 
     @classmethod
     def read(cls, ssh: Ssh) -> StoredLayers:
-        return _SCRIPT.ask(ssh, cls, "list")
+        with DockerApi(ssh) as api:
+            store = store_in_use(api.info())
+        return _SCRIPT.ask(ssh, cls, f"list-{store}")
 
     def needless(self, layers: Sequence[Layer]) -> set[str]:
         """Return the paths that an archive for this engine can leave out."""

@@ -4,17 +4,13 @@ set -eu
 export DOCKER_HOST=unix:///var/run/docker.sock
 
 case $1 in
-  list)
-    case $(docker info --format '{{.DriverStatus}}') in
-      *io.containerd.snapshotter*)
-        # An engine with its own containerd has nothing in this list, and gets whole images.
-        ctr --namespace moby content ls --quiet | sed 's/^/blobs /'
-        ;;
-      *)
-        docker image ls --quiet | sort -u |
-          xargs -r docker image inspect --format 'chains{{range .RootFS.Layers}} {{.}}{{end}}' | sort -u
-        ;;
-    esac
+  list-containerd)
+    # An engine with its own containerd has nothing in this list, and gets whole images.
+    ctr --namespace moby content ls --quiet | sed 's/^/blobs /'
+    ;;
+  list-classic)
+    docker image ls --quiet | sort -u |
+      xargs -r docker image inspect --format 'chains{{range .RootFS.Layers}} {{.}}{{end}}' | sort -u
     ;;
   unpack) # IMAGE... Prints a new directory with the files of their archive.
     shift

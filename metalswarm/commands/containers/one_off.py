@@ -24,7 +24,7 @@ from metalswarm.consul.connect import reachable_hosts
 from metalswarm.context import Context
 from metalswarm.deployment.images import image_of
 from metalswarm.deployment.objects import Entry, id_of
-from metalswarm.docker.image import full_name
+from metalswarm.docker.registry import registry_login
 from metalswarm.errors import ClusterError, MetalError
 from metalswarm.swarm.images import connect
 from metalswarm.swarm.managers import open_manager
@@ -43,7 +43,7 @@ def one_off(ctx: Context, cluster: str, listing: Listing, service: Entry, reques
         with open_manager(ctx, cluster) as (manager, _):
             for leftover in abandoned(listing):
                 manager.service_remove(id_of(leftover))
-            manager.service_create(spec, _login(ctx, image_of(service)))
+            manager.service_create(spec, registry_login(ctx, image_of(service)))
         container = _await_container(ctx, cluster, spec["Name"])
         for port in request.ports:
             ctx.run.progress(f"port {port.target} is published on {node.host} as {port.published}/{port.protocol}")
@@ -53,11 +53,6 @@ def one_off(ctx: Context, cluster: str, listing: Listing, service: Entry, reques
         yield Execution(container, command, variables, stops_container=True)
     finally:
         _remove(ctx, cluster, spec["Name"])
-
-
-def _login(ctx: Context, image: str) -> tuple[str, str] | None:
-    profile = ctx.fleet.registries.get(full_name(image).partition("/")[0])
-    return ctx.credentials.registry(profile) if profile else None
 
 
 def _await_container(ctx: Context, cluster: str, name: str) -> Container:

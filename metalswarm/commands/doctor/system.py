@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import dataclass
 
 from metalswarm.commands.doctor.report import Trouble
 from metalswarm.docker.open_files import LOW_LIMIT, RAISE_LIMIT
+from metalswarm.docker.store import store_in_use
 from metalswarm.host.script import HostScript
 from metalswarm.host.selinux import Mode, read_mode
 from metalswarm.ssh.session import Ssh
@@ -20,12 +22,19 @@ class System:
     """The answer of `system.sh`. Without a running engine, it has only the programs.
 
     :ivar program: name and version of each.
+    :ivar driver_status: that field of `docker info` as JSON, or "silent".
     :ivar open_files: limit that containers inherit from containerd; 0 if daemon.json sets one.
     """
 
     program: tuple[str, ...] = ()
-    image_store: str = ""
+    driver_status: str = ""
     open_files: int = 0
+
+    @property
+    def image_store(self) -> str:
+        if self.driver_status == "silent":
+            return "unknown"
+        return self.driver_status and store_in_use({"DriverStatus": json.loads(self.driver_status)})
 
 
 def observe_system(ssh: Ssh) -> tuple[System, Mode]:

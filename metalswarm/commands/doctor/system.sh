@@ -7,12 +7,8 @@ for program in date sudo dockerd; do
 done
 # A request to the socket would start a stopped engine.
 systemctl -q is-active docker.service 2>/dev/null || exit 0
-driver=$(timeout 10 docker --host unix:///var/run/docker.sock info --format '{{.DriverStatus}}') || driver=silent
-case $driver in
-silent) echo 'image_store unknown' ;;
-*io.containerd.snapshotter*) echo 'image_store containerd' ;;
-*) echo 'image_store classic' ;;
-esac
+driver=$(timeout 10 docker --host unix:///var/run/docker.sock info --format '{{json .DriverStatus}}') || driver=silent
+printf 'driver_status %s\n' "$driver"
 if systemctl -q is-active containerd.service && ! grep -qs '"nofile"' /etc/docker/daemon.json; then
     systemctl show --property=LimitNOFILESoft --value containerd.service | sed -n 's/^[0-9]/open_files &/p'
 fi

@@ -18,6 +18,7 @@ from metalswarm.deployment.builds.stock import ready_nodes
 from metalswarm.deployment.images import IMAGE_LABEL
 from metalswarm.deployment.objects import Entry, labels_of
 from metalswarm.docker.api import DockerApi, EngineRefused
+from metalswarm.docker.registry import registry_login
 from metalswarm.errors import Cancelled, MetalError, PlanRefused
 from metalswarm.swarm.advice import pull_advice
 from metalswarm.swarm.images import connect, on_engines
@@ -135,7 +136,7 @@ class _Supply:
 
     def _push(self, builder: Builder, image: str) -> None:
         try:
-            builder.push(image, self._login(image))
+            builder.push(image, registry_login(self.ctx, image))
         except DockerFailed as error:
             registry = image.partition("/")[0]
             error.next_step = (
@@ -147,15 +148,11 @@ class _Supply:
         with DockerApi(connect(self.ctx, host)) as api:
             try:
                 deadline = self.ctx.run.deadline(self.ctx.fleet.deadlines.packages)
-                api.pull_image(image, self._login(image), deadline=deadline)
+                api.pull_image(image, registry_login(self.ctx, image), deadline=deadline)
             except EngineRefused as error:
                 error.next_step = pull_advice(image, error.seen or "", host)
                 return error
         return None
-
-    def _login(self, image: str) -> tuple[str, str] | None:
-        profile = self.ctx.fleet.registries.get(image.partition("/")[0])
-        return self.ctx.credentials.registry(profile) if profile else None
 
     def _hosts(self) -> dict[str, list[str]]:
         """Return the hosts by architecture, as soon as the swarm has one for the services."""
