@@ -222,6 +222,10 @@ class DockerApi:
         image = self._find(f"/images/{name}/json")
         return image_ids(image) if image is not None else frozenset()
 
+    def unnamed_images(self) -> list[str]:
+        """Return the IDs of the images without a name."""
+        return [image["Id"] for image in self._list("/images/json", params={"filters": '{"dangling":["true"]}'})]
+
     def load_images(self, archive: Iterator[bytes], *, pause: float) -> None:
         """Load the images of an archive of `docker save`.
 

@@ -1,18 +1,32 @@
-"""The digest of a copied image in Docker's classic image store.
+"""The digest of a copied image. Swarm asks for an image by its digest, which `docker save` drops.
 
-Only a pull records a digest there. But an engine that has the image, and its manifests in containerd's content store,
-asks the registry for nothing but its API version. Source: moby, distribution/manifest.go and pull_v2.go.
+In the classic image store, only a pull records a digest. But an engine that has the image, and its manifests in
+containerd's content store, asks the registry for nothing but its API version.
+
+In containerd's store, the digest is that of the manifest. A copy from the classic store has another one, because its
+layers are uncompressed. The registry's manifests are therefore loaded as a second image. That image runs from the
+unpacked layers of the copy, but cannot be saved, so the copy stays for other hosts.
+
+Source: moby, distribution/manifest.go, pull_v2.go and containerd/image_snapshot.go.
 """
 
 from __future__ import annotations
 
+import base64
+import io
+import json
+import tarfile
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from metalswarm.docker.api import DockerApi
 from metalswarm.ssh.session import Ssh
 
-__all__ = ["lend_manifests"]
+__all__ = ["layers_name", "lend_manifests", "name_by_digest"]
 
+_LAYERS = "metalswarm-layers"
+"""Repository of the copies that stay. `remove-images.sh` keeps each while the image of its tag is in use."""
+_LOAD_SECONDS = 120
 _CONTENT = "ctr --namespace moby content"
 
 # Argument: digest. Prints digest and content of each manifest. Of an index, a host has only its own platform's.
@@ -56,3 +70,55 @@ def lend_manifests(source: Ssh, target: Ssh, repository: str, digest: str) -> It
         yield
     finally:
         target.script(_RELEASE, *(line.split()[0] for line in manifests.splitlines()))
+
+
+def layers_name(digest: str) -> str:
+    """Return the name of the image that a host has to send in place of the one with this digest, if it has both."""
+    return f"{_LAYERS}:{_tag_of(digest)}"
+
+
+def name_by_digest(source: Ssh, target: DockerApi, repository: str, digest: str) -> None:
+    """Let an engine with containerd's store find its copy as `repository@digest`, unless the copy is incomplete.
+
+    :raises HostError: the source does not have the manifests.
+    """
+    with DockerApi(source) as holder:
+        # An archive without layers also yields an image with the digest, but none with the configuration.
+        content = holder.image_ids(f"{repository}@{digest}") - {digest}
+
+    def is_complete(image: str) -> bool:
+        return not content.isdisjoint(target.image_ids(image))
+
+    if not is_complete(digest):
+        copy = next(filter(is_complete, [layers_name(digest), *target.unnamed_images()]), None)
+        if copy is None:
+            return
+        archive = _pack_manifests(source.script(_READ, digest).stdout, digest)
+        target.image_tag(copy, _LAYERS, _tag_of(digest))
+        target.load_images(iter([archive]), pause=_LOAD_SECONDS)
+    if is_complete(digest):
+        # Any tag of the repository will do.
+        target.image_tag(digest, repository, _tag_of(digest))
+
+
+def _tag_of(digest: str) -> str:
+    return digest.replace(":", "-")
+
+
+def _pack_manifests(listing: str, digest: str) -> bytes:
+    """Turn the output of _READ into an archive in the OCI layout."""
+    manifests = {name: base64.b64decode(text) for name, text in map(str.split, listing.splitlines())}
+    top = json.loads(manifests[digest])
+    kind = "index" if "manifests" in top else "manifest"
+    media_type = top.get("mediaType", f"application/vnd.oci.image.{kind}.v1+json")
+    entry = {"mediaType": media_type, "digest": digest, "size": len(manifests[digest])}
+    files = {f"blobs/{name.replace(':', '/')}": manifest for name, manifest in manifests.items()}
+    files["index.json"] = json.dumps({"schemaVersion": 2, "manifests": [entry]}).encode()
+    files["oci-layout"] = b'{"imageLayoutVersion": "1.0.0"}'
+    packed = io.BytesIO()
+    with tarfile.open(fileobj=packed, mode="w") as archive:
+        for path, content in files.items():
+            member = tarfile.TarInfo(path)
+            member.size = len(content)
+            archive.addfile(member, io.BytesIO(content))
+    return packed.getvalue()

@@ -11,7 +11,9 @@ from metalswarm.compose.volumes import with_volumes
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi, EngineRefused
 from metalswarm.docker.image import full_name
-from metalswarm.docker.image_digest import lend_manifests
+from metalswarm.docker.image_digest import layers_name, lend_manifests, name_by_digest
+from metalswarm.docker.registry import registry_login
+from metalswarm.docker.store import ImageStore, store_in_use
 from metalswarm.errors import ClusterError, HostError, MetalError
 from metalswarm.settings.spec import OnStuck
 from metalswarm.ssh.session import Ssh
@@ -273,10 +275,8 @@ class _Supply:
 
     def _pull(self, api: DockerApi) -> str:
         ctx, name = self._ctx, full_name(self._image)
-        profile = ctx.fleet.registries.get(name.partition("/")[0])
-        login = ctx.credentials.registry(profile) if profile else None
         try:
-            api.pull_image(name, login, deadline=ctx.run.deadline(ctx.fleet.deadlines.packages))
+            api.pull_image(name, registry_login(ctx, name), deadline=ctx.run.deadline(ctx.fleet.deadlines.packages))
         except EngineRefused as error:
             return error.seen or error.what
         return ""
@@ -290,8 +290,9 @@ class _Supply:
             return "that host is on hold, or not in the inventory"
         if source.arch != node.arch:
             return "that host has another CPU architecture"
+        names = [layers_name(self._digest), self._image] if self._digest else [self._image]
         try:
-            if not copy_from(ctx, ssh, api, source.host, self._image):
+            if not any(copy_from(ctx, ssh, api, source.host, name) for name in names):
                 return "that host has no image of this name"
             if self._digest and not api.image_ids(self._image):
                 self._restore_digest(ssh, api)
@@ -302,9 +303,9 @@ class _Supply:
     def _restore_digest(self, ssh: Ssh, api: DockerApi) -> None:
         """Let the engine find a copied image by the name in the service. `docker save` drops a name with a digest."""
         repository = full_name(self._name).rpartition(":")[0]
-        if api.image_ids(self._digest):
-            # In containerd's image store, the digest is the ID, and any tag of the repository will do.
-            api.image_tag(self._digest, repository, self._digest.replace(":", "-"))
+        source = connect(self._ctx, self._source.host)
+        if store_in_use(api.info()) is ImageStore.CONTAINERD:
+            name_by_digest(source, api, repository, self._digest)
             return
-        with lend_manifests(connect(self._ctx, self._source.host), ssh, repository, self._digest):
+        with lend_manifests(source, ssh, repository, self._digest):
             self._pull(api)

@@ -58,7 +58,7 @@ class Handler(BaseHTTPRequestHandler):
         if self.server.limited and self.path != "/v2/":
             status, body = 429, b'{"errors":[{"code":"TOOMANYREQUESTS","message":"pull limit"}]}'
         elif "/manifests/" in self.path:
-            kind = "vnd.docker.distribution.manifest.v2+json"
+            kind = f"vnd.docker.distribution.manifest{'.list' * ('manifests' in json.loads(body))}.v2+json"
         self.send_response(status)
         self.send_header("Content-Type", f"application/{kind}")
         self.send_header("Content-Length", str(len(body)))

@@ -1,11 +1,13 @@
 """Docker Engine 26 with the classic image store (n1) beside version 29 with containerd's, uutils and sudo-rs (n2)."""
 
 import hashlib
+import json
 import threading
 
 import pytest
 import yaml
 
+from lab.process import output
 from metalswarm.commands.doctor.system import describe_system, find_low_limit, observe_system
 from metalswarm.docker.engine import ensure_engine
 from metalswarm.docker.image_copy import copy_images
@@ -14,9 +16,11 @@ from metalswarm.features.contract import FeatureChange
 from metalswarm.features.host import change_features
 from metalswarm.features.images.plan import FEATURE
 from metalswarm.features.watchdog.files import SCRIPT as WATCHDOG
+from metalswarm.swarm.prefetch import ImageMissing, images_before_move
 from tests.lab.fleets import Rack, reinstall_all, together
 from tests.lab.labs import small_lab, ssh
-from tests.lab.test_limited_registry import Registry
+from tests.lab.test_limited_registry import Registry, digest_of
+from tests.unit.swarm.test_advice import node, service
 from tests.waiting import wait_for
 
 pytestmark = pytest.mark.lab
@@ -42,7 +46,7 @@ def rack():
 
 @pytest.fixture(scope="module")
 def registry(rack):
-    images = [f"{name}:{version}" for name in ("web", "base", "vendor") for version in VERSIONS]
+    images = [f"{name}:{version}" for name in ("web", "base", "vendor", "db") for version in VERSIONS]
     with Registry(str(rack.lab.spec.mirror_address), rack.lab.spec.mirror_url, images) as registry:
         threading.Thread(target=registry.serve_forever, daemon=True).start()
         yield registry
@@ -133,6 +137,51 @@ def test_the_advice_of_doctor_raises_the_limit_of_open_files(rack):
     rack.engine("n2", daemon=daemon(rack) | edit | harmless)
     assert limit("n2") >= min(limit("n1"), 1048576)
     assert warning("n2") is None
+
+
+def publish_index(registry):
+    """Add an image for two architectures, as on Docker Hub. Return its digest."""
+    entries = [
+        {
+            "mediaType": json.loads(manifest)["mediaType"],
+            "digest": digest_of(manifest),
+            "size": len(manifest),
+            "platform": {"os": "linux", "architecture": architecture},
+        }
+        for architecture, manifest in (
+            (output(["dpkg", "--print-architecture"]).strip(), registry.files["/v2/db/manifests/2"]),
+            ("s390x", registry.files["/v2/db/manifests/3"]),
+        )
+    ]
+    media_type = "application/vnd.docker.distribution.manifest.list.v2+json"
+    index = json.dumps({"schemaVersion": 2, "mediaType": media_type, "manifests": entries}).encode()
+    registry.files[f"/v2/db/manifests/{digest_of(index)}"] = index
+    return digest_of(index)
+
+
+@pytest.mark.parametrize("has_index", [False, True])
+def test_an_image_keeps_its_digest_between_the_stores_during_a_rate_limit(rack, registry, monkeypatch, has_index):
+    digest = publish_index(registry) if has_index else digest_of(registry.files["/v2/db/manifests/1"])
+    image, entry = f"{rack.lab.spec.mirror_address}:5000/db:1@{digest}", service("db")
+    entry["Spec"]["TaskTemplate"]["ContainerSpec"] = {"Image": image}
+
+    def move(source, target):
+        rack.docker(target, "system", "prune", "--all", "--force")
+        rack.want(HOSTS)
+        images_before_move(rack.ctx, [entry], node(source), node(target))
+        assert rack.docker(target, "run", "--pull=never", "--network=none", image, "echo", "runs") == "runs"
+
+    rack.docker("n1", "pull", image)
+    monkeypatch.setattr(registry, "limited", True)
+    move("n1", "n2")
+    rack.ssh("n2").run(["systemctl", "start", REMOVAL], timeout=300)
+    move("n2", "n1")
+
+    # Somebody removes the copy with the layers. The image still runs, but no other host can get it.
+    rack.docker("n2", "image", "prune", "--all", "--force")
+    assert rack.docker("n2", "run", "--pull=never", "--network=none", image, "echo", "runs") == "runs"
+    with pytest.raises(ImageMissing, match="n1 cannot get the image"):
+        move("n2", "n1")
 
 
 def test_the_watchdog_recognises_its_removal_in_the_log_of_version_29(rack):

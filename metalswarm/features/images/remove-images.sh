@@ -51,6 +51,8 @@ used=$(docker ps --all --quiet | xargs -r docker container inspect --format '{{.
 declare -A tags_of
 
 while read -r id names; do
+    # Other hosts get this image in place of the one that its tag names (docker/image_digest.py).
+    if [[ $names =~ metalswarm-layers:sha256-([0-9a-f]{64}) ]] && is_used "${BASH_REMATCH[1]}"; then continue; fi
     tagged=
     for name in $names; do
         is_tag "$name" || continue
