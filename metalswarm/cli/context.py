@@ -201,7 +201,8 @@ def _silence(at: str, authority: Authority) -> str:
     """Return why the API does not answer at an address and port; empty if it does."""
     tls = tls_context(authority, with_certificate=True)
     try:
-        httpx.get(f"https://{at}/_ping", verify=tls, timeout=_ASK_SECONDS, trust_env=False).raise_for_status()
+        with LoggedClient(verify=tls, timeout=_ASK_SECONDS, trust_env=False) as http:
+            http.get(f"https://{at}/_ping").raise_for_status()
     except httpx.HTTPError as error:
         return str(error) or type(error).__name__
     return ""

@@ -94,6 +94,9 @@ class TestKeeper:
         db.stack.ssh("n1", "systemctl start metalswarm-backup.service")
         assert self.saved(db) == before
 
+    def test_the_repository_has_the_keepers_user_and_group(self, db):
+        assert db.stack.ssh("n2", f"stat -c %U:%G {REPOSITORY}") == "metalswarm-backup:metalswarm-backup"
+
     def test_a_member_cannot_delete(self, db):
         before = self.saved(db)
         url = f'"${{urls[n2]#rest:}}snapshots/{before[0]}"'

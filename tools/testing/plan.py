@@ -48,7 +48,7 @@ class Group:
     @property
     def needs_modern_hosts(self) -> bool:
         """Other jobs with modern hosts also run on ordinary ones."""
-        return self.path == "tests/lab/test_modern_host.py"
+        return self.path in ("tests/lab/test_modern_host.py", "tests/unit/host/test_uutils.py")
 
     def is_about(self, changed: Iterable[str]) -> bool:
         """Check for one of the changed files, or directories, among those that the module tests."""
