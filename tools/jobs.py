@@ -64,7 +64,7 @@ class Job:
     _stopped: float = 0
 
     def log(self, logs: Path) -> Path:
-        return logs / (re.sub(r"\W+", "-", self.name).strip("-") + ".log")
+        return log_path(logs, self.name)
 
     def stop_if_late(self, now: float, until: float | None) -> None:
         """Interrupt a job whose time is over, and kill it if it does not end."""
@@ -268,3 +268,8 @@ class _Screen:
         else:
             print(f"{job.name}: done, {job.length:.0f} s")
         sys.stdout.flush()
+
+
+def log_path(logs: Path, name: str) -> Path:
+    """Return the log of the job with this name."""
+    return logs / (re.sub(r"\W+", "-", name).strip("-") + ".log")

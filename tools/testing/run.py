@@ -9,7 +9,7 @@ from pathlib import Path
 
 from tools.cache import ToolError
 from tools.idle import Idle
-from tools.jobs import Job, run_jobs
+from tools.jobs import Job, log_path, run_jobs
 from tools.testing.results import Result
 
 __all__ = ["Check", "Run", "read_results"]
@@ -104,16 +104,16 @@ class Run:
             job.alone = check.alone
             # The end of a time budget must not hide a job that hangs.
             job.timeout = 120 + 4 * check.seconds if until else max(_TIMEOUT, 3 * check.seconds)
-            self._rows(job).unlink(missing_ok=True)
-            self._rows(job).with_suffix(".size").write_text("0")
+            self._rows(job.name).unlink(missing_ok=True)
+            self._rows(job.name).with_suffix(".size").write_text("0")
             if "pytest" in job.command:
-                job.command = [*job.command, f"--results={self._rows(job)}"]
+                job.command = [*job.command, f"--results={self._rows(job.name)}"]
             jobs[job] = check
 
         def ended(job: Job) -> None:
             check = jobs.pop(job)
-            result = Result.of(check.name, 0 if job.cut_short else job.code or 0, self._read_rows(job), job.length)
-            size = max(check.size, int(self._rows(job).with_suffix(".size").read_text() or 0))
+            result = Result.of(check.name, 0 if job.cut_short else job.code or 0, self._read_rows(job.name), job.length)
+            size = max(check.size, int(self._rows(job.name).with_suffix(".size").read_text() or 0))
             missing = size - result.passed - len(result.failed + result.skipped)
             if job.cut_short or job.code is None:
                 # Tests have not passed before their fixtures have ended.
@@ -121,7 +121,7 @@ class Run:
             elif missing > 0 and not result.failed and "pytest" in job.command:
                 result = replace(result, failed=[f"{check.name} ended before its last test"])
             if again:
-                result = self.results[check.name].retried(result, self._read_rows(Job(check.name, check.command)))
+                result = self.results[check.name].retried(result, self._read_rows(check.name))
             self.record(check.name, result)
 
         idle = Idle()
@@ -137,19 +137,19 @@ class Run:
 
     def _note_interrupted(self, name: str, job: Job) -> None:
         """Keep the failures of an interrupted job, so that a resumed run reports them."""
-        seen, before = Result.of(name, 0, self._read_rows(job), 0), self.results[name]
+        seen, before = Result.of(name, 0, self._read_rows(job.name), 0), self.results[name]
         self.results[name] = replace(before, flaky=sorted({*before.flaky, *seen.failed} - {*before.failed}))
         self._save()
 
-    def _read_rows(self, job: Job) -> list[list[str]]:
-        rows = self._rows(job)
+    def _read_rows(self, name: str) -> list[list[str]]:
+        rows = self._rows(name)
         return [*map(json.loads, rows.read_text(encoding="utf-8").splitlines())] if rows.exists() else []
 
     def _failed_before(self, name: str) -> list[str]:
         return self._unfinished.get(name, Result()).failed_tests
 
-    def _rows(self, job: Job) -> Path:
-        return job.log(self._logs).with_suffix(".jsonl")
+    def _rows(self, name: str) -> Path:
+        return log_path(self._logs, name).with_suffix(".jsonl")
 
     def _save(self) -> None:
         self._file.parent.mkdir(parents=True, exist_ok=True)
