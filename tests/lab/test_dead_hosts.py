@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.root, pytest.mark.lab, pytest.mark.engine]
 
 COVERS = (
     "metalswarm/machine/fencing.py",
-    "metalswarm/cluster/rollout_state/slots.py",
+    "metalswarm/cluster/rollout_state",
     "metalswarm/swarm",
     "metalswarm/runtime/provider/presence.py",
 )

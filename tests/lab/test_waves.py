@@ -32,7 +32,7 @@ from tests.lab.stack import busybox_image
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.full]
-COVERS = ("metalswarm/rollout", "metalswarm/cluster/rollout_state/slots.py")
+COVERS = ("metalswarm/rollout", "metalswarm/cluster/rollout_state")
 
 MANAGERS, WORKERS = ["n1", "n2", "n3"], ["n4", "n5"]
 HOSTS = [*MANAGERS, *WORKERS]
