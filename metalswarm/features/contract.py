@@ -248,7 +248,12 @@ class OnHost(Step, Generic[Spec, Seen]):
         """Undo :meth:`before_drain`. Also called after a join, and whenever a killed update may have skipped it."""
 
     def before_silent_removal(self, silence: str) -> None:
-        """Refuse to forget a leaving host that does not answer, if the feature may have data there."""
+        """Refuse to forget a leaving host that does not answer, if the feature may have data there.
+
+        Called in place of :meth:`apply` for a removable feature, unless the inventory marks the host as lost.
+
+        :param silence: why the host cannot be asked, for the refusal.
+        """
 
     @classmethod
     def before_update(cls, ctx: Context, old: Fleet, erased: Collection[str]) -> None:
