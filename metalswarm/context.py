@@ -200,7 +200,8 @@ class Context:
     :ivar before_erase: called with the context, a host, and its access if it may answer, before the host is installed.
         Raises :class:`PlanRefused` if that would destroy data.
     :ivar last_plans: returns the plans of a cluster's Docker stacks in the state.
-    :ivar saved_host_key: returns a host's SSH key in the stack's state. An update pins it only when it gets there.
+    :ivar saved_host_key: returns a host's SSH key in the stack's state. A host without one was never set up.
+    :ivar expected_host_key: returns the key from earlier runs for a host that this run has not pinned yet.
     :ivar revoked_keys: returns the SSH keys that the stack has revoked, as `FleetPlan` stores them.
     """
 
@@ -218,6 +219,7 @@ class Context:
     last_plans: Callable[[str], Mapping[str, Any]] = field(default=lambda cluster: {}, repr=False, compare=False)
     saved_host_key: Callable[[str], str | None] = field(default=lambda host: None, repr=False, compare=False)
     revoked_keys: Callable[[], Mapping[str, str]] = field(default=dict, repr=False, compare=False)
+    expected_host_key: Callable[[str], str | None] = field(default=lambda host: None, repr=False, compare=False)
 
     @classmethod
     def open(
@@ -290,22 +292,24 @@ class Context:
         """Derive a context with the same connections and its own cancellation and progress."""
         return replace(self, run=run)
 
-    def with_host_keys(self, keys: Mapping[str, str]) -> Context:
-        """Derive a context that expects these keys of the hosts whose keys are not pinned yet."""
-        return replace(self, _pins={**keys, **self._pins})
-
     def access(self, host: str) -> Access:
-        """Return the SSH access of any inventory host, with the pinned host key if one is known.
+        """Return the SSH access of any inventory host, with its key from the inventory, this run or an earlier one.
 
-        :raises MetalError: the host is not in the inventory.
+        :raises MetalError: the host is not in the inventory, or its stored key cannot be read.
         """
         facts = self.fleet.facts(host)
         if facts is None:
             raise MetalError(
                 "not in the inventory", host=host, next_step=f"add `hosts.{host}` to the inventory, or correct the name"
             )
-        access = facts.access
-        return access if access.host_key else replace(access, host_key=self._pins.get(host))
+        if facts.access.host_key:
+            return facts.access
+        return replace(facts.access, host_key=self._pins.get(host) or self.expected_host_key(host))
+
+    def is_pinned(self, host: str) -> bool:
+        """Return True if the inventory or this run has the host's key. An update pins it when it gets to the host."""
+        facts = self.fleet.facts(host)
+        return facts is not None and bool(facts.access.host_key or self._pins.get(host))
 
     def is_replaced(self, host: str) -> bool:
         """Return True if this run gives the host's name to another machine."""

@@ -127,7 +127,6 @@ class FleetPlanProvider(HostResource):
         old = _formed(last, new, judge_clusters(last, new))
         if not old.fleet.clusters:
             return {"contents": {}, "observed": {}}
-        ctx = process.pinned_ctx(str(props["owner"]))
         check_stacks(ctx, old.fleet.clusters, Path.cwd())
         _look_again(ctx, before, old.fleet, new.fleet)
         _refuse_held_rotation(ctx, old.fleet)
@@ -142,6 +141,7 @@ class FleetPlanProvider(HostResource):
         for line in back_up_at_risk(ctx, old, new, root=Path.cwd()):
             process.warn(line)
         for cluster in without_services(old, new):
+            # Release 0.1 labelled each service with its owner. `DockerStacks` removes those known only by name.
             remove_stacks(ctx, cluster)
         return _contents(before, observe_contents(ctx), kept=new.fleet.clusters)
 
@@ -149,7 +149,7 @@ class FleetPlanProvider(HostResource):
         from metalswarm.swarm.contents import observe_contents
         from metalswarm.volumes.update import ClusterVolumes
 
-        ctx = process.pinned_ctx(str(props["owner"]))
+        ctx = process.ctx(str(props["owner"]))
         fleet, last = ctx.fleet, read_plan(props, ctx.fleet).fleet
         for cluster in dissolved(last, fleet):
             fleet = with_cluster(fleet, last, cluster.id)

@@ -329,7 +329,7 @@ def _first_answering(ctx: Context, hosts: Sequence[HostSpec]) -> Ssh | None:
 
 def was_ready(ctx: Context, host: HostSpec) -> bool:
     """Return True if the host may answer: its key is known, and the settings let Metalswarm contact it."""
-    return host.power is PowerState.ON and not host.hold and not host.lost and bool(ctx.access(host.name).host_key)
+    return host.power is PowerState.ON and not host.hold and not host.lost and ctx.is_pinned(host.name)
 
 
 def check_ports(ctx: Context, ssh: Ssh, *, both_ways: bool = False) -> tuple[Shortfall, ...]:

@@ -78,7 +78,7 @@ def _is_repaired(ctx: Context, host: str, layer: Layer) -> bool:
     """Return True if a host that an earlier run left unchecked is in service, as after a run on another machine."""
     access, spec = ctx.access(host), ctx.fleet.hosts[host]
     # A first contact would trust the key of a system that may be about to be replaced.
-    if layer is Layer.INSTALL and not (access.host_key and (ctx.is_settled(host) or not spec.cluster)):
+    if layer is Layer.INSTALL and not (ctx.is_pinned(host) and (ctx.is_settled(host) or not spec.cluster)):
         return False
     try:
         ssh = ctx.ssh.connect(access, deadline=ctx.run.deadline(LOOK_SECONDS).look(LOOK_SECONDS))

@@ -75,7 +75,7 @@ def _may_answer(ctx: Context, host: str) -> bool:
     """Return False for a host that is off or awaits its system. A first contact would trust the old system's key."""
     is_on = ctx.fleet.hosts[host].power is PowerState.ON
     is_installed = host not in ctx.slots.reinstalling or Mark(host, Layer.INSTALL) not in ctx.slots.trials.marks()
-    return is_on and is_installed and bool(ctx.access(host).host_key)
+    return is_on and is_installed and ctx.is_pinned(host)
 
 
 def _sync_cluster(ctx: Context, cluster: str, swarms: _Swarms) -> None:

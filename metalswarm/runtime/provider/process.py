@@ -135,6 +135,7 @@ class ProviderProcess:
         # Imported here, because the program and previews import this module too and do not need the clients.
         from metalswarm.context import Context
         from metalswarm.runtime.command.saved_plans import read_last_plans
+        from metalswarm.runtime.provider.stored_keys import StoredKeys
         from metalswarm.settings.credentials import Credentials
         from metalswarm.settings.load import load_fleet
         from metalswarm.wait import Run
@@ -160,10 +161,18 @@ class ProviderProcess:
                     known_guid=partial(self._known_guid, owner),
                     slots=self.slots,
                 )
+                keys = StoredKeys(
+                    owner,
+                    self.records(owner),
+                    fleet.hosts,
+                    has_begun_hosts=self._has_begun_hosts,
+                    warn_once=partial(self.say_once, "stored host keys"),
+                )
                 self._ctx = replace(
                     opened,
                     before_erase=self._before_erase,
-                    saved_host_key=partial(self._saved_host_key, owner),
+                    saved_host_key=keys.in_state,
+                    expected_host_key=keys.expected,
                     last_plans=partial(read_last_plans, owner),
                     revoked_keys=partial(self._revoked_keys, owner),
                 )
@@ -286,25 +295,9 @@ class ProviderProcess:
             for feature in used_features(ctx.fleet.hosts.values()).values():
                 feature.before_erase(ctx, access)
 
-    def pinned_ctx(self, owner: str) -> Context:
-        """Return the context for an operation that runs before the hosts' resources have passed on their keys."""
-        from metalswarm.commands.status.last_update import saved_host_keys
-        from metalswarm.errors import SettingsError
-        from metalswarm.runtime.command.saved_state import read_state
-
-        ctx = self.ctx(owner)
-        try:
-            saved = saved_host_keys(read_state(owner))
-        except SettingsError as error:
-            saved = {}
-            self.warn(f"the first checks verify only the SSH host keys in the data directory: {error.problems[0]}")
-        return ctx.with_host_keys(self.records(owner).host_keys({*ctx.fleet.hosts, *saved}, saved))
-
-    def _saved_host_key(self, owner: str, host: str) -> str | None:
-        from metalswarm.commands.status.last_update import saved_host_keys
-        from metalswarm.runtime.command.saved_state import read_state
-
-        return saved_host_keys(read_state(owner)).get(host)
+    def _has_begun_hosts(self) -> bool:
+        with self._lock:
+            return any(kind == "host" for kind, _ in self._asked)
 
     def _known_guid(self, owner: str, host: str) -> str:
         from metalswarm.commands.status.last_update import saved_guid

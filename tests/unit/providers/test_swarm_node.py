@@ -35,6 +35,7 @@ def inputs(fleet):
 
 @pytest.fixture
 def born(act, inputs):
+    act("metalswarm.runtime.command.saved_state.read_state", {"deployment": None})
     act("metalswarm.swarm.join.ensure_node", REPORT)
     return arriving(PROVIDER.create(inputs).outs)
 

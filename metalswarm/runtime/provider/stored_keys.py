@@ -1,0 +1,66 @@
+"""SSH host keys of earlier runs, for hosts that are contacted before their own resources have passed a key on."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping
+from functools import cached_property
+
+from metalswarm.commands.status.last_update import saved_host_keys
+from metalswarm.errors import SettingsError
+from metalswarm.machine.records import HostRecords
+from metalswarm.runtime.command import saved_state
+
+
+class StoredKeys:
+    """The keys in a stack's state and data directory. The state is exported only when a key is needed.
+
+    :param members: hosts that are in a pool.
+    :param has_begun_hosts: returns True once the run has reached the resources of hosts.
+    """
+
+    def __init__(
+        self,
+        owner: str,
+        records: HostRecords,
+        members: Collection[str],
+        *,
+        has_begun_hosts: Callable[[], bool],
+        warn_once: Callable[[str], None],
+    ) -> None:
+        self._owner = owner
+        self._records = records
+        self._members = members
+        self._has_begun_hosts = has_begun_hosts
+        self._warn_once = warn_once
+
+    def expected(self, host: str) -> str | None:
+        """Return the key that a host must show; None for a first contact, and while the host is being installed.
+
+        :raises HostError: only the host's record could tell, and it cannot be read.
+        """
+        saved, problem = self._saved
+        # An update sets up a host that the state lacks as a new one, so its record may describe a former system.
+        if host not in saved and (host not in self._members or self._has_begun_hosts()):
+            return None
+        if problem:
+            self._warn_once(f"the first checks verify only the SSH host keys in the data directory: {problem}")
+        key: str | None = self._records.host_keys([host], saved).get(host)
+        return key
+
+    def in_state(self, host: str) -> str | None:
+        """Return the key of the last system that an update has set up, even if its reinstall has begun since.
+
+        :raises SettingsError: the state cannot be read.
+        """
+        return self._read_state().get(host)
+
+    @cached_property
+    def _saved(self) -> tuple[Mapping[str, str], str]:
+        """The keys in the state, and the reason if it cannot be read."""
+        try:
+            return self._read_state(), ""
+        except SettingsError as error:
+            return {}, error.problems[0]
+
+    def _read_state(self) -> Mapping[str, str]:
+        return saved_host_keys(saved_state.read_state(self._owner))
