@@ -7,10 +7,8 @@ from dataclasses import replace
 from typing import Any
 
 from metalswarm.actions import Action, Line, Verb, on_hosts
-from metalswarm.cluster.diff import BEGUN
 from metalswarm.cluster.eviction import describe_fencing, newly_fenced
 from metalswarm.cluster.fleet_plan import FleetPlan, dissolved, is_dropped, last_resource
-from metalswarm.cluster.hooks import describe_end
 from metalswarm.cluster.preview import leaving, names_in_short, sentence, summarise
 from metalswarm.cluster.quorum import Member
 from metalswarm.compose.changes import StacksUpdate
@@ -26,11 +24,12 @@ from metalswarm.rollout.disks import (
     unfinished_hosts,
     untouched_leavers,
 )
+from metalswarm.rollout.hook_commands import hook_commands, with_wanted_hooks
 from metalswarm.rollout.restarts import describe_restarts, plan_restarts
 from metalswarm.rollout.services import describe_additions, describe_losses, with_registered
 from metalswarm.rollout.unfinished import Built, describe_due, describe_redeployments, describe_repairs
 from metalswarm.settings.fencing import Fence
-from metalswarm.settings.spec import EngineRule, Fleet, HostSpec, OnLeave
+from metalswarm.settings.spec import EngineRule, HostSpec, OnLeave
 from metalswarm.volumes.announce import describe_limits, describe_new_volumes
 from metalswarm.volumes.known import Known
 from metalswarm.volumes.preview import VolumesUpdate
@@ -48,9 +47,6 @@ _EFFECTS = {
     "no_forwarding": "IP forwarding is switched on again",
     "runtime_exposed": "containerd and runc are excluded from unattended-upgrades",
 }
-# The state keeps a hook with `drain` whose command has failed, but there is nothing to undo.
-_IF_SUCCEEDED = ", if it has ever succeeded"
-
 
 # Types of a last resource that stand on a Docker Engine, from the bottom up.
 _WITH_ENGINE = ("DockerEngine", "SwarmNode", "ManagerNode")
@@ -100,7 +96,8 @@ class _Summary:
         self._stacks = dict(with_registered(old, new, stacks))
         self._plans, self._installed = (old, new), installed
         self._old, self._new = old.fleet, new.fleet
-        self._changes = sorted(_with_wanted_hooks(changes, new.fleet), key=lambda change: change.host)
+        self._reinstalled = {change.host for change in changes if change.disks is not DiskLoss.NONE}
+        self._changes = sorted(with_wanted_hooks(changes, new.fleet, self._reinstalled), key=lambda change: change.host)
         self._contents, self._known, self._built = contents, volumes, built
         self._repairs = [
             *describe_repairs(old.fleet, new.fleet, self._changes, built),
@@ -285,7 +282,7 @@ class _Summary:
 
     def _unreachable_leavers(self) -> Iterator[Line]:
         off = {name for name, host in self._gone() if host.on_leave is not OnLeave.KEEP}
-        off |= {*self._untouched(), *self._reinstalled()}
+        off |= {*self._untouched(), *self._reinstalled}
         off |= {change.host for change in self._changes if change.power == "off"}
         if hosts := sorted(name for name, host in self._old.hosts.items() if name not in off and self._is_fenced(host)):
             text = f"{sentence(hosts, 'may be switched off')} if unreachable, so that no task runs twice"
@@ -315,7 +312,7 @@ class _Summary:
     def _taken_engines(self) -> Iterator[Line]:
         """Name the hosts that get an engine. One may run containers already, and gets new certificates."""
         made = self._hosts_with("DockerEngine", Operation.CREATE, Operation.REPLACE)
-        made -= {*self._reinstalled(), *(change.host for change in self._changes if change.power)}
+        made -= {*self._reinstalled, *(change.host for change in self._changes if change.power)}
         made -= unfinished_hosts(self._changes, self._installed)
         wanted = (spec for name, spec in self._new.hosts.items() if name in made and spec.purpose.has_docker)
         managed = {spec.name for spec in wanted if spec.engine is not EngineRule.KEEP}
@@ -375,30 +372,9 @@ class _Summary:
 
     def _hooks(self) -> Iterator[Line]:
         """Name the commands of hooks and where they run. Those that drain a host are named already."""
-        found: dict[Line, set[str]] = {}
-        for change in self._changes:
-            for command in () if self._drains(change) else change.hooks:
-                found.setdefault(command, set()).add(change.host)
-        for host, command in self._ending_hooks():
-            found.setdefault(command, set()).add(host)
-        for command, hosts in sorted(found.items()):
-            skips = Verb.END_HOOK in {one.verb for one in command.may} and not command.endswith(_IF_SUCCEEDED)
-            unsure = " (skipped if a host is unreachable)" if skips else ""
-            yield command.about(hosts, f"{command}: {names_in_short(self._name(hosts))}{unsure}")
-
-    def _ending_hooks(self) -> Iterator[tuple[str, Line]]:
-        """Yield host and description of each hook that is undone, because it or its host is removed."""
-        replaced = {change.host for change in self._changes if change.operation is Operation.REPLACE}
-        failed = {(one.host, one.props["hook"]) for one in self._built.of("Hook") if one.props.get(BEGUN)}
-        for (name, hook), spec in self._built.hooks(self._old).items():
-            was, now, facts = self._old.hosts.get(name), self._new.hosts.get(name), self._new.facts(name)
-            if (now and hook in now.hooks) or (facts and facts.hold):
-                continue
-            leaves = now is None or was is None or now.assignment != was.assignment or name in replaced
-            if command := describe_end(hook, spec, leaves=leaves):
-                if command.will and (name, hook) in failed:
-                    command = Line(f"{command}{_IF_SUCCEEDED}", may=command.will)
-                yield name, command
+        commands = hook_commands(self._old, self._new, self._changes, self._built, self._drains)
+        for command, hosts in sorted(commands.items()):
+            yield command.on(self._name(hosts))
 
     def _drains(self, change: Change) -> bool:
         """Return True if a hook drains its host first, because the host is in a swarm and keeps its system."""
@@ -406,7 +382,7 @@ class _Summary:
         if not (hook and hook.new.drain and hook.runs(change.keys, replaced=change.operation is Operation.REPLACE)):
             return False
         before = self._old.hosts.get(change.host)
-        return bool(before and before.cluster) and change.host not in self._reinstalled()
+        return bool(before and before.cluster) and change.host not in self._reinstalled
 
     def _hosts_with(self, resource: str, *operations: Operation) -> set[str]:
         return {
@@ -415,9 +391,6 @@ class _Summary:
 
     def _repaired_by(self, verb: Verb) -> set[str]:
         return {action.subject for line in self._repairs for action in line.may if action.verb is verb}
-
-    def _reinstalled(self) -> set[str]:
-        return {change.host for change in self._changes if change.disks is not DiskLoss.NONE}
 
     def _untouched(self) -> set[str]:
         """Return the hosts that leave while they are on hold or lost."""
@@ -431,20 +404,6 @@ class _Summary:
         found = sorted(set(hosts))
         self._named.update(found)
         return found
-
-
-def _with_wanted_hooks(changes: Collection[Change], wanted: Fleet) -> Iterator[Change]:
-    """Give hooks their new settings. When a host's chain is replaced, the engine asks with the old ones."""
-    erased = {change.host for change in changes if change.disks is not DiskLoss.NONE}
-    begins = {one.host for one in changes if one.resource == "HostReady" and one.operation is not Operation.UPDATE}
-    for change in changes:
-        host = wanted.hosts.get(change.host)
-        # With `--target`, the engine may leave out the settings.
-        if change.hook is None or not wanted.hosts:
-            yield change
-        elif host and change.hook.name in host.hooks:
-            returns = change.host in begins - erased
-            yield replace(change, hook=replace(change.hook, new=host.hooks[change.hook.name], returns=returns))
 
 
 def _says(was: Member | None, will: Member | None) -> bool:
