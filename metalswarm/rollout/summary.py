@@ -113,10 +113,11 @@ class _Summary:
     def _lines(self) -> Iterator[Line]:
         dropped = self._built.dropped(self._old, self._new, OnLeave.REINSTALL)
         erased = erased_hosts(self._old, self._new, self._changes, self._installed, dropped)
+        new_systems = {host for hosts in erased for host in hosts}
         yield from self._disks(erased)
         yield from self._deleted_clusters()
         yield from self._fencing()
-        yield from self._volumes({host for hosts in erased for host in hosts})
+        yield from self._volumes(new_systems)
         yield from describe_losses(*self._plans, self._stacks, self._built)
         yield from (line for feature in FEATURES for line in feature.describe_outages(self._new, self._stacks))
         for name, cluster in self._new.clusters.items():
@@ -129,6 +130,7 @@ class _Summary:
         yield from self._repairs
         yield from self._removed()
         yield from self._taken_engines()
+        yield from self._first_engines(new_systems)
         yield from describe_adaptations(self._new, self._changes)
         yield from self._power()
         yield from self._unreachable_leavers()
@@ -321,6 +323,13 @@ class _Summary:
             if hosts:
                 text = f"{names_in_short(sorted(hosts))}: Docker Engine {what} if it runs already"
                 yield Line(text, may=on_hosts(sorted(hosts), Verb.STOP_ENGINE, Verb.RESTART_ENGINE))
+
+    def _first_engines(self, new_systems: set[str]) -> Iterator[Line]:
+        """Name the hosts that get their first engine together with a new system."""
+        had = {name for name, spec in self._old.hosts.items() if spec.purpose.has_docker}
+        wanted = (self._new.hosts[name] for name in sorted((new_systems & self._new.hosts.keys()) - had))
+        if hosts := [spec.name for spec in wanted if spec.purpose.has_docker and spec.engine is not EngineRule.KEEP]:
+            yield Line(f"{names_in_short(hosts)}: Docker Engine is installed")
 
     def _rest(self) -> Iterator[Line]:
         new = self._name(name for name in self._new.hosts if name not in self._old.hosts and name not in self._named)

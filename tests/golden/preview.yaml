@@ -5,6 +5,7 @@ a blank spare joins:
   lines:
   - "n5: WILL BE INSTALLED, the disks are erased, unless a system of this stack is already running"
   - "blue: n5 joins as worker"
+  - "n5: Docker Engine is installed"
   - "n5 is switched on"
   - "4 other hosts are not touched"
 
@@ -21,6 +22,7 @@ a spare that this stack may have installed before joins a higher generation:
   lines:
   - "n5: WILL BE REINSTALLED if a lower generation of this stack is on the disk; other data is not erased without `blank: true`"
   - "blue: n5 joins as worker"
+  - "n5: Docker Engine is installed"
   - "n5 is switched on"
   - "4 other hosts are not touched"
 
@@ -39,6 +41,7 @@ a host of this stack returns with a higher generation:
   lines:
   - "n5: WILL BE REINSTALLED, all data is lost"
   - "blue: n5 joins as worker"
+  - "n5: Docker Engine is installed"
   - "n5 is switched on"
   - "4 other hosts are not touched"
 
