@@ -5,9 +5,10 @@ from __future__ import annotations
 import hashlib
 import shutil
 import subprocess
+import time
 from pathlib import Path
 
-__all__ = ["changed_files", "commit_day", "fingerprint"]
+__all__ = ["changed_files", "commit_day", "fingerprint", "written_within"]
 
 _RECENT = 3 * 3600
 """Seconds before the newest commit in which a change counts as part of it."""
@@ -33,6 +34,13 @@ def fingerprint(root: Path) -> str:
         if (root / name).is_file():
             digest.update(name.encode() + (root / name).read_bytes())
     return f"{head[:12]}-{digest.hexdigest()[:12]}"
+
+
+def written_within(root: Path, seconds: float) -> list[str]:
+    """List the tracked files that were written in the last seconds, even if they have their old content again."""
+    now = time.time()
+    names = _git(root, "ls-files", "-z", "--", ":!tests/durations.json").split("\0")
+    return [name for name in names if (root / name).is_file() and now - seconds <= (root / name).stat().st_mtime <= now]
 
 
 def _git(root: Path, *arguments: str) -> str:

@@ -15,7 +15,7 @@ from tools.cache import CACHE, ROOT, SHARED, ToolError, is_cached, say, usable
 from tools.gobuild import COMPILER_FLAGS
 from tools.jobs import Job, run_jobs
 from tools.prepare import LOGS, PYTHON, preparation, tool
-from tools.testing.checkout import changed_files, commit_day, fingerprint
+from tools.testing.checkout import changed_files, commit_day, fingerprint, written_within
 from tools.testing.plan import PRODUCTION, Group, groups_of, in_order
 from tools.testing.results import Result, counting_flaky, is_success, summary
 from tools.testing.run import Check, Run, read_results
@@ -55,6 +55,7 @@ def run_tests(suites: Sequence[str], *, folder: str | None = None, minutes: floa
         usable(LOGS),
         resume=bool(code),
         is_same_code=lambda: not code or fingerprint(ROOT) == code,
+        written_within=lambda seconds: written_within(ROOT, seconds) if code else (),
         locks=[_lock()],
     )
     if run.results:

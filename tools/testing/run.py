@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
@@ -51,6 +52,7 @@ class Run:
 
     :param resume: do not repeat the jobs that have passed according to `file`.
     :param is_same_code: returns False if the code differs from that at the start. The job then counts as failed.
+    :param written_within: lists the files that were written in the last seconds. A job that ran then counts as failed.
     :param locks: file descriptors that jobs keep open, also after this process was killed.
     """
 
@@ -61,9 +63,10 @@ class Run:
         *,
         resume: bool = False,
         is_same_code: Callable[[], bool] = lambda: True,
+        written_within: Callable[[float], Sequence[str]] = lambda seconds: (),
         locks: Sequence[int] = (),
     ) -> None:
-        self.is_same_code = is_same_code
+        self.is_same_code, self._written_within = is_same_code, written_within
         saved = read_results(file) if resume else {}
         self.results = {name: one for name, one in saved.items() if one.complete}
         self._unfinished = {name: one for name, one in saved.items() if not one.complete}
@@ -120,6 +123,7 @@ class Run:
                 result = replace(result, passed=0, left_out=missing + result.passed)
             elif missing > 0 and not result.failed and "pytest" in job.command:
                 result = replace(result, failed=[f"{check.name} ended before its last test"])
+            result = replace(result, failed=[*result.failed, *self._reverted_edits(job)])
             if again:
                 result = self.results[check.name].retried(result, self._read_rows(check.name))
             self.record(check.name, result)
@@ -144,6 +148,11 @@ class Run:
     def _read_rows(self, name: str) -> list[list[str]]:
         rows = self._rows(name)
         return [*map(json.loads, rows.read_text(encoding="utf-8").splitlines())] if rows.exists() else []
+
+    def _reverted_edits(self, job: Job) -> list[str]:
+        """Return a failure if the code is as before, but may have differed while the job ran."""
+        written = self._written_within(time.monotonic() - job.started) if job.length else ()
+        return [f"{job.name} has run while {written[0]} was edited"] if written and self.is_same_code() else []
 
     def _failed_before(self, name: str) -> list[str]:
         return self._unfinished.get(name, Result()).failed_tests

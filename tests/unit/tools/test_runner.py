@@ -12,7 +12,7 @@ import pytest
 
 from tools.cache import ROOT, ToolError
 from tools.testing import commands
-from tools.testing.checkout import fingerprint
+from tools.testing.checkout import fingerprint, written_within
 from tools.testing.plan import Group, groups_of
 from tools.testing.results import counting_flaky, is_success, summary
 from tools.testing.run import Check, Run, read_results
@@ -139,6 +139,17 @@ def test_a_job_that_has_passed_on_edited_code_is_not_resumed(run, tmp_path):
     first = Run(tmp_path / "results.json", tmp_path, is_same_code=lambda: not Path("edited").exists())
     first.check([shell("before", "true"), shell("after", "touch edited")], lanes=1)
     assert list(Run(tmp_path / "results.json", tmp_path, resume=True).results) == ["before"]
+
+
+def test_an_edit_that_is_reverted_within_a_job_fails_only_that_job(run, tmp_path):
+    subprocess.run("git init && echo old >code && git add code", shell=True, cwd=tmp_path, check=True)
+    os.utime(tmp_path / "code", (0, 0))
+    watched = Run(tmp_path / "results.json", tmp_path, written_within=lambda seconds: written_within(tmp_path, seconds))
+    # The kernel's time for files may lag by a tick, which is longer than this job.
+    edit = 'echo new >code; echo old >code; touch -d "@$(date +%s.%N)" code'
+    watched.check([shell("before", "true"), shell("during", edit), shell("after", "true")], lanes=1)
+    failed = [failure for result in watched.results.values() for failure in result.failed]
+    assert failed == ["during has run while code was edited"]
 
 
 def test_every_test_module_is_in_a_directory_that_the_suites_run():
