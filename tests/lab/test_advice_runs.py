@@ -10,7 +10,12 @@ from tests.lab.stack import LabStack
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
-COVERS = ("providers", "metalswarm/runtime/program/settle.py", "metalswarm/machine/unsaved.py")
+COVERS = (
+    "providers",
+    "metalswarm/runtime/provider",
+    "metalswarm/runtime/program/settle.py",
+    "metalswarm/machine/unsaved.py",
+)
 
 AGENT = "/var/tmp/agent"
 

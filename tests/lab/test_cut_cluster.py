@@ -23,7 +23,7 @@ from tests.lab.stack import LabStack, fleet_document, ready_stack
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.root, pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
-COVERS = ("providers", "metalswarm/cluster", "metalswarm/cluster/rollout_state/slots.py")
+COVERS = ("providers", "metalswarm/runtime/provider", "metalswarm/cluster", "metalswarm/cluster/rollout_state/slots.py")
 
 HOSTS = ("n1", "n2", "n3")
 VICTIMS = ("engine", "server", "program")

@@ -15,7 +15,7 @@ from tests.lab.stack import LabStack, fleet_document, marker, ready_stack
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.root, pytest.mark.lab, pytest.mark.engine]
-COVERS = ("metalswarm/machine", "metalswarm/host", "providers")
+COVERS = ("metalswarm/machine", "metalswarm/host", "providers", "metalswarm/runtime/provider")
 
 HOSTS = ("n1", "n2")
 

@@ -20,7 +20,7 @@ from tests.lab.stack import LabStack, failure, marker, ready_stack
 from tools.pulumi import pulumi
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
-COVERS = ("metalswarm/machine", "metalswarm/host", "providers")
+COVERS = ("metalswarm/machine", "metalswarm/host", "providers", "metalswarm/runtime/provider")
 
 
 @contextmanager

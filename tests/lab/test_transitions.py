@@ -31,7 +31,13 @@ def _marked(scenario: Scenario) -> Any:
 
 
 pytestmark = [pytest.mark.root, pytest.mark.lab, pytest.mark.engine]
-COVERS = ("metalswarm/cluster", "components", "providers/fleet_plan.py", "metalswarm/runtime/provider/preview.py")
+COVERS = (
+    "metalswarm/cluster",
+    "components",
+    "metalswarm/runtime/program",
+    "providers/fleet_plan.py",
+    "metalswarm/runtime/provider/preview.py",
+)
 
 
 @pytest.fixture(scope="module")
