@@ -92,7 +92,7 @@ class DockerStacksProvider(HostResource):
         return Record.of(outputs, killed.props if killed else None)
 
     def refresh(self, props: dict[str, Any]) -> dict[str, Any]:
-        from metalswarm.deployment.deploy import hosts_without_images, observe_services, own_services
+        from metalswarm.deployment.deploy import hosts_without_images, observe_services
         from metalswarm.volumes.update import ClusterVolumes
 
         ctx, cluster = process.ctx(str(props["owner"])), str(props["cluster"])
@@ -100,9 +100,9 @@ class DockerStacksProvider(HostResource):
         faults = {
             "unsettled": ClusterVolumes(ctx, cluster, process.warn).unsettled(),
             "unsupplied": hosts_without_images(ctx, cluster),
-            "leftovers": sorted(own_services(ctx, cluster) - {*(props.get("deployed") or ())}),
+            "leftovers": sorted(services.own - {*(props.get("deployed") or ())}),
         }
-        return {"services": services, **{key: found for key, found in faults.items() if found or key in props}}
+        return {"services": services.digests, **{key: found for key, found in faults.items() if found or key in props}}
 
     def drift(self, olds: dict[str, Any], news: dict[str, Any]) -> tuple[str, ...]:
         record, plans = self._record(olds, news), plans_in(news)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, closing, contextmanager
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
@@ -20,7 +21,7 @@ from metalswarm.deployment.command import normalise_on
 from metalswarm.deployment.drift import FAILED_UPDATE, describe_left_alone, digest_services
 from metalswarm.deployment.failure import explain_failures, secrets_mask
 from metalswarm.deployment.manager import newest_manager
-from metalswarm.deployment.objects import Entry
+from metalswarm.deployment.objects import Entry, labels_of, name_of
 from metalswarm.deployment.plan import StackPlan, plan_stacks
 from metalswarm.deployment.record import Scope
 from metalswarm.deployment.release import plan_releases
@@ -35,12 +36,12 @@ from metalswarm.swarm.services import any_manager
 from metalswarm.swarm.spec import OWNER_LABEL
 
 __all__ = [
+    "ObservedServices",
     "Step",
     "check_stacks",
     "deploy_stacks",
     "hosts_without_images",
     "observe_services",
-    "own_services",
     "read_stacks",
     "remove_stacks",
 ]
@@ -176,8 +177,20 @@ def remove_stacks(ctx: Context, cluster: str, deployed: Collection[str] = ()) ->
     remove_unused(ctx, cluster, managers, ())
 
 
-def observe_services(ctx: Context, cluster: str, stacks: Collection[str]) -> dict[str, str]:
-    """Return a digest of the settings of each service, by its name.
+@dataclass(frozen=True)
+class ObservedServices:
+    """The services of a swarm at a refresh.
+
+    :ivar digests: of the settings of each service in the given Docker stacks, by its name.
+    :ivar own: the services that this Pulumi stack has created, in any Docker stack.
+    """
+
+    digests: dict[str, str]
+    own: set[str]
+
+
+def observe_services(ctx: Context, cluster: str, stacks: Collection[str]) -> ObservedServices:
+    """Read the services from a manager.
 
     :raises ClusterError: no manager answers.
     """
@@ -185,20 +198,16 @@ def observe_services(ctx: Context, cluster: str, stacks: Collection[str]) -> dic
         services = api.services()
         failed = failed_updates(api, services)
     digests = digest_services(services, stacks, ctx.credentials.seed())
-    return {name: digest + FAILED_UPDATE if name in failed else digest for name, digest in digests.items()}
+    return ObservedServices(
+        digests={name: digest + FAILED_UPDATE if name in failed else digest for name, digest in digests.items()},
+        own={name_of(service) for service in services if labels_of(service).get(OWNER_LABEL) == ctx.fleet.owner},
+    )
 
 
 def hosts_without_images(ctx: Context, cluster: str) -> list[str]:
     """Return the hosts that lack the built image of a service."""
     with open_manager(ctx, cluster) as (api, _):
         return sorted({host for hosts in find_missing(ctx, cluster, api).values() for host in hosts})
-
-
-def own_services(ctx: Context, cluster: str) -> set[str]:
-    """Return the services that this Pulumi stack has created, in any Docker stack."""
-    with open_manager(ctx, cluster) as (api, _):
-        specs = [service["Spec"] for service in api.services()]
-    return {str(spec["Name"]) for spec in specs if (spec.get("Labels") or {}).get(OWNER_LABEL) == ctx.fleet.owner}
 
 
 def check_stacks(ctx: Context, clusters: Collection[str], root: Path) -> None:

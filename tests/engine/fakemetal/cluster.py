@@ -11,6 +11,7 @@ from typing import Any
 
 from metalswarm.cluster.dissolving import SwarmContents
 from metalswarm.cluster.verdict import Keep, Wait
+from metalswarm.deployment.deploy import ObservedServices
 from metalswarm.errors import ClusterError
 from metalswarm.swarm.plan import (
     Adopt,
@@ -47,7 +48,6 @@ __all__ = [
     "ensure_removed",
     "observe_contents",
     "observe_services",
-    "own_services",
     "remove_engine",
     "remove_manager_node",
     "remove_member",
@@ -311,12 +311,8 @@ def observe_contents(ctx: Any) -> dict[str, SwarmContents]:
     return dict.fromkeys(ctx.fleet.clusters, SwarmContents("2026-01-02 03:04 UTC", {"service": names}))
 
 
-def observe_services(ctx: Any, name: str, stacks: object) -> dict[str, str]:
-    return dict.fromkeys(stacks, "as deployed")
-
-
-def own_services(ctx: Any, name: str) -> set[str]:
-    return set()
+def observe_services(ctx: Any, name: str, stacks: object) -> ObservedServices:
+    return ObservedServices(dict.fromkeys(stacks, "as deployed"), own=set())
 
 
 def remove_stacks(ctx: Any, name: str, deployed: object = ()) -> None:

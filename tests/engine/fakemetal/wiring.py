@@ -49,7 +49,6 @@ for module, names in {
         "check_stacks",
         "deploy_stacks",
         "observe_services",
-        "own_services",
         "remove_stacks",
     ),
     metalswarm.stackengine.node: ("ensure_manager_node", "remove_manager_node"),
