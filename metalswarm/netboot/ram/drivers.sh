@@ -12,6 +12,7 @@ list_drivers() { # NAME DEVICE: a line for the device and for each one above it,
     done
 }
 
+echo "kernel=$(uname -r)"
 if [ -e "$sys/firmware/efi" ]; then echo firmware_mode=uefi; else echo firmware_mode=bios; fi
 grep -qw avx2 "$cpu" || echo cpu_lacks=avx2
 grep -qw hypervisor "$cpu" || sed -n 's/^vendor_id.*: /microcode=/p' "$cpu" | sort -u

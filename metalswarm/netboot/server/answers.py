@@ -19,6 +19,7 @@ from metalswarm.netboot.server.fit import (
     refuse_drivers,
     refuse_firmware,
     refuse_image,
+    refuse_mirror,
     refuse_sectors,
     refuse_small,
 )
@@ -197,6 +198,7 @@ def _refuse_misfit(
     refuse_sectors(image, machine, disks, layout=task.storage is not None)
     if task.storage:
         refuse_small(image, disks)
+        refuse_mirror(image, machine, task.storage)
     else:
         refuse_disk(image, disks[0], uefi=machine.uefi)
     devices = (*(each.name for each in disks), machine.card, *others)

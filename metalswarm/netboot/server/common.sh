@@ -44,12 +44,20 @@ write_zeroes() { # DISK: with a report every two minutes, so that nobody takes t
     sync
 }
 
+formats_alone() { # NAMESPACE: with bit 0 or 1 of its FNA, a controller formats or erases all its namespaces at once
+    attributes=$(nvme id-ctrl "$1" 2>/dev/null | sed -n 's/^fna *: *//p')
+    [ $((${attributes:-3} & 3)) != 0 ] || return 0
+    # Only controllers that manage namespaces can list the detached ones.
+    [ "$({ nvme list-ns --all "$1" || nvme list-ns "$1"; } 2>/dev/null | grep -c ':0x')" = 1 ]
+}
+
 erase() { # DISK: by the way that fits it; believed only after a look at what is left
     way=zeroes
     case $1 in
     /dev/nvme*)
         # 2 deletes the key of an encrypted disk, 1 erases the data. 0 need not erase anything.
         for mode in 2 1; do
+            formats_alone "$1" || break
             nvme format "$1" --ses=$mode --force >/run/error 2>&1 && way="nvme format --ses=$mode" && break
         done
         ;;

@@ -21,6 +21,7 @@ __all__ = [
     "refuse_drivers",
     "refuse_firmware",
     "refuse_image",
+    "refuse_mirror",
     "refuse_sectors",
     "refuse_small",
 ]
@@ -30,6 +31,8 @@ _SEED = 18 * 2**20
 _LAYOUT = 2**30
 """Room that layout.sh takes for boot partitions, the array's header and packages."""
 _MBR_LIMIT = 2**32 * 512
+# From this version on, Linux writes an array's block size into bytes that earlier versions require to be zero.
+_NEW_ARRAYS = (6, 19)
 _WILD = re.compile(r"[*?[]")
 # Kernels of the RHEL family from release 10. Those of AlmaLinux's build for older CPUs end in `x86_64_v2`.
 _NEEDS_V3 = re.compile(r"\.el[1-9]\d[^.]*\.x86_64$")
@@ -94,6 +97,25 @@ def refuse_sectors(image: DiskImage, machine: Machine, disks: Sequence[Disk], *,
     if image.root_block < largest:
         why = f"{what}, and the image's file system has smaller blocks"
         raise _refusal(why, "take another image, or choose other disks by `storage.system`")
+
+
+def refuse_mirror(image: DiskImage, machine: Machine, storage: StorageSpec) -> None:
+    """Refuse a mirror that the image's kernel would not assemble.
+
+    :raises ValueError: with the reason and the next step.
+    """
+    mirrored = any(disks and disks.count.exactly == 2 for disks in (storage.system, storage.docker))
+    if mirrored and _series(image.kernel) < _NEW_ARRAYS <= _series(machine.kernel):
+        raise _refusal(
+            f"Linux before 6.19 cannot start a mirror that Linux {machine.kernel} of the boot host's release makes, "
+            f"and the image has {image.kernel or 'an unknown kernel'}",
+            "set `boot.host` to a host with Debian 12, Debian 13 or Ubuntu 24.04, or take an image with a newer kernel",
+        )
+
+
+def _series(kernel: str) -> tuple[int, ...]:
+    """Return the first two numbers of a kernel's release; none for an unknown one."""
+    return tuple(int(number) for number in re.findall(r"\d+", kernel)[:2])
 
 
 def choose_layout(storage: StorageSpec, disks: Sequence[Disk]) -> tuple[list[Disk], list[Disk]]:

@@ -36,6 +36,7 @@ class Machine:
     :ivar microcode: vendor of its CPU, as in /proc/cpuinfo; empty for a virtual machine, which loads no microcode.
     :ivar sectors: logical sector size of each disk, by its name.
     :ivar off: names of the cards that are not switched on. Some drivers load their firmware only then.
+    :ivar kernel: release of the RAM system's kernel.
     """
 
     serial: str
@@ -53,6 +54,7 @@ class Machine:
     microcode: str = ""
     sectors: Mapping[str, int] = field(default_factory=dict)
     off: tuple[str, ...] = ()
+    kernel: str = ""
 
 
 def parse_machine(text: str, booted: str = "") -> Machine:
@@ -85,4 +87,5 @@ def parse_machine(text: str, booted: str = "") -> Machine:
         microcode="".join(found.get("microcode", ())[:1]),
         sectors={name: int(size) for name, _, size in sectors if size.isdigit()},
         off=tuple(found.get("off", ())),
+        kernel="".join(found.get("kernel", ())[:1]),
     )
