@@ -67,14 +67,16 @@ def on_host(host: str, command: str) -> str:
     return f"`metalswarm ssh {host} {shlex.quote(command)}`"
 
 
-def by_bmc(host: str, *, console: bool = True, power: str = "") -> str:
+def by_bmc(host: str, *, console: bool = True, power: str = "", force: bool = False) -> str:
     """Return the last sentence of an advice that sends a person to the console or the power switch of a host.
 
     :param power: `off` or `cycle`; empty if the advice does not switch the host.
+    :param force: the host's owner is unknown, so the command would refuse.
     """
     commands = [f"`metalswarm console {host}` opens its console"] if console else []
     if power:
-        commands.append(f"`metalswarm power {host} {power}` {'switches it off' if power == 'off' else 'restarts it'}")
+        command = f"metalswarm power {host} {power}{' --force' if force else ''}"
+        commands.append(f"`{command}` {'switches it off' if power == 'off' else 'restarts it'}")
     return f"If {host} has a BMC, {' and '.join(commands)}"
 
 

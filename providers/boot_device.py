@@ -186,12 +186,13 @@ def _record(spec: MachineSpec) -> Entry | None:
 
 
 def machine_spec(props: dict[str, Any]) -> MachineSpec:
-    """Read the spec of `BootDevice` or `Power`, and add the current SSH address, `blank` and `lost`."""
+    """Read the spec of `BootDevice` or `Power`, and add the current ways to host and BMC, `blank` and `lost`."""
     ctx = process.ctx(str(props["owner"]))
     facts = ctx.fleet.facts(str(props["host"]))
     spec = decode(MachineSpec, props)
     if facts and not ctx.is_replaced(spec.host):
-        spec = replace(spec, access=spec.access.routed_as(facts.access))
+        bmc = spec.bmc.reached_as(facts.bmc) if spec.bmc else None
+        spec = replace(spec, access=spec.access.routed_as(facts.access), bmc=bmc)
     if "parent_id" in props:
         # The settings may have another generation than the one that BootDevice has installed.
         spec = replace(spec, generation=generation_of(incarnation_of(props)))

@@ -12,9 +12,11 @@ from dataclasses import replace
 from pathlib import Path
 
 from metalswarm.bmc.errors import AGAIN, NO_PROTOCOL, advice, failure
+from metalswarm.bmc.ipmi.channel import GET_AUTH_CAPABILITIES
 from metalswarm.bmc.redfish.connection import ROOT
 from metalswarm.bmc.redfish.http import CertificateRefused, Garbled, Hangup, Http, Silence, Wire
 from metalswarm.bmc.redfish.tls import AnyCertificate
+from metalswarm.bmc.rmcp.packets import encode_sessionless
 from metalswarm.bmc.rmcp.udp import Route, UdpWire, Unreachable, resolve
 from metalswarm.errors import BmcError, BmcFault, Cancelled
 from metalswarm.settings.access import BmcAddress, BmcProtocol
@@ -25,6 +27,8 @@ __all__ = ["ProtocolChoice", "answers_ipmi", "answers_redfish", "find_protocols"
 
 # RMCP presence ping (ASF 2.0, section 3.2.4.2); needs no session.
 _PING = bytes.fromhex("0600ff06000011be80000000")
+# For BMCs that ignore the ping.
+_CAPABILITIES = encode_sessionless(GET_AUTH_CAPABILITIES, 0)
 _PONG_CLASS = b"\x06\x00"
 _RESEND_SECONDS = 0.5  # seconds until a ping counts as lost
 _SLICE = 0.1
@@ -32,7 +36,7 @@ _BUSY = (429, 500, 502, 503, 504)
 
 
 def answers_ipmi(address: str, port: int, deadline: Deadline, host: str = "", route: Route | None = None) -> bool:
-    """Return True if the address answers the RMCP presence ping.
+    """Return True if the address answers the RMCP presence ping, or else the first request of an IPMI login.
 
     :raises Cancelled: the run was cancelled.
     """
@@ -46,6 +50,7 @@ def answers_ipmi(address: str, port: int, deadline: Deadline, host: str = "", ro
             for datagram in wire.receive(min(deadline.at, deadline.run.clock() + _RESEND_SECONDS)):
                 if datagram.startswith(_PONG_CLASS):
                     return True
+            wire.send(_CAPABILITIES)
     except Unreachable:
         return False
     finally:
@@ -198,6 +203,19 @@ class ProtocolChoice:
         with self._lock:
             self._chosen.pop(_key(address), None)
             self._using_ipmi.discard(_key(address))
+
+    def over_ipmi(self, address: BmcAddress, deadline: Deadline, route: Route | None) -> BmcAddress | None:
+        """Return the IPMI address of a BMC with `protocol: auto`. None if IPMI does not answer or cannot be used."""
+        if address.protocol is not BmcProtocol.AUTO or address.system:
+            return None
+        if not answers_ipmi(address.address, address.port, deadline.within(_PROBE_SECONDS), address.host, route):
+            return None
+        return _with_protocol(address, BmcProtocol.IPMI)
+
+    def choose_ipmi(self, address: BmcAddress) -> None:
+        """Use IPMI for the rest of this run."""
+        with self._lock:
+            self._chosen[_key(address)] = BmcProtocol.IPMI
 
     def stands_in(self, address: BmcAddress) -> bool:
         """Return True if this run uses IPMI because the BMC's Redfish does not answer."""

@@ -13,9 +13,12 @@ from metalswarm.wait import Deadline
 
 __all__ = [
     "AGAIN",
+    "MAY_INSTALL",
     "NO_PROTOCOL",
     "RESTART",
     "SET_BY_HAND",
+    "LastingOnly",
+    "Unlicensed",
     "advice",
     "failure",
     "more_time",
@@ -26,10 +29,20 @@ __all__ = [
 ]
 
 
+class Unlicensed(BmcError):
+    """The BMC refuses a Redfish request, because it lacks a license."""
+
+
+class LastingOnly(BmcError):
+    """The BMC stores a boot override for one boot as a lasting one."""
+
+
 AGAIN = "run the same command again"
 """Cure of a fault that may be over by then. Each run first reads the state."""
 
 RESTART = "restart the BMC on its web page {page}, or unplug the server for a minute"
+
+MAY_INSTALL = "A network boot may still be set: remove it on the BMC's web page {page} before the server starts"
 
 SET_BY_HAND = (
     "set the password on the BMC's web page {page}, then name its profile as `hosts.{host}.bmc.credentials` in the "
@@ -188,6 +201,7 @@ def failure(
     seen: str | None = None,
     code: int | None = None,
     next_step: str | None = None,
+    kind: type[BmcError] = BmcError,
 ) -> BmcError:
     """Make an error that names the BMC and the next step.
 
@@ -201,7 +215,7 @@ def failure(
         text = _CHANGED_NEXT_STEP
     elif fault is BmcFault.TIMEOUT and code in BUSY_CODES:
         text = _BUSY_NEXT_STEP
-    return BmcError(
+    return kind(
         f"BMC {address.address}: {what}",
         fault=fault,
         code=code,

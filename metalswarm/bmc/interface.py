@@ -25,8 +25,10 @@ __all__ = [
     "Event",
     "HasBios",
     "HasBootFlags",
+    "HasIdentifiers",
     "HasMailbox",
     "Health",
+    "Identifiers",
     "Part",
     "PasswordLogin",
     "PasswordResult",
@@ -77,6 +79,11 @@ class BootDevice:
     def installs(self) -> bool:
         """True if the next boot is from the network, and only that one."""
         return self.once and self.target is BootTarget.PXE
+
+    @property
+    def always_network(self) -> bool:
+        """True if every boot is from the network."""
+        return not self.once and self.target is BootTarget.PXE
 
     def has_mode(self, efi: bool | None) -> bool:
         """Return True if the boot mode is as requested. Firmware whose BMC shows no mode has only UEFI."""
@@ -231,6 +238,31 @@ class HasMailbox(Protocol):
 
     def set_mailbox(self, content: bytes) -> bool:
         """Write the content and read it back. Return False if this BMC has no mailbox."""
+
+
+@dataclass(frozen=True)
+class Identifiers:
+    """Values that identify a server, named as in the inventory. Each is empty if unknown."""
+
+    serial: str
+    uuid: str
+    macs: tuple[str, ...]
+
+
+@runtime_checkable
+class HasIdentifiers(Protocol):
+    """Optional part of :class:`Bmc`: the identity of its server, with the MACs that IPMI does not know.
+
+    :ivar address: with the protocol and the credential profile in use.
+    """
+
+    address: BmcAddress
+
+    def identifiers(self) -> Identifiers:
+        """Read serial number, UUID and MACs."""
+
+    def has_other_systems(self) -> bool:
+        """Return True if the BMC controls more than this server."""
 
 
 BiosValue = str | int | bool

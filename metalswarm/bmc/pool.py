@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Protocol
 
 from metalswarm.bmc.detect import ProtocolChoice
-from metalswarm.bmc.errors import failure, other_login, suggest_pyghmi, usual
+from metalswarm.bmc.errors import Unlicensed, failure, other_login, suggest_pyghmi, usual
 from metalswarm.bmc.interface import Bmc, PasswordLogin
 from metalswarm.bmc.ipmi.client import IpmiBmc
 from metalswarm.bmc.ipmi.connection import IpmiConnection, IpmiSession
@@ -117,10 +117,30 @@ class BmcPool:
             through_jump(address, self.ssh, deadline) as route,
             self._with_working_profile(address, deadline) as used,
             self._exclusive(used, deadline),
+            ExitStack() as session,
         ):
             spoken = self._protocols.settle(used, deadline, route)
-            with self._logged_in(used, spoken, deadline) as bmc:
-                yield bmc
+            try:
+                bmc = session.enter_context(self._logged_in(used, spoken, deadline))
+            except Unlicensed as refusal:
+                ipmi = self._protocols.over_ipmi(used, deadline, route)
+                if ipmi is None:
+                    raise
+                deadline.run.progress(f"{used.host}: its BMC has no license for Redfish, {refusal.seen}; using IPMI")
+                self._protocols.choose_ipmi(used)
+                bmc = session.enter_context(self._logged_in(used, ipmi, deadline))
+            yield bmc
+
+    @contextmanager
+    def ipmi_beside(self, address: BmcAddress, profile: str, *, deadline: Deadline) -> Iterator[Bmc | None]:
+        """Log in over IPMI to a BMC that the caller has open over Redfish. Yields None if it offers no IPMI.
+
+        :param profile: credential profile of the open session.
+        """
+        used = replace(address, credentials=profile)
+        ipmi = self._protocols.over_ipmi(used, deadline, route_to(used, self.ssh))
+        with self._logged_in(used, ipmi, deadline) if ipmi else nullcontext() as bmc:
+            yield bmc
 
     def _accepted_elsewhere(self, address: BmcAddress, run: Run) -> bool:
         """Return True if another BMC accepts the login of this profile. Try it at one that answers."""

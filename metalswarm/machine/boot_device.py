@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
-from metalswarm.bmc.interface import Bmc, BootTarget, HasBootFlags, Power
-from metalswarm.context import Context
-from metalswarm.errors import HostError
-from metalswarm.machine.spec import MachineSpec
+from dataclasses import replace
 
-__all__ = ["request_boot", "request_network_boot"]
+from metalswarm.bmc.errors import MAY_INSTALL, LastingOnly, advice
+from metalswarm.bmc.interface import Bmc, BootDevice, BootTarget, HasBootFlags, Power
+from metalswarm.context import Context
+from metalswarm.errors import BmcError, HostError
+from metalswarm.machine.spec import MachineSpec
+from metalswarm.wait import Run
+
+__all__ = ["boots_installer", "remove_network_boot", "request_boot", "request_installer", "request_network_boot"]
 
 
 # The deadline of the BMC's session goes on meanwhile. A running host answers in well under a second.
@@ -39,3 +43,37 @@ def request_network_boot(ctx: Context, bmc: Bmc, spec: MachineSpec) -> None:
     """Set a prepared network boot again if the BMC may have dropped it. Call this right before a power command."""
     if isinstance(bmc, HasBootFlags) and bmc.drops_boot_flags():
         request_boot(ctx, bmc, spec, BootTarget.PXE, once=True)
+
+
+def request_installer(ctx: Context, bmc: Bmc, spec: MachineSpec) -> None:
+    """Set the network boot of an installation.
+
+    The boot service installs a server only once, so it can use a BMC that has only lasting overrides.
+    """
+    try:
+        request_boot(ctx, bmc, spec, BootTarget.PXE, once=True)
+    except LastingOnly:
+        if spec.install is None:
+            raise
+        ctx.run.progress(f"{spec.host}: its BMC has only a lasting network boot, which ends when the installer starts")
+        request_boot(ctx, bmc, spec, BootTarget.PXE, once=False)
+
+
+def boots_installer(device: BootDevice, spec: MachineSpec) -> bool:
+    """Return True for an override that :func:`request_installer` sets."""
+    return device.installs or (device.always_network and spec.install is not None)
+
+
+def remove_network_boot(ctx: Context, spec: MachineSpec, *, lasting_only: bool = False) -> bool:
+    """Replace a network boot by the usual boot device, also after Ctrl-C. Warn and return False if that fails."""
+    assert spec.bmc is not None
+    ctx = replace(ctx, run=Run(progress=ctx.run.progress, clock=ctx.run.clock))
+    try:
+        with ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(ctx.fleet.deadlines.bmc)) as bmc:
+            device = bmc.boot_device()
+            if device.always_network or (device.installs and not lasting_only):
+                request_boot(ctx, bmc, spec, BootTarget(spec.boot_device.value), once=False)
+    except BmcError as error:
+        ctx.run.progress(f"{spec.host}: {error.what}. {advice(MAY_INSTALL, spec.bmc)}")
+        return False
+    return True

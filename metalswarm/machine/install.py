@@ -6,11 +6,12 @@ import secrets
 from dataclasses import dataclass, replace
 
 from metalswarm.actions import Action, Verb
-from metalswarm.bmc.interface import Bmc, BootTarget, HasMailbox
+from metalswarm.bmc.interface import Bmc, HasIdentifiers
+from metalswarm.bmc.mailbox import Mailbox
 from metalswarm.context import Context
 from metalswarm.errors import SILENT, HostError, HostFault, SettingsError
 from metalswarm.machine.bios import stage_bios
-from metalswarm.machine.boot_device import request_boot
+from metalswarm.machine.boot_device import remove_network_boot, request_installer
 from metalswarm.machine.reports import await_report
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.netboot.boot_host import (
@@ -25,7 +26,7 @@ from metalswarm.netboot.boot_host import (
 )
 from metalswarm.netboot.seed import answers, network_config, user_data
 from metalswarm.netboot.task import Event, InstallTask
-from metalswarm.settings.access import Access
+from metalswarm.settings.access import Access, BmcProtocol
 from metalswarm.settings.credentials import correction
 from metalswarm.settings.installation import BootSpec, InstallSpec, System
 from metalswarm.ssh.keys import authorized_keys
@@ -40,13 +41,9 @@ __all__ = [
     "is_dropped",
     "is_installed",
     "is_underway",
-    "leave_secret",
     "read_progress",
 ]
 
-_MARK = bytes.fromhex("4d535731")
-"""Begin of a secret in the BMC's mailbox, which may hold the data of other programs."""
-_SECRET_BYTES = 16
 _SYNC_SECONDS = 120.0
 
 
@@ -86,27 +83,36 @@ def boot_installer(ctx: Context, spec: MachineSpec, *, is_up: bool = True) -> st
     with ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(ctx.fleet.deadlines.bmc)) as bmc:
         guid = bmc.guid()
         if spec.install:
-            secret = leave_secret(bmc)
+            secret = Mailbox(ctx.bmcs, spec.bmc, bmc, ctx.run).leave_secret()
+            if not secret:
+                spec = _identified_by_mac(ctx, spec, bmc)
         ctx.run.record(Action(Verb.INSTALL, spec.host))
-        request_boot(ctx, bmc, spec, BootTarget.PXE, once=True)
+        request_installer(ctx, bmc, spec)
     if spec.install:
-        if not (secret or spec.macs):
-            raise HostError(
-                "nothing identifies the machine when it boots: its BMC has no mailbox, and the inventory no `macs`",
-                fault=HostFault.NOT_READY,
-                host=spec.host,
-                next_step=f"add the MAC of the network card that boots to `hosts.{spec.host}.macs` in the inventory",
-            )
-        if not secret:
-            ctx.run.progress(f"{spec.host}: its BMC has no mailbox; MAC, serial number and UUID identify the machine")
-        arm_task(ctx, boot, _task(ctx, spec, spec.install, system, boot, secret), spec.access.address)
+        try:
+            arm_task(ctx, boot, _task(ctx, spec, spec.install, system, boot, secret), spec.access.address)
+        except BaseException:
+            remove_network_boot(ctx, spec)
+            raise
     return guid
 
 
-def leave_secret(bmc: Bmc) -> str:
-    """Leave a new secret in the BMC, by which its machine proves itself. Return it; empty without a mailbox."""
-    secret = _MARK + secrets.token_bytes(_SECRET_BYTES - len(_MARK))
-    return secret.hex() if isinstance(bmc, HasMailbox) and bmc.set_mailbox(secret) else ""
+def _identified_by_mac(ctx: Context, spec: MachineSpec, bmc: Bmc) -> MachineSpec:
+    """Return the spec with MACs: those of the inventory, else those that the BMC lists.
+
+    :raises HostError: neither has any.
+    """
+    if not spec.macs and isinstance(bmc, HasIdentifiers):
+        spec = replace(spec, macs=bmc.identifiers().macs)
+    if not spec.macs:
+        raise HostError(
+            "nothing identifies the machine when it boots: its BMC has no mailbox, and the inventory no `macs`",
+            fault=HostFault.NOT_READY,
+            host=spec.host,
+            next_step=f"add the MAC of the network card that boots to `hosts.{spec.host}.macs` in the inventory",
+        )
+    ctx.run.progress(f"{spec.host}: its BMC has no mailbox; MAC, serial number and UUID identify the machine")
+    return spec
 
 
 def _service(ctx: Context, spec: MachineSpec) -> BootSpec:
@@ -173,33 +179,42 @@ def await_install(ctx: Context, spec: MachineSpec) -> Installed:
 
     :raises HostError: NOT_READY with the machine's own reason; TIMEOUT: it did not finish within `deadlines.boot`.
     """
+    # Only Redfish may have been given a lasting network boot.
+    may_last = spec.bmc is not None and spec.bmc.protocol is not BmcProtocol.IPMI
 
     def judge(reports: tuple[Report, ...]) -> Installed | None:
-        for report in reports:
-            if report.event == Event.FAILED:
-                raise HostError(
-                    f"the installation of {spec.install.system if spec.install else 'its system'} failed",
-                    fault=HostFault.NOT_READY,
-                    host=spec.host,
-                    seen=report.text,
-                    next_step="correct what the installer reports. The next run installs it again",
-                )
-            if report.event == Event.INSTALLED:
-                started = next((each.text for each in reports if each.event == Event.STARTED), "")
-                warnings = dict.fromkeys(f"{spec.host}: {each.text}" for each in reports if each.event == Event.WARNING)
-                return Installed(report.text, started.partition("identified by ")[2], tuple(warnings))
-        return None
+        nonlocal may_last
+        if may_last and any(report.event == Event.STARTED for report in reports):
+            may_last = not remove_network_boot(ctx, spec, lasting_only=True)
+        return _outcome(spec, reports)
 
-    return await_report(
-        ctx,
-        _service(ctx, spec),
-        spec.host,
-        "its system is installed",
-        judge,
-        bmc=spec.bmc,
-        macs=spec.macs,
-        access=spec.access,
-    )
+    try:
+        boot, what = _service(ctx, spec), "its system is installed"
+        return await_report(ctx, boot, spec.host, what, judge, bmc=spec.bmc, macs=spec.macs, access=spec.access)
+    finally:
+        if may_last:
+            remove_network_boot(ctx, spec, lasting_only=True)
+
+
+def _outcome(spec: MachineSpec, reports: tuple[Report, ...]) -> Installed | None:
+    """Return the result of an installation; None until it has ended.
+
+    :raises HostError: it has failed.
+    """
+    for report in reports:
+        if report.event == Event.FAILED:
+            raise HostError(
+                f"the installation of {spec.install.system if spec.install else 'its system'} failed",
+                fault=HostFault.NOT_READY,
+                host=spec.host,
+                seen=report.text,
+                next_step="correct what the installer reports. The next run installs it again",
+            )
+        if report.event == Event.INSTALLED:
+            started = next((each.text for each in reports if each.event == Event.STARTED), "")
+            warnings = dict.fromkeys(f"{spec.host}: {each.text}" for each in reports if each.event == Event.WARNING)
+            return Installed(report.text, started.partition("identified by ")[2], tuple(warnings))
+    return None
 
 
 def is_armed(ctx: Context, spec: MachineSpec) -> bool:
@@ -268,5 +283,4 @@ def end_install(ctx: Context, spec: MachineSpec, access: Access) -> None:
     ctx.ssh.connect(access, deadline=ctx.run.deadline(ctx.fleet.deadlines.ssh)).run(["sync"], timeout=_SYNC_SECONDS)
     forget_task(ctx, _service(ctx, spec), spec.host)
     with ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(ctx.fleet.deadlines.bmc)) as bmc:
-        if isinstance(bmc, HasMailbox):
-            bmc.set_mailbox(bytes(_SECRET_BYTES))
+        Mailbox(ctx.bmcs, spec.bmc, bmc, ctx.run).clear()

@@ -221,7 +221,7 @@ def _maybe_installed_elsewhere(state: BootState) -> Decision:
     return Refuse(
         "runs a system without our ownership marker, which may have been installed since its last update here",
         f"switch it off and set `hosts.{state.host}.blank: true` in the inventory, which erases its disks. "
-        + by_bmc(state.host, console=False, power="off"),
+        + by_bmc(state.host, console=False, power="off", force=True),
     )
 
 
@@ -249,7 +249,7 @@ def _towards_off(state: BootState, ours: _Ours | None) -> Decision:
     return Refuse(
         "is running and may not be ours, so it is not switched off",
         f"switch it off by hand. To give up its data, set `hosts.{state.host}.lost: true` in the inventory. "
-        + by_bmc(state.host, console=False, power="off"),
+        + by_bmc(state.host, console=False, power="off", force=True),
     )
 
 
@@ -280,7 +280,8 @@ def _running_unknown(state: BootState) -> Decision:
             "is running but does not answer, so its owner is unknown",
             f"look at the console of {state.host}, and make SSH work. If it has no system, switch it off and set "
             f"`hosts.{state.host}.blank: true` in the inventory, which erases its disks. To give up its data, set "
-            f"`hosts.{state.host}.lost: true` there, which erases them too. {by_bmc(state.host, power='off')}",
+            f"`hosts.{state.host}.lost: true` there, which erases them too. "
+            + by_bmc(state.host, power="off", force=True),
         )
     return Refuse(
         "was started from disk and has a system without our ownership marker"
@@ -289,7 +290,7 @@ def _running_unknown(state: BootState) -> Decision:
         f"set `hosts.{state.host}.generation: 0` in the stack file, which uses this system. To install the host "
         "instead, "
         f"switch it off and set `hosts.{state.host}.blank: true` in the inventory, which erases its disks. "
-        + by_bmc(state.host, console=False, power="off"),
+        + by_bmc(state.host, console=False, power="off", force=True),
     )
 
 

@@ -10,7 +10,7 @@ from metalswarm.bmc.interface import Bmc, BootTarget, Power, restoring
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault
 from metalswarm.host.marker import Marker
-from metalswarm.machine.boot_device import request_boot, request_network_boot
+from metalswarm.machine.boot_device import boots_installer, request_boot, request_network_boot
 from metalswarm.machine.console_log import showing_console
 from metalswarm.machine.identity import other_machine, refuse_other_machine
 from metalswarm.machine.install import await_install, boot_installer, end_install
@@ -112,7 +112,9 @@ def reach_power(ctx: Context, spec: MachineSpec, records: HostRecords) -> str:
         if not (begun and begun.started and now is Power.ON):
             if begun and begun.prepared:
                 request_network_boot(ctx, bmc, spec)
-            armed = bmc.boot_device().installs
+                armed = boots_installer(bmc.boot_device(), spec)
+            else:
+                armed = bmc.boot_device().installs
             if now is Power.ON and armed:
                 switch_off(ctx, spec.host, bmc, soft=False)
                 now = Power.OFF

@@ -124,6 +124,17 @@ class BmcAddress:
         """Address, port and system, which are unique for each host."""
         return self.address, self.port, self.system
 
+    def reached_as(self, now: BmcAddress | None) -> BmcAddress:
+        """Return a stored address with the inventory's current certificate, login, jump host, protocol and driver.
+
+        If the inventory names another BMC or another of its systems, the stored values stay.
+        """
+        if now is None or now.address != self.address or self.system not in ("", now.system):
+            return self
+        if now.protocol is self.protocol and now.port != self.port:
+            return self
+        return replace(now, serial=self.serial or now.serial, uuid=self.uuid or now.uuid)
+
 
 def bracketed(address: str) -> str:
     """Return the address as written in a URL: an IPv6 address in brackets (RFC 3986, section 3.2.2)."""

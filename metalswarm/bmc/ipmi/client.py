@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from metalswarm.bmc.errors import AGAIN, RESTART, advice, failure, other_policy
+from metalswarm.bmc.errors import AGAIN, MAY_INSTALL, RESTART, advice, failure, other_policy
 from metalswarm.bmc.interface import BmcIdentity, BootDevice, BootTarget, Event, Health, Part, Power, Versions, worst
 from metalswarm.bmc.ipmi import commands as bootflags
 from metalswarm.bmc.ipmi.commands import (
@@ -229,13 +229,19 @@ class IpmiBmc:
             if seen == wanted or (efi is None and replace(seen, efi=wanted.efi) == wanted):
                 return
             tried.append(f"boot flags {flags.hex(' ')}: accepted, read back {seen}")
+        next_step = _next_step(seen, wanted)
+        if seen.target is target is BootTarget.PXE:  # stored in another form, and could erase the server
+            try:
+                self.set_boot_device(BootTarget.DEFAULT, once=False, efi=None)
+            except BmcError:
+                next_step += f". {MAY_INSTALL}"
         raise failure(
             self.address,
             BmcFault.NOT_APPLIED,
             f"boot device is not {wanted}",
             tried=tried,
             seen=f"boot device {seen}",
-            next_step=advice(_next_step(seen, wanted), self.address),
+            next_step=advice(next_step, self.address),
         )
 
     def power_restore(self) -> PowerRestore | None:

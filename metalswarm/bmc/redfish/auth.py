@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from typing import Any
 from urllib.parse import urljoin, urlsplit
 
-from metalswarm.bmc.errors import failure
+from metalswarm.bmc.errors import Unlicensed, advice, failure
 from metalswarm.bmc.redfish.http import Answer, CertificateRefused, Garbled, Hangup, Http, Silence, is_path, is_sendable
 from metalswarm.bmc.rmcp.udp import Unreachable
 from metalswarm.errors import BmcError, BmcFault
@@ -35,6 +35,11 @@ MUST_CHANGE = frozenset({"PasswordChangeRequired"})
 SLOT_MESSAGES = frozenset({"SessionLimitExceeded"})
 """Message keys of the Base registry (DSP8011) for "no free session"."""
 
+_GET_LICENSE = (
+    "install the license on the BMC's web page {page}. To use IPMI instead, enable it there and set "
+    "`hosts.{host}.bmc.protocol: ipmi` in the inventory"
+)
+
 _SHOWN = 200
 _LEFT_OUT = "(the password)"
 
@@ -59,8 +64,12 @@ def refusal(
     secrets: Collection[str] = (),
 ) -> BmcError:
     """Make the error for a request that the BMC refused."""
-    next_step = None
-    if names_any(answer, MUST_CHANGE):
+    next_step, kind = None, BmcError
+    # Vendors have their own keys, like OemLicenseNotPassed and LicenseKeyRequired.
+    if any("License" in _key(message) for message in _messages(answer)):
+        what = f"{'refuses the login' if fault is BmcFault.AUTH else what}: it needs a license"
+        fault, next_step, kind = BmcFault.PRIVILEGE, advice(_GET_LICENSE, address), Unlicensed
+    elif names_any(answer, MUST_CHANGE):
         what += ": its password must be changed first"
         next_step = (
             f"store a new password (user:password) with `pulumi config set --secret "
@@ -75,6 +84,7 @@ def refusal(
         seen=describe(answer, secrets),
         code=answer.status,
         next_step=next_step,
+        kind=kind,
     )
 
 
@@ -155,6 +165,7 @@ class Authorization:
     :param run: receives progress messages, and has the clock.
     :param sessions: returns the path of the BMC's sessions.
     :ivar offers_basic: the BMC asks for Basic authentication; None if unknown.
+    :ivar delay: seconds that a slow BMC needs for an answer; 0 for others.
     """
 
     def __init__(
@@ -167,6 +178,7 @@ class Authorization:
         self._sessions = sessions
         self._full = SLOT_MESSAGES
         self.offers_basic: bool | None = None
+        self.delay = 0.0
         self._basic_works = False
         self._requests = 0
         self._no_session: tuple[BmcFault, str] | None = None
@@ -274,7 +286,7 @@ class Authorization:
         token, session = self._token, self._session
         self._token = self._session = ""
         # Use a new run: the session must end even if this run is cancelled or its deadline has passed.
-        limit = Run(clock=self._run.clock).deadline(_LOGOUT)
+        limit = Run(clock=self._run.clock).deadline(_LOGOUT + self.delay)
         ways = [{"X-Auth-Token": token}] if token else []
         if self._basic_works:
             ways.append(self._password())

@@ -6,14 +6,14 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Protocol
 
-from metalswarm.bmc.errors import AGAIN, RESTART, advice, failure
+from metalswarm.bmc.errors import AGAIN, MAY_INSTALL, RESTART, LastingOnly, advice, failure
 from metalswarm.bmc.interface import BootDevice, BootTarget
 from metalswarm.bmc.quirks import BootMode, Treatment
 from metalswarm.bmc.redfish.auth import describe
 from metalswarm.bmc.redfish.changes import store
 from metalswarm.bmc.redfish.connection import RedfishConnection, patch
 from metalswarm.bmc.redfish.http import Answer
-from metalswarm.errors import BmcError, BmcFault
+from metalswarm.errors import BmcError, BmcFault, Cancelled
 
 __all__ = [
     "Override",
@@ -72,7 +72,7 @@ def refused_target(boot: Mapping[str, Any], override: Override) -> str | None:
 
 
 def encode_override(
-    device: BootDevice, boot: Mapping[str, Any], treatment: Treatment, *, whole: bool = False
+    device: BootDevice, boot: Mapping[str, Any], treatment: Treatment, *, whole: bool = False, first_mode: str = ""
 ) -> Override:
     """Encode the override as properties to write.
 
@@ -80,6 +80,7 @@ def encode_override(
 
     :param boot: the current `Boot` object. Its mode is kept, and its lists select the target's name.
     :param whole: send the mode also if it does not change, because some BMCs demand all properties.
+    :param first_mode: the mode to keep, if an earlier attempt may have changed that of `boot`.
     :raises ValueError: the target cannot be set.
     """
     if device.target is BootTarget.DEFAULT:
@@ -99,7 +100,7 @@ def encode_override(
             "BootSourceOverrideTarget": word,
         }
     shown = str(boot.get(_MODE) or "")
-    mode = _asked_mode(device) or shown
+    mode = _asked_mode(device) or first_mode or shown
     # A BMC without this property refuses it.
     has_mode = shown or _MODE_ALLOWABLE in boot
     if has_mode and mode and (whole or treatment.boot_mode is BootMode.SEND or mode != shown):
@@ -145,18 +146,36 @@ class _Boot(Protocol):
 
 
 def set_override(bmc: _Boot, connection: RedfishConnection, wanted: BootDevice, treatment: Treatment) -> None:
-    """Set the boot override and read it back.
+    """Set the boot override and read it back. A network boot that fails is undone, because it could erase the server.
 
     :raises BmcError: NOT_APPLIED: accepted but not stored. COMMAND: refused or not offered by this BMC.
     """
+    original: dict[str, Any] = {}
+    try:
+        _store(bmc, connection, wanted, treatment, original)
+    except (BmcError, Cancelled) as error:
+        if wanted.target is BootTarget.PXE and original and not _restore(bmc, connection, original, treatment):
+            error.next_step = f"{error.next_step}. {advice(MAY_INSTALL, connection.address)}"
+        raise
+
+
+def _store(
+    bmc: _Boot, connection: RedfishConnection, wanted: BootDevice, treatment: Treatment, original: dict[str, Any]
+) -> None:
+    """Write the override until it reads back. For `original`, see :func:`_write`."""
+
+    def is_final(shown: BootDevice) -> bool:
+        changed = bool(original) and shown != decode_override(original)
+        return fits(shown, wanted) or (changed and _became_lasting(shown, wanted))
+
     tried: list[str] = []
     seen, answer = store(
         connection,
         "boot override",
         wanted,
         look=bmc.boot_device,
-        fits=lambda shown: fits(shown, wanted),
-        write=lambda: _write(bmc, connection, wanted, treatment, tried),
+        fits=is_final,
+        write=lambda: _write(bmc, connection, wanted, treatment, tried, original),
         tried=tried,
     )
     if fits(seen, wanted):
@@ -170,22 +189,53 @@ def set_override(bmc: _Boot, connection: RedfishConnection, wanted: BootDevice, 
         seen=f"boot device {seen}",
         code=answer.status if answer is not None else None,
         next_step=advice(_hint(seen, wanted, describe(answer) if answer else ""), connection.address),
+        kind=LastingOnly if _became_lasting(seen, wanted) else BmcError,
     )
 
 
+def _became_lasting(seen: BootDevice, wanted: BootDevice) -> bool:
+    return wanted.installs and fits(seen, replace(wanted, once=False))
+
+
+def _restore(bmc: _Boot, connection: RedfishConnection, original: dict[str, Any], treatment: Treatment) -> bool:
+    """Write the original override and boot mode again, if they have changed. Return False if that fails."""
+    former = decode_override(original)
+    if former.target is BootTarget.REMOTE or former.http:  # cannot be set
+        former = BootDevice(BootTarget.DEFAULT)
+    try:
+        with connection.cleaning_up():
+            if bmc.read_boot()[0].get(_MODE) != original.get(_MODE):
+                _write(bmc, connection, former, treatment, [], original)
+            _store(bmc, connection, replace(former, efi=None), treatment, original)
+    except BmcError:
+        return False
+    return True
+
+
 def _write(
-    bmc: _Boot, connection: RedfishConnection, wanted: BootDevice, treatment: Treatment, tried: list[str]
+    bmc: _Boot,
+    connection: RedfishConnection,
+    wanted: BootDevice,
+    treatment: Treatment,
+    tried: list[str],
+    original: dict[str, Any],
 ) -> Answer:
-    """Write the override. If the BMC refuses it without the boot mode, write it with the present mode."""
+    """Write the override. If the BMC refuses it without the boot mode, write it with the present mode.
+
+    :param original: receives the `Boot` object from before the first attempt.
+    """
 
     def override(*, whole: bool) -> tuple[dict[str, Any], str, str]:
         boot, path, tag = bmc.read_boot()
+        first_mode = str(original.get(_MODE) or "")
         try:
-            encoded = encode_override(wanted, boot, treatment, whole=whole)
+            encoded = encode_override(wanted, boot, treatment, whole=whole, first_mode=first_mode)
         except ValueError as error:
             raise _not_offered(connection, wanted, str(error)) from None
         if (reason := refused_target(boot, encoded)) is not None:
             raise _not_offered(connection, wanted, reason)
+        if not original:
+            original.update(boot)
         sent.append(encoded)
         return {"Boot": encoded}, path, tag
 
@@ -208,6 +258,11 @@ def _hint(seen: BootDevice, wanted: BootDevice, answer: str) -> str:
     )
     if wanted.efi is not None and replace(seen, efi=wanted.efi) == wanted:
         return f"{by_hand}. Only the boot mode differs. {unchanged}"
+    if _became_lasting(seen, wanted):
+        return (
+            "set `hosts.{host}.bmc.protocol: ipmi` in the inventory, or let the boot service install the host (`boot` "
+            f"and `system`). This BMC has no override for a single boot, so every start would install it. {unchanged}"
+        )
     if _MODE in answer:
         cure = "set `hosts.{host}.boot_mode: uefi` in the stack file" if wanted.efi is None else by_hand
         return f"{cure}, because the BMC refuses {_MODE}. {unchanged}"

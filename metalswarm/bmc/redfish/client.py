@@ -13,6 +13,7 @@ from metalswarm.bmc.interface import (
     BootTarget,
     Event,
     Health,
+    Identifiers,
     Part,
     Power,
     Versions,
@@ -36,9 +37,10 @@ from metalswarm.bmc.redfish.changes import etag_of
 from metalswarm.bmc.redfish.connection import ROOT, RedfishConnection
 from metalswarm.bmc.redfish.health import decode_health, failing_parts, read_events
 from metalswarm.bmc.redfish.http import is_path
+from metalswarm.bmc.redfish.identifiers import host_macs, read_cards, text_of, uuid_of
 from metalswarm.bmc.redfish.identify import set_identify
 from metalswarm.bmc.redfish.power_restore import POLICY, read_restore, set_restore
-from metalswarm.bmc.redfish.systems import device_of, find_system, link_to
+from metalswarm.bmc.redfish.systems import device_of, find_system, link_to, member_paths, systems_of
 from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.identifiers import own_serial, own_uuid
 from metalswarm.settings.spec import PowerRestore
@@ -267,6 +269,16 @@ class RedfishBmc:
             return f"uuid:{uuid}"
         serial = own_serial(str(self._system.get("SerialNumber") or ""))
         return f"serial:{serial}" if serial else ""
+
+    def identifiers(self) -> Identifiers:
+        return Identifiers(
+            serial=own_serial(text_of(self._system.get(self._treatment.serial))),
+            uuid=str(uuid_of(self._system) or ""),
+            macs=host_macs(read_cards(self._connection, self._system)),
+        )
+
+    def has_other_systems(self) -> bool:
+        return len(list(member_paths(self._connection, systems_of(self._service.root)))) > 1
 
     def health(self) -> Health | None:
         """Return the health that the system had when it was last read in this session."""

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from email.utils import parsedate_to_datetime
 from typing import Any, Protocol
 
-from metalswarm.bmc.errors import failure
+from metalswarm.bmc.errors import failure, more_time
 from metalswarm.bmc.limits import RateLimit
 from metalswarm.bmc.redfish.auth import SESSIONS, Authorization, LoginLater, describe, names_any, refusal
 from metalswarm.bmc.redfish.http import Answer, CertificateRefused, Garbled, Hangup, Http, Silence, is_path
@@ -15,7 +16,7 @@ from metalswarm.bmc.rmcp.udp import Unreachable
 from metalswarm.errors import BUSY_CODES, BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.credentials import BmcLogin
-from metalswarm.wait import Deadline, Progress
+from metalswarm.wait import Deadline, Progress, Run
 
 __all__ = ["ROOT", "Asks", "RedfishConnection", "patch", "untrusted"]
 
@@ -26,7 +27,11 @@ _PAUSE = 1.0  # seconds before a request to a busy or restarting BMC is repeated
 _ANSWER = 15.0
 # Also the answers to a change that was carried out all the same. Its caller reads the new value first.
 _MAYBE_DONE = (409, 500, 502, 504)
+_FORBIDDEN = 403
 _NOT_NOW = (429, 503, *_MAYBE_DONE)
+_CLEAN_UP = 10.0  # seconds for undoing a change
+_SLOW = 1.0  # seconds of an answer from which on a BMC gets more time
+_PATIENCE = 8  # a slow BMC gets this multiple of its last answer's time, and in all of `deadlines.bmc`
 _SHOWN = 80
 _DIGITS = 9  # longest number of seconds that is parsed
 
@@ -34,7 +39,8 @@ _DIGITS = 9  # longest number of seconds that is parsed
 class RedfishConnection:
     """HTTP connection to one BMC, with login and retries.
 
-    :param deadline: ends all requests. Only ending the session may take some seconds longer.
+    :param deadline: ends all requests. Only ending the session may take some seconds longer. `deadlines.bmc` is
+        extended for a slow BMC, as long as it answers.
     :param timeout: seconds without any answer until a BMC counts as unreachable, even before the deadline.
     """
 
@@ -44,6 +50,8 @@ class RedfishConnection:
         self.address = address
         self.deadline = deadline
         self.sessions = SESSIONS
+        self._granted = deadline
+        self._answer_seconds = 0.0
         self._http = http
         self._timeout = timeout
         self._pace = pace
@@ -95,7 +103,7 @@ class RedfishConnection:
         request is sent once: after TIMEOUT it may have taken effect.
 
         :param what: the request's name, for errors.
-        :param final: statuses after which the request is not repeated.
+        :param final: statuses that are returned at once, which may include 403.
         :raises BmcError: TIMEOUT, UNREACHABLE, CERTIFICATE, AUTH, PRIVILEGE, NO_SLOT, PROTOCOL.
         """
         if not is_path(path):
@@ -115,7 +123,7 @@ class RedfishConnection:
             once = limit.within(max(_ANSWER, limit.remaining / 2))
             try:
                 own = {} if public else self._login.headers(once, tried)
-                answer = self._http.exchange(method, path, headers={**(headers or {}), **own}, body=body, limit=once)
+                answer = self._exchange(method, path, {**(headers or {}), **own}, body, once)
             except LoginLater as later:
                 answer = later.answer
             except CertificateRefused as refused:
@@ -152,8 +160,8 @@ class RedfishConnection:
                 continue
             if not public and answer.status < 500 and answer.status not in BUSY_CODES:
                 self._login.accepted()
-            if answer.status == 403:
-                raise self.refusal(answer, f"refuses to {what}", BmcFault.PRIVILEGE)
+            if answer.status in {_FORBIDDEN}.difference(final):
+                raise self.refusal(answer, f"refuses to {what}")
             pause = self.retry_after(answer)
             again = repeatable and answer.status not in final and (method == "GET" or answer.status not in _MAYBE_DONE)
             if again and pause is not None and pause < self.deadline.remaining:
@@ -165,10 +173,43 @@ class RedfishConnection:
             return answer
         raise self._unanswered(what, tried, f" within {limit}", busy)
 
+    def _exchange(
+        self, method: str, path: str, headers: Mapping[str, str], body: Mapping[str, Any] | None, limit: Deadline
+    ) -> Answer:
+        """Send a request once, and note how long its answer takes."""
+        clock = self.deadline.run.clock
+        sent = clock()
+        answer = self._http.exchange(method, path, headers=headers, body=body, limit=limit)
+        self._answer_seconds = clock() - sent
+        if answer.ok and self._answer_seconds >= _SLOW and "deadlines.bmc" in self._granted.setting:
+            self._extend_deadline()
+        return answer
+
+    def _extend_deadline(self) -> None:
+        granted = self._granted
+        start = granted.at - granted.seconds
+        end = min(granted.run.clock() + _PATIENCE * self._answer_seconds, start + _PATIENCE * granted.seconds)
+        if end > self.deadline.at:
+            self.deadline = Deadline(end, end - start, granted.run, f"{granted.setting}, extended")
+        self._login.delay = self._answer_seconds
+
+    @contextmanager
+    def cleaning_up(self) -> Iterator[None]:
+        """Give the block a deadline of its own, so that it can undo a change after a timeout or Ctrl-C."""
+        usual = self.deadline, self._granted
+        seconds = max(_CLEAN_UP, _PATIENCE * self._login.delay)
+        self.deadline = self._granted = Run(clock=self.deadline.run.clock).deadline(seconds)
+        try:
+            yield
+        finally:
+            self.deadline, self._granted = usual
+
     def refusal(self, answer: Answer, what: str, fault: BmcFault = BmcFault.COMMAND) -> BmcError:
         """Make the error for a refusal."""
         if answer.status in BUSY_CODES:
             fault = BmcFault.TIMEOUT
+        elif answer.status == _FORBIDDEN:
+            fault = BmcFault.PRIVILEGE
         return refusal(self.address, answer, fault, what, secrets=self._secrets)
 
     def retry_after(self, answer: Answer) -> float | None:
@@ -187,7 +228,8 @@ class RedfishConnection:
         """
         seen = tried[-1] if tried else "nothing was sent; the deadline had passed"
         words = f"is busy: no result of {what}{how}" if busy else f"no answer to {what}{how}"
-        return failure(self.address, BmcFault.TIMEOUT, words, tried=tried, seen=seen, code=busy)
+        cure = None if busy else more_time(self._granted, self._granted, self._answer_seconds)
+        return failure(self.address, BmcFault.TIMEOUT, words, tried=tried, seen=seen, code=busy, next_step=cure)
 
     def close(self) -> None:
         """End session and connection. Never raises; may be called again."""

@@ -16,8 +16,9 @@ __all__ = ["decode_health", "failing_parts", "read_events"]
 _HEALTH = {"OK": Health.OK, "Warning": Health.WARNING, "Critical": Health.CRITICAL}
 _FAILING = (Health.WARNING, Health.CRITICAL)
 _NOT_FOUND = (404, 405, 501)
-# Some BMCs always answer this for a resource. Repeating the request would leave no time for the others.
-_BROKEN = (500,)
+# Some BMCs always answer 500 for a resource. Repeating the request would leave no time for the others.
+# Supermicro licenses single resources, and forbids the others.
+_BROKEN = (403, 500)
 _INTRUSIONS = {"HardwareIntrusion": "the case was opened", "TamperingDetected": "tampering detected"}
 # Properties that contain parts or link to them; `*` is any vendor. Memory is last: each module costs a request.
 _PARTS = (

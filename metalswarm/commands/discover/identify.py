@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import re
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import islice
 from pathlib import Path
@@ -21,6 +20,7 @@ from metalswarm.bmc.limits import RateLimit, SessionLimits
 from metalswarm.bmc.quirks import treatment_of
 from metalswarm.bmc.redfish.connection import ROOT, RedfishConnection
 from metalswarm.bmc.redfish.http import Http, Trust
+from metalswarm.bmc.redfish.identifiers import host_macs, macs_of, read_cards, text_of, uuid_of
 from metalswarm.bmc.redfish.systems import device_of, link_to, member_paths, systems_of
 from metalswarm.bmc.rmcp.udp import Unreachable, resolve
 from metalswarm.commands.discover.match import Found, Machine
@@ -28,7 +28,7 @@ from metalswarm.errors import BmcError, BmcFault, Cancelled, SettingsError
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.access import BmcAddress, BmcProtocol, Jump
 from metalswarm.settings.credentials import Credentials
-from metalswarm.settings.identifiers import own_serial, own_uuid, same_serial, same_uuid
+from metalswarm.settings.identifiers import own_serial, same_serial, same_uuid
 from metalswarm.settings.spec import Limits
 from metalswarm.wait import Run
 
@@ -39,9 +39,7 @@ __all__ = ["Systems", "ask_ipmi", "ask_redfish", "ids_of", "log_in", "machine_of
 _SECONDS = 120.0
 _SESSION_SECONDS = 3600.0
 _INTERVAL = 0.05
-_MOST_CARDS = 32
 _MOST_SYSTEMS = 64
-_MAC = re.compile(r"([0-9a-f]{2}:){5}[0-9a-f]{2}")
 
 
 @dataclass(frozen=True)
@@ -127,23 +125,15 @@ def _ask(connection: RedfishConnection, root: Mapping[str, Any], path: str) -> M
     cards: list[Mapping[str, Any]] = []
     own: list[Mapping[str, Any]] = []
     try:
-        cards += _cards(connection, system)
+        cards += read_cards(connection, system)
         if manager_path := link_to(system, "Links", "ManagedBy"):
             manager = connection.get(manager_path).json()
-            own += _cards(connection, manager)
+            own += read_cards(connection, manager)
     except BmcError as error:
         # The machine is identified already, so missing MACs are no error. A refused login is.
         if error.fault is BmcFault.AUTH:
             raise
     return machine_of(root, system, manager, cards, own)
-
-
-def _cards(connection: RedfishConnection, resource: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
-    collection = link_to(resource, "EthernetInterfaces")
-    if not collection:
-        return
-    for path in islice(member_paths(connection, collection), _MOST_CARDS):
-        yield connection.get(path).json()
 
 
 def machine_of(
@@ -159,40 +149,21 @@ def machine_of(
     :param own: network cards of the BMC.
     """
     treatment = treatment_of(device_of(root, system))
-    serials = [own_serial(_text(system.get(name))) for name in (treatment.serial, "SerialNumber")]
-    uuid = _uuid(own_uuid(_text(system.get("UUID"))))
+    serials = [own_serial(text_of(system.get(name))) for name in (treatment.serial, "SerialNumber")]
+    uuid = uuid_of(system)
     return Machine(
-        maker=_text(system.get("Manufacturer")) or _text(root.get("Vendor")),
-        product=_text(system.get("Model")),
-        firmware=_text(manager.get("FirmwareVersion")),
+        maker=text_of(system.get("Manufacturer")) or text_of(root.get("Vendor")),
+        product=text_of(system.get("Model")),
+        firmware=text_of(manager.get("FirmwareVersion")),
         serial=serials[0],
         serials=tuple(dict.fromkeys(serial for serial in serials if serial)),
         guid=uuid.hex if uuid else "",
         uuid=str(uuid) if uuid else "",
         uuids=(str(uuid), str(UUID(bytes=uuid.bytes_le))) if uuid else (),
-        mac=next(iter(_macs(own)), ""),
-        # A card with this link is the USB link to the BMC, whose MAC many servers share.
-        macs=_macs([card for card in cards if not link_to(card, "Links", "HostInterface")]),
-        power=_text(system.get("PowerState")).lower(),
+        mac=next(iter(macs_of(own)), ""),
+        macs=host_macs(cards),
+        power=text_of(system.get("PowerState")).lower(),
     )
-
-
-def _text(value: object) -> str:
-    return value.strip() if isinstance(value, str) and value.isprintable() and len(value) < 200 else ""
-
-
-def _uuid(text: str) -> UUID | None:
-    try:
-        return UUID(text)
-    except ValueError:
-        return None
-
-
-def _macs(cards: Sequence[Mapping[str, Any]]) -> tuple[str, ...]:
-    """List the network cards' MACs in order. Prefers the permanent address."""
-    found = [_text(card.get("PermanentMACAddress")) or _text(card.get("MACAddress")) for card in cards]
-    spelled = [mac.lower().replace("-", ":") for mac in found]
-    return tuple(dict.fromkeys(mac for mac in spelled if _MAC.fullmatch(mac) and mac != "00:00:00:00:00:00"))
 
 
 # FRU data are read 16 bytes at a time.

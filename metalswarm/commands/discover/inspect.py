@@ -9,11 +9,11 @@ from contextlib import suppress
 from dataclasses import replace
 
 from metalswarm.bmc.interface import BootTarget, Power
+from metalswarm.bmc.mailbox import Mailbox
 from metalswarm.commands.discover.match import Found, Machine, Match, Verdict
 from metalswarm.commands.discover.scan import Discovery
 from metalswarm.context import Context
 from metalswarm.errors import BmcError, Cancelled, HostError, HostFault
-from metalswarm.machine.install import leave_secret
 from metalswarm.machine.reports import await_report
 from metalswarm.netboot.boot_host import Report, arm_task, ensure_service, forget_task, remove_service
 from metalswarm.netboot.server.answers import parse_machine
@@ -87,7 +87,7 @@ def _boot_once(ctx: Context, boot: BootSpec, address: BmcAddress, name: str) -> 
     with ctx.bmcs.open(address, deadline=ctx.run.deadline(ctx.fleet.deadlines.power)) as bmc:
         if bmc.power() is not Power.OFF:
             raise HostError("somebody has switched it on meanwhile, so it is left alone", fault=HostFault.NOT_READY)
-        secret = leave_secret(bmc)
+        secret = Mailbox(ctx.bmcs, address, bmc, ctx.run).leave_secret()
         if not secret:
             raise HostError("its BMC has no mailbox, so the server cannot be recognised", fault=HostFault.NOT_READY)
         arm_task(ctx, boot, InstallTask(f"{name}-{secrets.token_hex(4)}", name, secret=secret), "")

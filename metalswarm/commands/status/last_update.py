@@ -120,7 +120,8 @@ def _contacted(host: HostSpec, facts: HostFacts | None) -> HostSpec:
         return host
     last = host.access.routed_as(facts.access)
     access = replace(facts.access, address=last.address, port=last.port, ssh_address=last.ssh_address)
-    return replace(host, hold=facts.hold, access=access)
+    bmc = host.bmc.reached_as(facts.bmc) if host.bmc else None
+    return replace(host, hold=facts.hold, access=access, bmc=bmc)
 
 
 @dataclass(frozen=True)

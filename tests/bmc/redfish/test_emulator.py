@@ -60,10 +60,12 @@ def test_boot_overrides_that_last_are_set_on_one_system_alone(address):
         assert bmc.boot_device().target is BootTarget.DISK
 
 
-def test_once_is_accepted_and_not_kept_and_found_out(address):
+def test_once_is_accepted_and_not_kept_and_taken_back(address):
     """The emulator ignores how often an override holds: a one-shot would install for ever."""
-    with opened(address("n1", system=SYSTEMS["blade1"])) as bmc, pytest.raises(BmcError) as caught:
-        bmc.set_boot_device(BootTarget.PXE, once=True, efi=None)
+    with opened(address("n2", system=SYSTEMS["blade2"])) as bmc:
+        with pytest.raises(BmcError) as caught:
+            bmc.set_boot_device(BootTarget.PXE, once=True, efi=None)
+        assert bmc.boot_device().target is BootTarget.DISK
     assert caught.value.fault is BmcFault.NOT_APPLIED
     assert "pxe (lasting" in caught.value.seen
 

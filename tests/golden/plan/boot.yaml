@@ -65,7 +65,7 @@ off-probed-answers-without-marker:
   expect:
     decision: Refuse
     reason: was started from disk and has a system without our ownership marker
-    next_step: 'set `hosts.n1.generation: 0` in the stack file, which uses this system. To install the host instead, switch it off and set `hosts.n1.blank: true` in the inventory, which erases its disks. If n1 has a BMC, `metalswarm power n1 off` switches it off'
+    next_step: 'set `hosts.n1.generation: 0` in the stack file, which uses this system. To install the host instead, switch it off and set `hosts.n1.blank: true` in the inventory, which erases its disks. If n1 has a BMC, `metalswarm power n1 off --force` switches it off'
 
 off-probed-nothing-answers:
   state:
@@ -245,7 +245,7 @@ running-no-marker-blank:
   expect:
     decision: Refuse
     reason: is running without our ownership marker
-    next_step: 'set `hosts.n1.generation: 0` in the stack file, which uses this system. To install the host instead, switch it off and set `hosts.n1.blank: true` in the inventory, which erases its disks. If n1 has a BMC, `metalswarm power n1 off` switches it off'
+    next_step: 'set `hosts.n1.generation: 0` in the stack file, which uses this system. To install the host instead, switch it off and set `hosts.n1.blank: true` in the inventory, which erases its disks. If n1 has a BMC, `metalswarm power n1 off --force` switches it off'
 
 running-no-marker-released-lower:
   state:
@@ -262,7 +262,7 @@ running-no-marker:
   expect:
     decision: Refuse
     reason: is running without our ownership marker
-    next_step: 'set `hosts.n1.generation: 0` in the stack file, which uses this system. To install the host instead, switch it off and set `hosts.n1.blank: true` in the inventory, which erases its disks. If n1 has a BMC, `metalswarm power n1 off` switches it off'
+    next_step: 'set `hosts.n1.generation: 0` in the stack file, which uses this system. To install the host instead, switch it off and set `hosts.n1.blank: true` in the inventory, which erases its disks. If n1 has a BMC, `metalswarm power n1 off --force` switches it off'
 
 running-other-owner-claimed-lost:
   state:
@@ -304,7 +304,7 @@ running-other-owner-released:
   expect:
     decision: Refuse
     reason: is running without our ownership marker
-    next_step: 'set `hosts.n1.generation: 0` in the stack file, which uses this system. To install the host instead, switch it off and set `hosts.n1.blank: true` in the inventory, which erases its disks. If n1 has a BMC, `metalswarm power n1 off` switches it off'
+    next_step: 'set `hosts.n1.generation: 0` in the stack file, which uses this system. To install the host instead, switch it off and set `hosts.n1.blank: true` in the inventory, which erases its disks. If n1 has a BMC, `metalswarm power n1 off --force` switches it off'
 
 running-ours-higher:
   state:
@@ -384,7 +384,7 @@ running-silent-blank:
   expect:
     decision: Refuse
     reason: is running but does not answer, so its owner is unknown
-    next_step: 'look at the console of n1, and make SSH work. If it has no system, switch it off and set `hosts.n1.blank: true` in the inventory, which erases its disks. To give up its data, set `hosts.n1.lost: true` there, which erases them too. If n1 has a BMC, `metalswarm console n1` opens its console and `metalswarm power n1 off` switches it off'
+    next_step: 'look at the console of n1, and make SSH work. If it has no system, switch it off and set `hosts.n1.blank: true` in the inventory, which erases its disks. To give up its data, set `hosts.n1.lost: true` there, which erases them too. If n1 has a BMC, `metalswarm console n1` opens its console and `metalswarm power n1 off --force` switches it off'
 
 running-silent-lost:
   state:
@@ -424,7 +424,7 @@ running-silent:
   expect:
     decision: Refuse
     reason: is running but does not answer, so its owner is unknown
-    next_step: 'look at the console of n1, and make SSH work. If it has no system, switch it off and set `hosts.n1.blank: true` in the inventory, which erases its disks. To give up its data, set `hosts.n1.lost: true` there, which erases them too. If n1 has a BMC, `metalswarm console n1` opens its console and `metalswarm power n1 off` switches it off'
+    next_step: 'look at the console of n1, and make SSH work. If it has no system, switch it off and set `hosts.n1.blank: true` in the inventory, which erases its disks. To give up its data, set `hosts.n1.lost: true` there, which erases them too. If n1 has a BMC, `metalswarm console n1` opens its console and `metalswarm power n1 off --force` switches it off'
 
 spare-off-blank:
   state:
@@ -497,7 +497,7 @@ spare-running-silent:
   expect:
     decision: Refuse
     reason: is running and may not be ours, so it is not switched off
-    next_step: 'switch it off by hand. To give up its data, set `hosts.n1.lost: true` in the inventory. If n1 has a BMC, `metalswarm power n1 off` switches it off'
+    next_step: 'switch it off by hand. To give up its data, set `hosts.n1.lost: true` in the inventory. If n1 has a BMC, `metalswarm power n1 off --force` switches it off'
 
 spare-running-unknown:
   state:
@@ -509,7 +509,7 @@ spare-running-unknown:
   expect:
     decision: Refuse
     reason: is running and may not be ours, so it is not switched off
-    next_step: 'switch it off by hand. To give up its data, set `hosts.n1.lost: true` in the inventory. If n1 has a BMC, `metalswarm power n1 off` switches it off'
+    next_step: 'switch it off by hand. To give up its data, set `hosts.n1.lost: true` in the inventory. If n1 has a BMC, `metalswarm power n1 off --force` switches it off'
 
 spare-running-wipe:
   state:
