@@ -22,13 +22,13 @@ from metalswarm.errors import BmcError, BmcFault, Cancelled
 from metalswarm.settings.access import BmcAddress, BmcProtocol
 from metalswarm.wait import Deadline
 
-__all__ = ["ProtocolChoice", "answers_ipmi", "answers_redfish", "find_protocols"]
+__all__ = ["CAPABILITIES_PROBE", "ProtocolChoice", "answers_ipmi", "answers_redfish", "find_protocols"]
 
 
 # RMCP presence ping (ASF 2.0, section 3.2.4.2); needs no session.
 _PING = bytes.fromhex("0600ff06000011be80000000")
 # For BMCs that ignore the ping.
-_CAPABILITIES = encode_sessionless(GET_AUTH_CAPABILITIES, 0)
+CAPABILITIES_PROBE = encode_sessionless(GET_AUTH_CAPABILITIES, 0)
 _PONG_CLASS = b"\x06\x00"
 _RESEND_SECONDS = 0.5  # seconds until a ping counts as lost
 _SLICE = 0.1
@@ -50,7 +50,7 @@ def answers_ipmi(address: str, port: int, deadline: Deadline, host: str = "", ro
             for datagram in wire.receive(min(deadline.at, deadline.run.clock() + _RESEND_SECONDS)):
                 if datagram.startswith(_PONG_CLASS):
                     return True
-            wire.send(_CAPABILITIES)
+            wire.send(CAPABILITIES_PROBE)
     except Unreachable:
         return False
     finally:
@@ -175,6 +175,7 @@ class ProtocolChoice:
         self._lock = threading.Lock()
         self._chosen: dict[_Key, BmcProtocol] = {}
         self._using_ipmi: set[_Key] = set()
+        self._unlicensed: dict[_Key, str] = {}
         self._reported_unwritable = False
 
     def settle(self, address: BmcAddress, deadline: Deadline, route: Route | None = None) -> BmcAddress:
@@ -212,9 +213,14 @@ class ProtocolChoice:
             return None
         return _with_protocol(address, BmcProtocol.IPMI)
 
-    def choose_ipmi(self, address: BmcAddress) -> None:
-        """Use IPMI for the rest of this run."""
+    def missing_license(self, address: BmcAddress) -> str:
         with self._lock:
+            return self._unlicensed.get(_key(address), "")
+
+    def note_unlicensed(self, address: BmcAddress, reason: str) -> None:
+        """Use IPMI for the rest of this run, because Redfish needs a license."""
+        with self._lock:
+            self._unlicensed[_key(address)] = reason
             self._chosen[_key(address)] = BmcProtocol.IPMI
 
     def stands_in(self, address: BmcAddress) -> bool:

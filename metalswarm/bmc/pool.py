@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import threading
 from collections.abc import Iterator, Sequence
-from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
+from contextlib import AbstractContextManager, ExitStack, closing, contextmanager, nullcontext
 from dataclasses import replace
 from pathlib import Path
 from typing import Protocol
@@ -126,8 +126,9 @@ class BmcPool:
                 ipmi = self._protocols.over_ipmi(used, deadline, route)
                 if ipmi is None:
                     raise
-                deadline.run.progress(f"{used.host}: its BMC has no license for Redfish, {refusal.seen}; using IPMI")
-                self._protocols.choose_ipmi(used)
+                reason = f"its BMC has no license for Redfish: {refusal.seen}"
+                deadline.run.progress(f"{used.host}: {reason}; using IPMI")
+                self._protocols.note_unlicensed(used, reason)
                 bmc = session.enter_context(self._logged_in(used, ipmi, deadline))
             yield bmc
 
@@ -189,6 +190,20 @@ class BmcPool:
         """Wait until the limits leave room for a console. See :meth:`SessionLimits.spare`."""
         return self._session_limits.spare(self._endpoint(address), run)
 
+    @contextmanager
+    def redfish_connection(self, address: BmcAddress, *, deadline: Deadline) -> Iterator[RedfishConnection]:
+        """Lock a BMC for single requests, which also work if its system cannot be found.
+
+        :param address: result of :meth:`used`.
+        """
+        login = self._credentials.bmc(address.credentials)
+        with self._exclusive(address, deadline), closing(self._redfish(address, login, deadline)) as connection:
+            yield connection
+
+    def missing_license(self, address: BmcAddress) -> str:
+        """Return the reason if this run uses IPMI because Redfish needs a license, else an empty string."""
+        return self._protocols.missing_license(address)
+
     def stands_in(self, address: BmcAddress) -> bool:
         """Return True if this run uses IPMI because the BMC's Redfish does not answer."""
         return self._protocols.stands_in(address)
@@ -234,9 +249,12 @@ class BmcPool:
                     pace=pace,
                 )
             )
-        http = self._http(address, endpoint, deadline)
-        connection = RedfishConnection(address, login, http, deadline, timeout=self._timeout, pace=pace)
-        return RedfishBmc(connection, self._service(endpoint))
+        return RedfishBmc(self._redfish(address, login, deadline), self._service(endpoint))
+
+    def _redfish(self, address: BmcAddress, login: BmcLogin, deadline: Deadline) -> RedfishConnection:
+        endpoint = self._endpoint(address)
+        http, pace = self._http(address, endpoint, deadline), self._rate_limit(endpoint)
+        return RedfishConnection(address, login, http, deadline, timeout=self._timeout, pace=pace)
 
     def _session(self, address: BmcAddress, login: BmcLogin, endpoint: Endpoint, deadline: Deadline) -> IpmiSession:
         if address.driver is IpmiDriver.PYGHMI:

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from metalswarm.settings.installation import BootSpec
     from metalswarm.settings.inventory import Inventory
 
-__all__ = ["app"]
+__all__ = ["app", "read_credentials"]
 
 app = typer.Typer()
 
@@ -152,7 +152,8 @@ def _discover(
     addresses = parse_ranges(ranges)
     if spec.ca is not None and not spec.ca.is_file():
         raise InputError([f"--ca = {spec.ca}: is not a file; allowed: a CA certificate in PEM"])
-    if write is not None and not write.parent.is_dir():
+    # A new project has no `inventory` yet. Any other missing directory may be a typo.
+    if write is not None and not write.parent.is_dir() and write.parent != Path("inventory"):
         raise InputError(
             [f"--write = {write}: there is no directory {write.parent}; allowed: a file in an existing directory"]
         )
@@ -164,13 +165,13 @@ def _discover(
         known_names("--jump", [spec.jump_name], jumps, "jump host in the files of --inventory and --write")
         spec = replace(spec, jump=jumps[spec.jump_name])
     run = begin_run()
-    credentials = _credentials(spec.profile, stack, spec.jump)
+    credentials = read_credentials(spec.profile, stack, spec.jump)
     with SshPool(credentials) as ssh:
         found = discover(addresses, spec, known=known, credentials=credentials, run=run, ssh=lambda: ssh)
     if service:
         from metalswarm.commands.discover.inspect import inspect_machines
 
-        found = inspect_machines(found, service, spec.profile, credentials, run, spec.jump)
+        found = inspect_machines(found, service, spec.profile, credentials, run, spec.jump, str(spec.ca or ""))
     return found, write_down(
         found,
         to=write,
@@ -222,7 +223,7 @@ def _inventory(files: list[Path]) -> Inventory:
     return read
 
 
-def _credentials(profile: str, stack: str | None, jump: Jump | None = None) -> Credentials:
+def read_credentials(profile: str, stack: str | None, jump: Jump | None = None) -> Credentials:
     """Read the profile from the environment if possible, because a first inventory may exist before any stack."""
     from metalswarm.errors import SettingsError
     from metalswarm.project.stack import open_secrets

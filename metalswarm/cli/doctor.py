@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import sys
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -34,14 +35,29 @@ def doctor(
     ignore: Annotated[list[str] | None, typer.Option(help="Code of a finding to ignore; repeatable.")] = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print one JSON document.")] = False,
     stack: Annotated[str | None, typer.Option(help="Stack; default: the selected one.")] = None,
+    record: Annotated[
+        Path | None, typer.Option(metavar="FILE", help="Only save the answers of one BMC, for a bug report.")
+    ] = None,
+    fingerprint: Annotated[str, typer.Option(help="With --record and an address: the BMC's certificate.")] = "",
+    port: Annotated[int, typer.Option(min=1, max=65535, help="With --record and an address: UDP port of IPMI.")] = 623,
+    redfish_port: Annotated[
+        int, typer.Option(min=0, max=65535, help="With --record and an address: TCP port of Redfish; 0 records IPMI.")
+    ] = 443,
 ) -> None:
     """Examine BMCs and hosts, and show a next step for each problem. Changes nothing.
 
     Checks login, cipher suites, privilege, firmware, power, boot override, SSH, disk, clock, package manager,
     certificates and hardware health.
 
+    --record takes a host, or a BMC's IP address. An address needs no stack if METALSWARM_BMC_DEFAULT has user:password.
+
     Exit codes: 0 no findings or only certificates that expire soon, 1 findings, 2 invalid arguments or settings.
     """
+    if record:
+        from metalswarm.cli.record import DirectAccess, save_recording
+
+        save_recording(record, hosts or [], DirectAccess(port, redfish_port, fingerprint), stack)
+        return
     _check_codes(ignore or [])
     found = _examine(hosts or [], stack).ignoring(ignore or [])
     if as_json:

@@ -35,7 +35,6 @@ def test_a_server_that_is_off_becomes_a_swarm_without_ipmi(pulumi_bin: Path) -> 
         # With IPMI over LAN switched off, a BMC drops these packets, but still answers its own machine.
         deaf.bind((str(spec.machine("n1").bmc), 0))
         inventory = stack.project.folder / INVENTORY
-        inventory.parent.mkdir(exist_ok=True)
         lab_ports = ("--port", str(deaf.getsockname()[1]), "--redfish-port", str(spec.redfish_port))
         found = (str(spec.machine("n1").bmc), "--credentials", "default", "--hosts", str(spec.subnet), *lab_ports)
         done = stack.metalswarm("discover", *found, "--trust-shown", "--write", INVENTORY)

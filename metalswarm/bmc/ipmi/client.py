@@ -260,6 +260,17 @@ class IpmiBmc:
         device = self._device_id()
         return BmcIdentity(manufacturer_name(device.manufacturer), f"{device.product:#06x}", device.firmware)
 
+    def raw_answers(self) -> dict[str, object]:
+        """Read the answers on which quirks depend, in the format of `tests/recorded`. None identifies the server."""
+        requests = {
+            "get_device_id": GET_DEVICE_ID,
+            "get_chassis_status": GET_CHASSIS_STATUS,
+            "get_boot_flags": bootflags.GET_BOOT_FLAGS,
+        }
+        replies = {name: self._connection.request(request, name) for name, request in requests.items()}
+        answers = {name: [reply.data.hex()] for name, reply in replies.items() if not reply.code}
+        return {**answers, "refused": {name: reply.code for name, reply in replies.items() if reply.code}}
+
     def guid(self) -> str:
         return spell_guid(self._connection.guid)
 

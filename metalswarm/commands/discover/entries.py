@@ -96,15 +96,16 @@ def bmc_map(found: Found, credentials: str, ca: str = "") -> str:
     :param ca: see :func:`entry_lines`.
     """
     # Write protocol and port explicitly, because the file may have other defaults.
-    protocol, port = ("ipmi", found.port) if found.ipmi else ("redfish", found.redfish_port)
-    bmc = [f"address: {scalar(found.address)}", f"protocol: {protocol}", f"port: {port}"]
-    if not found.ipmi:
-        if found.redfish and found.redfish.fingerprint and not found.vouched:
-            bmc.append(f"fingerprint: {quoted(found.redfish.fingerprint)}")
-        if found.vouched and ca:
-            bmc.append(f"ca: {scalar(ca)}")
-        if found.system:
-            bmc.append(f"system: {scalar(found.system)}")
+    way = found.bmc(credentials, ca)
+    bmc = [f"address: {scalar(way.address)}", f"protocol: {way.protocol}", f"port: {way.port}"]
+    if found.both:
+        bmc.append(f"redfish_port: {way.redfish_port}")
+    if way.fingerprint:
+        bmc.append(f"fingerprint: {quoted(way.fingerprint)}")
+    if way.ca:
+        bmc.append(f"ca: {scalar(way.ca)}")
+    if way.system:
+        bmc.append(f"system: {scalar(way.system)}")
     if found.jump:
         bmc.append(f"jump: {scalar(found.jump)}")
     if credentials:
@@ -136,7 +137,7 @@ def _described(found: Found) -> Iterable[str]:
         words = " ".join(word for word in ("Redfish", root.version, root.vendor, root.product) if word)
         yield words + (f", certificate {root.fingerprint}" if root.fingerprint else "")
     if found.unread:
-        yield f"MACs of the host are unknown: {found.unread}"
+        yield f"{'disks' if machine and machine.macs else 'MACs'} of the host are unknown: {found.unread}"
     if found.unshown:
         yield f"other systems of this BMC that could not be read: {found.unshown}"
     if not machine:

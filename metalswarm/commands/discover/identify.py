@@ -324,7 +324,8 @@ class _Caller:
         if len(fitting) != 1:
             number = len(systems.machines) + len(systems.unshown)
             return replace(found, unread=f"the machine does not match exactly one of the BMC's {number} systems")
-        return replace(found, machine=replace(machine, macs=fitting[0].macs))
+        machine = replace(machine, macs=fitting[0].macs)
+        return replace(found, machine=machine, both=not systems.several, vouched=not self._trust(found).fingerprint)
 
     def _over_redfish(self, found: Found) -> Systems:
         address = BmcAddress(

@@ -19,7 +19,7 @@ from metalswarm.netboot.boot_host import Report, arm_task, ensure_service, forge
 from metalswarm.netboot.server.answers import parse_machine
 from metalswarm.netboot.task import Event, InstallTask
 from metalswarm.parallel import in_parallel
-from metalswarm.settings.access import BmcAddress, BmcProtocol, Jump
+from metalswarm.settings.access import BmcAddress, Jump
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.installation import BootSpec
 from metalswarm.settings.requirements import spell_size
@@ -32,23 +32,31 @@ _OWNER = "metalswarm/discover"
 
 
 def inspect_machines(
-    found: Discovery, boot: BootSpec, profile: str, credentials: Credentials, run: Run, jump: Jump | None = None
+    found: Discovery,
+    boot: BootSpec,
+    profile: str,
+    credentials: Credentials,
+    run: Run,
+    jump: Jump | None = None,
+    ca: str = "",
 ) -> Discovery:
-    """Read the hardware of new servers that are off, and whose BMC does not know their MACs.
+    """Read the hardware of new servers that are off.
 
     Running servers are left alone. A server that does not report keeps what is known, with the reason.
 
     :param boot: the boot service, which runs on this workstation until the end of the process.
     :param profile: credential profile of the BMCs.
+    :param ca: as in :meth:`Found.bmc`.
     :raises HostError: the boot service cannot run here.
     """
     unknown = {match.found.place: match.found for match in found.matches if _is_unknown(match)}
     if not unknown:
         return found
+    bmcs = {place: replace(server.bmc(profile, ca), jump=jump) for place, server in unknown.items()}
     fleet = Fleet(_OWNER, {}, {}, Limits(), Deadlines(), ReadyFloors(), DockerSpec(), None, boot=(boot,))
     with Context.open(fleet, credentials, run) as ctx:
         ensure_service(ctx, boot, [])
-        inspected = in_parallel(lambda place: _inspect(ctx, boot, profile, jump, unknown[place]), unknown, limit=20)
+        inspected = in_parallel(lambda place: _inspect(ctx, boot, bmcs[place], unknown[place]), unknown, limit=20)
         remove_service(ctx, boot)
     matches = tuple(replace(match, found=inspected.get(match.found.place, match.found)) for match in found.matches)
     return replace(found, matches=matches)
@@ -56,16 +64,14 @@ def inspect_machines(
 
 def _is_unknown(match: Match) -> bool:
     machine = match.found.machine
-    off = machine is not None and machine.power == Power.OFF
-    return match.verdict is Verdict.NEW and match.found.ipmi and off and machine is not None and not machine.macs
+    return match.verdict is Verdict.NEW and machine is not None and machine.power == Power.OFF
 
 
-def _inspect(ctx: Context, boot: BootSpec, profile: str, jump: Jump | None, found: Found) -> Found:
+def _inspect(ctx: Context, boot: BootSpec, address: BmcAddress, found: Found) -> Found:
     assert found.machine is not None
-    name = found.address
-    address = BmcAddress(found.address, found.address, found.port, BmcProtocol.IPMI, profile, jump=jump)
+    name = re.sub(r"[^\w.:]+", "-", found.place)
     try:
-        text = _boot_once(ctx, boot, address, name)
+        text = _boot_once(ctx, boot, address, name, found.machine.macs)
     except Cancelled:
         raise
     except (BmcError, HostError) as error:
@@ -82,15 +88,20 @@ def _switch_off(ctx: Context, address: BmcAddress) -> None:
         bmc.power_off(soft=0)
 
 
-def _boot_once(ctx: Context, boot: BootSpec, address: BmcAddress, name: str) -> str:
-    """Start the server from the network and return its report."""
+def _boot_once(ctx: Context, boot: BootSpec, address: BmcAddress, name: str, macs: tuple[str, ...]) -> str:
+    """Start the server from the network and return its report.
+
+    :param macs: identify the server if its BMC has no mailbox.
+    """
     with ctx.bmcs.open(address, deadline=ctx.run.deadline(ctx.fleet.deadlines.power)) as bmc:
         if bmc.power() is not Power.OFF:
             raise HostError("somebody has switched it on meanwhile, so it is left alone", fault=HostFault.NOT_READY)
         secret = Mailbox(ctx.bmcs, address, bmc, ctx.run).leave_secret()
-        if not secret:
+        if not (secret or macs):
             raise HostError("its BMC has no mailbox, so the server cannot be recognised", fault=HostFault.NOT_READY)
-        arm_task(ctx, boot, InstallTask(f"{name}-{secrets.token_hex(4)}", name, secret=secret), "")
+        if secret:
+            macs = ()  # The server may boot from a card that its BMC does not list.
+        arm_task(ctx, boot, InstallTask(f"{name}-{secrets.token_hex(4)}", name, macs, secret=secret), "")
 
     def hardware(reports: tuple[Report, ...]) -> str | None:
         return next((each.text for each in reports if each.event == Event.INSPECTED), None)
@@ -99,7 +110,7 @@ def _boot_once(ctx: Context, boot: BootSpec, address: BmcAddress, name: str) -> 
         with ctx.bmcs.open(address, deadline=ctx.run.deadline(ctx.fleet.deadlines.power)) as bmc:
             bmc.set_boot_device(BootTarget.PXE, once=True, efi=None)
             bmc.power_on()
-        return await_report(ctx, boot, name, "the server reports its hardware", hardware, bmc=address)
+        return await_report(ctx, boot, name, "the server reports its hardware", hardware, bmc=address, macs=macs)
     except BaseException:
         _switch_off(ctx, address)
         raise

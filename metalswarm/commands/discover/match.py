@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Any
 
+from metalswarm.settings.access import BmcAddress, BmcProtocol
 from metalswarm.settings.identifiers import same_serial, same_uuid, serial_key, uuid_key
 
 __all__ = ["Found", "Known", "Machine", "Match", "RedfishRoot", "Verdict", "match"]
@@ -89,8 +90,9 @@ class Found:
     :ivar unshown: other systems of the BMC that could not be read, with the causes.
     :ivar sole: Id of the system if the BMC has only one.
     :ivar vouched: an authority has signed its certificate.
-    :ivar unread: cause of missing MACs of the host.
+    :ivar unread: cause of missing MACs or disks of the host.
     :ivar jump: name of the jump host through which it was found; empty for none.
+    :ivar both: logins over IPMI and Redfish have worked, and it has one system.
     """
 
     address: str
@@ -106,6 +108,23 @@ class Found:
     sole: str = ""
     unshown: str = ""
     jump: str = ""
+    both: bool = False
+
+    def bmc(self, profile: str, ca: str = "") -> BmcAddress:
+        """Return how to reach the BMC, without its jump host: with every protocol that works.
+
+        :param ca: PEM file of the authority for its certificate; empty for the system's authorities.
+        """
+        bmc = BmcAddress(self.address, self.address, self.port, BmcProtocol.IPMI, profile)
+        if self.both:
+            bmc = replace(bmc, protocol=BmcProtocol.AUTO, redfish_port=self.redfish_port)
+        elif self.ipmi:
+            return bmc
+        else:
+            bmc = replace(bmc, protocol=BmcProtocol.REDFISH, port=self.redfish_port, system=self.system)
+        if self.vouched:
+            return replace(bmc, ca=ca)
+        return replace(bmc, fingerprint=self.redfish.fingerprint if self.redfish else "")
 
     @property
     def slot(self) -> str:

@@ -13,11 +13,13 @@ from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 from pathlib import Path
 from typing import Any
 
+from metalswarm.bmc.detect import CAPABILITIES_PROBE
+from metalswarm.bmc.ipmi.channel import GET_AUTH_CAPABILITIES
 from metalswarm.bmc.jump import JumpRoute, SshSource
 from metalswarm.bmc.redfish.connection import ROOT
 from metalswarm.bmc.redfish.http import Http
 from metalswarm.bmc.redfish.tls import AnyCertificate, fingerprint_of, unverified
-from metalswarm.bmc.rmcp.packets import Pong, decode_pong, encode_ping
+from metalswarm.bmc.rmcp.packets import FrameRejected, Pong, decode_pong, decode_sessionless, encode_ping
 from metalswarm.bmc.rmcp.udp import Route, UdpWire, Unreachable, resolve
 from metalswarm.commands.discover.identify import log_in
 from metalswarm.commands.discover.match import Found, Known, Match, RedfishRoot, match
@@ -126,7 +128,7 @@ class Sweep:
     """Result of pinging addresses.
 
     :ivar pongs: by address.
-    :ivar sent: number of datagrams sent.
+    :ivar sent: number of pings sent.
     :ivar unroutable: addresses without a route.
     """
 
@@ -142,7 +144,7 @@ def sweep(
 
     Takes at most `rounds` * (addresses / `rate` + `timeout`) seconds.
 
-    :param rate: datagrams each second.
+    :param rate: pings each second.
     :param timeout: seconds to wait after the last ping of a round.
     :raises Cancelled: the run was cancelled.
     """
@@ -194,9 +196,10 @@ def _sweep_through(route: Route, addresses: Sequence[str], spec: ScanOptions, ru
         sent = 0
         with suppress(Unreachable), closing(UdpWire(resolve(address, spec.port, route), run, address)) as wire:
             for tag in range(2):
-                wire.send(encode_ping(tag))
+                for datagram in _probes(tag):
+                    wire.send(datagram)
                 sent += 1
-                if pong := next(filter(None, map(decode_pong, wire.receive(run.clock() + spec.timeout))), None):
+                if pong := next(filter(None, map(_presence, wire.receive(run.clock() + spec.timeout))), None):
                     return sent, pong
         return sent, None
 
@@ -205,9 +208,24 @@ def _sweep_through(route: Route, addresses: Sequence[str], spec: ScanOptions, ru
     return Sweep(pongs, sum(sent for sent, _ in results.values()))
 
 
+def _probes(tag: int) -> list[bytes]:
+    """Return the datagrams of a ping. Some BMCs ignore it, so a repeated one comes with an IPMI request."""
+    return [encode_ping(tag), CAPABILITIES_PROBE] if tag else [encode_ping(tag)]
+
+
+def _presence(datagram: bytes) -> Pong | None:
+    """Decode the answer to either probe."""
+    try:
+        decode_sessionless(datagram, GET_AUTH_CAPABILITIES, 0)
+    except FrameRejected:
+        return decode_pong(datagram)
+    return Pong(0, ipmi=True)
+
+
 def _ping(out: socket.socket, address: str, port: int, tag: int, found: Sweep) -> None:
     try:
-        out.sendto(encode_ping(tag), (address, port))
+        for datagram in _probes(tag):
+            out.sendto(datagram, (address, port))
         found.sent += 1
     except BlockingIOError:
         return  # a full queue counts as a lost datagram
@@ -221,7 +239,7 @@ def _take(ready: socket.socket, asked: frozenset[str], port: int, found: Sweep) 
             datagram, peer = ready.recvfrom(_LARGEST)
         except OSError:
             return
-        pong = decode_pong(datagram)
+        pong = _presence(datagram)
         address = str(ip_address(peer[0].partition("%")[0]))
         if pong is not None and address in asked and peer[1] == port:
             found.pongs.setdefault(address, pong)
@@ -233,7 +251,7 @@ class ScanOptions:
 
     :ivar profile: credential profile for logins; empty for no login.
     :ivar redfish_port: 0 to skip Redfish.
-    :ivar rate: datagrams, and new connections, each second.
+    :ivar rate: pings, and new connections, each second.
     :ivar timeout: seconds to wait after the last ping.
     :ivar login_timeout: seconds to wait for a login or an answer in a session.
     :ivar ca: PEM file of the authority for Redfish certificates; None for the system's authorities.
@@ -258,7 +276,7 @@ class Discovery:
     """Result of a scan.
 
     :ivar looked: number of scanned addresses.
-    :ivar sent: number of datagrams sent.
+    :ivar sent: number of pings sent.
     """
 
     matches: tuple[Match, ...]

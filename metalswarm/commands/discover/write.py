@@ -314,19 +314,20 @@ def check_texts(texts: Mapping[Path, str], inventories: Sequence[Path], root: Pa
 
 
 def check_writable(path: Path, what: str) -> None:
-    """Check that a file can be written, without changing it.
+    """Check that a file can be written, without changing it. Creates its directory.
 
     :param what: the option that names the file.
     :raises InputError: the file cannot be written.
     """
     new = draft_of(path)
     try:
+        path.parent.mkdir(parents=True, exist_ok=True)
         if path.exists():
             path.read_bytes()
         new.touch()
         new.unlink()
     except OSError as error:
-        reason = f"{path.parent} is not writable" if error.filename == str(new) else "cannot be read"
+        reason = "cannot be read" if error.filename == str(path) else f"{path.parent} is not writable"
         raise InputError(
             [f"{what} = {path}: {reason} ({error.strerror}); allowed: a file in a writable directory"],
             next_step="name another file, or correct the directory's owner and mode; nothing was sent to any BMC",

@@ -48,6 +48,8 @@ _REST = ("session", "suites", "privilege", "firmware", "power", "boot")
 
 def _reach(seen: BmcStatus) -> Check:
     fault = _reach_trouble(seen)
+    if fault is None and seen.unlicensed:
+        return Check(_protocol(seen), None, seen.unlicensed)
     if fault is None:
         ping = "answers a ping" if seen.pong is not None else "does not answer a ping"
         return Check(_protocol(seen), True, ping if seen.protocol == _IPMI else "")

@@ -10,8 +10,9 @@ from typing import TypeVar
 from metalswarm.advice import not_root
 from metalswarm.bmc.errors import failure
 from metalswarm.bmc.inspect import SUITE_0, SUITES, BmcInspection, LoggedIn, inspect_bmc
-from metalswarm.bmc.interface import Bmc, HasMailbox, Health, Power, worst
+from metalswarm.bmc.interface import Bmc, Health, Power, worst
 from metalswarm.bmc.limits import SessionLimits
+from metalswarm.bmc.mailbox import Mailbox
 from metalswarm.bmc.pool import BmcPool
 from metalswarm.bmc.rmcp.udp import Unreachable
 from metalswarm.commands.doctor.certificates import observe_expiries
@@ -46,7 +47,7 @@ from metalswarm.host.package_managers import packages_of
 from metalswarm.host.packages import lock_holder
 from metalswarm.host.spec import ReadySpec
 from metalswarm.parallel import in_parallel
-from metalswarm.settings.access import BmcAddress, BmcProtocol
+from metalswarm.settings.access import BmcAddress, BmcProtocol, IpmiDriver
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.spec import EngineRule, HostFacts, HostSpec
 from metalswarm.settings.validate import named_hosts
@@ -60,6 +61,7 @@ __all__ = ["examine", "named", "observe_bmc", "observe_host"]
 
 
 T = TypeVar("T")
+_MailboxCheck = Callable[[Bmc], bool] | None
 
 # BMCs that do not answer may delay others in their subnet. This limits the wait for a session.
 _SESSION_SECONDS = 3600.0
@@ -99,17 +101,21 @@ def observe_bmc(
             with inspect_bmc(
                 used, credentials=credentials, budget=budget, lock_deadline=run.deadline(_SESSION_SECONDS), ssh=ssh
             ) as held:
-                if used.protocol is not BmcProtocol.IPMI:
-                    seen = _by_protocol(used, pool, run.deadline(timeout * _WAITS))
-                    seen = replace(seen, mailbox=False if mailbox and seen.opened else None)
-                else:
-                    seen = _inspect(held, run.deadline(timeout * _WAITS), timeout, mailbox=mailbox)
-                    seen = replace(seen, stands_in=stands_in)
+                deadline = run.deadline(timeout * _WAITS)
+                # With `auto`, the pool may need the other protocol too.
+                configured = replace(address, credentials=used.credentials)
+                check_mailbox = partial(_keeps_mailbox, pool, configured, run) if mailbox else None
+                is_ipmi = used.protocol is BmcProtocol.IPMI
+                seen = _probe_ipmi(held, deadline) if is_ipmi else BmcStatus(str(used.protocol))
+                if not seen.trouble and is_ipmi and used.driver is IpmiDriver.BUILTIN:
+                    seen = _inspect(seen, held, deadline, timeout, check_mailbox)
+                elif not seen.trouble:
+                    seen = _log_in_as_update(seen, configured, pool, deadline, check_mailbox)
                 # After a refused login, another one could lock the account.
                 refused = any(login.trouble and login.trouble.fault in _LOCKING for login in seen.logins)
                 if seen.power and not refused:
-                    seen = replace(seen, hardware=_observe_hardware(used, pool, run.deadline(timeout * _WAITS)))
-                return replace(seen, auto=auto)
+                    seen = replace(seen, hardware=_observe_hardware(configured, pool, run.deadline(timeout * _WAITS)))
+                return replace(seen, auto=auto, stands_in=stands_in)
     except Cancelled:
         raise
     except MetalError as error:  # a problem of one host must not stop the others
@@ -128,7 +134,7 @@ def _observe_hardware(address: BmcAddress, pool: BmcPool, deadline: Deadline) ->
                 for part in bmc.failing_parts():
                     seen = replace(seen, health=worst((seen.health, part.health)), parts=(*seen.parts, part))
             except BmcError as error:
-                if error.fault is not BmcFault.COMMAND:
+                if error.fault not in (BmcFault.COMMAND, BmcFault.PRIVILEGE):
                     raise
                 seen = replace(seen, trouble=Trouble.of(error))
             if seen.health in (None, Health.OK):
@@ -138,7 +144,7 @@ def _observe_hardware(address: BmcAddress, pool: BmcPool, deadline: Deadline) ->
         return replace(seen, trouble=seen.trouble or Trouble.of(error))
 
 
-def _inspect(held: BmcInspection, deadline: Deadline, timeout: float, *, mailbox: bool) -> BmcStatus:
+def _probe_ipmi(held: BmcInspection, deadline: Deadline) -> BmcStatus:
     try:
         with held.probe_before_login(deadline) as probe:
             seen = BmcStatus(pong=probe.ping(), capabilities=probe.capabilities())
@@ -147,29 +153,30 @@ def _inspect(held: BmcInspection, deadline: Deadline, timeout: float, *, mailbox
     except Unreachable as error:
         closed = failure(held.address, BmcFault.UNREACHABLE, "does not answer", seen=str(error))
         return BmcStatus(trouble=Trouble.of(closed))
+    return seen
+
+
+def _inspect(
+    seen: BmcStatus, held: BmcInspection, deadline: Deadline, timeout: float, check_mailbox: _MailboxCheck
+) -> BmcStatus:
+    """Log in with the built-in IPMI client, once with each cipher suite."""
     talks = seen.pong is not None or seen.capabilities is not None
     limit = timeout if talks else min(timeout, _SILENT_SECONDS)
     first = Login(None)
     try:
         with held.login(deadline, timeout=limit) as opened:
             first = _login(opened)
-            seen = _ask(replace(seen, logins=(first,)), opened.bmc)
-            if mailbox and seen.power:
-                seen = replace(seen, mailbox=_try(partial(_keeps_mailbox, opened.bmc))[0] or False)
+            seen = _ask(replace(seen, logins=(first,)), opened.bmc, check_mailbox)
     except (BmcError, SettingsError) as error:
         return replace(seen, logins=(Login(SUITES[0].number, trouble=Trouble.of(error)),))
     return replace(seen, logins=(first, *_other_suites(held, deadline, timeout, first)))
 
 
-def _keeps_mailbox(bmc: Bmc) -> bool:
-    """Write the mailbox with its own content, so that a pending installation goes on."""
-    if not isinstance(bmc, HasMailbox):
-        return False
-    content = bmc.mailbox()
-    return content is not None and bmc.set_mailbox(content)
+def _keeps_mailbox(pool: BmcPool, address: BmcAddress, run: Run, bmc: Bmc) -> bool:
+    return bool(_try(Mailbox(pool, address, bmc, run).works)[0])
 
 
-def _ask(seen: BmcStatus, bmc: Bmc) -> BmcStatus:
+def _ask(seen: BmcStatus, bmc: Bmc, check_mailbox: _MailboxCheck) -> BmcStatus:
     identity, identity_trouble = _try(bmc.identity)
     power, power_trouble = _try(bmc.power)
     # If the BMC has stopped answering, do not wait again.
@@ -182,6 +189,7 @@ def _ask(seen: BmcStatus, bmc: Bmc) -> BmcStatus:
         power_trouble=power_trouble,
         boot=boot,
         boot_trouble=boot_trouble,
+        mailbox=check_mailbox(bmc) if check_mailbox and power else None,
     )
 
 
@@ -207,15 +215,19 @@ def _login(opened: LoggedIn) -> Login:
     return Login(opened.suite, opened.seconds, opened.privilege.name.lower(), unanswered=opened.unanswered)
 
 
-def _by_protocol(address: BmcAddress, pool: BmcPool, deadline: Deadline) -> BmcStatus:
-    protocol = str(address.protocol)
+def _log_in_as_update(
+    seen: BmcStatus, address: BmcAddress, pool: BmcPool, deadline: Deadline, check_mailbox: _MailboxCheck
+) -> BmcStatus:
     run = deadline.run
     began = run.clock()
     try:
         with pool.open(address, deadline=deadline) as bmc:
-            return _ask(BmcStatus(protocol, logins=(Login(None, run.clock() - began),)), bmc)
+            seen = _ask(replace(seen, logins=(Login(None, run.clock() - began),)), bmc, check_mailbox)
     except (BmcError, SettingsError) as error:
-        return BmcStatus(protocol, logins=(Login(None, trouble=Trouble.of(error)),))
+        seen = replace(seen, logins=(Login(None, trouble=Trouble.of(error)),))
+    if reason := pool.missing_license(address):
+        return replace(seen, protocol=str(BmcProtocol.IPMI), unlicensed=reason)
+    return seen
 
 
 def _try(ask: Callable[[], T]) -> tuple[T | None, Trouble | None]:

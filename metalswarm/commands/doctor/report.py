@@ -96,6 +96,7 @@ class BmcStatus:
     :ivar identity_trouble, power_trouble, boot_trouble: cause of a missing value.
     :ivar trouble: problem that prevented the examination.
     :ivar hardware: None if the BMC was not asked about it.
+    :ivar unlicensed: the reason if IPMI is used because Redfish needs a license.
     """
 
     protocol: str = "ipmi"
@@ -115,6 +116,7 @@ class BmcStatus:
     auto: bool = False
     stands_in: bool = False
     hardware: HardwareStatus | None = None
+    unlicensed: str = ""
 
     @property
     def opened(self) -> tuple[Login, ...]:

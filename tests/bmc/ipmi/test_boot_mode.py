@@ -67,6 +67,7 @@ def test_a_mode_that_is_not_kept_over_ipmi_is_found_out_and_its_cure_named(
     with pool.open(address_of(responder, driver), deadline=hurried().deadline(600)) as bmc:
         with pytest.raises(BmcError) as caught:
             bmc.set_boot_device(BootTarget.PXE, once=True, efi=efi)
+        assert bmc.boot_device().target is BootTarget.DEFAULT, "the refused network boot is taken back"
         bmc.set_boot_device(BootTarget.DEFAULT, once=False, efi=efi)
     assert caught.value.fault is BmcFault.NOT_APPLIED
     assert next_step in caught.value.next_step

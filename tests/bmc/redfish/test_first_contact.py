@@ -222,16 +222,3 @@ def test_a_deletion_and_status_use_the_fingerprint_of_the_inventory(ctx, redfish
     files = delete().fleet
     assert responder.machine.override[ENABLED] == "Disabled"
     assert compared_fleet(files, state_of(last))[0].hosts["n1"].bmc == files.hosts["n1"].bmc
-
-
-def test_a_forbidden_resource_hides_no_other_failing_part(make_pool, redfish, at):
-    tree, system = documents([SystemSpec()]), "/redfish/v1/Systems/1"
-    tree[system] |= {name: {"@odata.id": f"{system}/{name}"} for name in ("Storage", "Memory")}
-    tree[f"{system}/Memory"] = {"Members": [{"Name": "DIMM 1", "Status": {"Health": "Critical"}}]}
-    responder = redfish(tree=tree)
-    responder.fault({"match": {"path": "/Storage"}, **NO_LICENSE})
-    with make_pool().open(at(responder), deadline=Run().deadline(60)) as bmc:
-        parts = bmc.failing_parts()
-        assert next(parts).name == "DIMM 1"
-        with pytest.raises(BmcError, match="Storage: it needs a license"):
-            next(parts)

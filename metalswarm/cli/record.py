@@ -1,0 +1,91 @@
+"""`metalswarm doctor --record FILE` saves the answers of one BMC."""
+
+from __future__ import annotations
+
+import json
+import re
+from dataclasses import dataclass
+from ipaddress import ip_address
+from pathlib import Path
+from typing import Any
+
+import typer
+
+from metalswarm.bmc.pool import BmcPool
+from metalswarm.cli.discover import read_credentials
+from metalswarm.cli.interrupt import begin_run
+from metalswarm.commands.discover.write import check_writable
+from metalswarm.commands.doctor.record import record_bmc
+from metalswarm.errors import BmcError, BmcFault, InputError
+from metalswarm.local_files import write_file
+from metalswarm.project.stack import Stack, open_context, open_stack
+from metalswarm.settings.access import BmcAddress, BmcProtocol
+from metalswarm.settings.spec import Deadlines
+from metalswarm.settings.validate import named_hosts
+
+__all__ = ["DirectAccess", "save_recording"]
+
+_PROFILE = "default"
+
+
+@dataclass(frozen=True)
+class DirectAccess:
+    """Options for a BMC that is in no inventory."""
+
+    port: int
+    redfish_port: int
+    fingerprint: str
+
+
+def save_recording(file: Path, targets: list[str], direct: DirectAccess, stack: str | None) -> None:
+    """Record the BMC at an IP address, or that of a host in the stack's inventory."""
+    if len(targets) != 1:
+        raise InputError([f"--record = {file}: has {len(targets)} BMCs; allowed: one host, or one BMC's IP address"])
+    check_writable(file, "--record")
+    (target,) = targets
+    recording = _of_address(target, direct, stack) if _is_address(target) else _of_host(target, stack)
+    write_file(file, json.dumps(recording, indent=2) + "\n")
+    if "resources" in recording:
+        read, refused = len(recording["resources"]), len(recording["refused"])
+        typer.echo(f"Redfish resources: {read} recorded, {refused} refused, {recording['unread']} beyond the limits")
+    typer.echo(f"Wrote {file}, without credentials, serial numbers and addresses. Read it before you publish it.")
+
+
+def _is_address(text: str) -> bool:
+    try:
+        ip_address(text)
+    except ValueError:
+        return False
+    return True
+
+
+def _of_host(name: str, stack: str | None) -> dict[str, Any]:
+    fleet, credentials = open_stack(stack)
+    (host,) = named_hosts(fleet, [name])
+    if host.bmc is None or host.hold:
+        reason = "is on hold" if host.hold else "has no BMC"
+        raise InputError([f"HOST = {name}: {reason}; allowed: another host, or a BMC's IP address"])
+    login = credentials.bmc(host.bmc.credentials)
+    with open_context(fleet, credentials, begin_run(), Stack(stack)) as ctx:
+        return record_bmc(ctx.bmcs, host.bmc, ctx.run, [login.password, host.serial or ""])
+
+
+def _of_address(address: str, direct: DirectAccess, stack: str | None) -> dict[str, Any]:
+    credentials = read_credentials(_PROFILE, stack)
+    protocol = BmcProtocol.AUTO if direct.redfish_port else BmcProtocol.IPMI
+    bmc = BmcAddress(address, address, direct.port, protocol, _PROFILE, direct.redfish_port, direct.fingerprint)
+    pool = BmcPool(credentials, sessions=1, per_subnet=1, timeout=Deadlines().bmc)
+    try:
+        return record_bmc(pool, bmc, begin_run(), [credentials.bmc(_PROFILE).password])
+    except BmcError as error:
+        error.next_step = _advice_without_inventory(error)
+        raise
+
+
+def _advice_without_inventory(error: BmcError) -> str:
+    shown = re.search("sha256:[0-9a-f]{64}", error.seen or "")
+    if error.fault is BmcFault.CERTIFICATE and shown:
+        return f"if the BMC's console shows the same fingerprint, add `--fingerprint {shown[0]}`"
+    if error.fault in (BmcFault.AUTH, BmcFault.PRIVILEGE):
+        return "set METALSWARM_BMC_DEFAULT to user:password of an administrator of this BMC"
+    return "check the address and the ports, and that the BMC has Redfish or IPMI over LAN enabled"

@@ -1,0 +1,92 @@
+"""Removal of secrets and identifiers from Redfish resources, so that they can be published. No I/O.
+
+Vendors put anything anywhere. So a text stays only in a known property, and known identifiers are replaced even there.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+__all__ = ["anonymize"]
+
+_REMOVED = "removed"
+_PUBLIC = re.compile(
+    r"@odata\.(id|type)|.*@odata\.nextLink|@Redfish\.ActionInfo|target|.*AllowableValues|MessageId|code"
+    r"|Id|MemberId|Name|Manufacturer|Vendor|Model|Product|\w*Version|\w*Types?|\w*State|Health\w*|Severity"
+    r"|BootSourceOverride\w+|PowerRestorePolicy|IndicatorLED|IntrusionSensor|\w*ApplyTimes?|ConnectedVia"
+    r"|TransferMethod|LinkStatus|ServiceLabel|DeviceLocator"
+)
+_PRIVATE = re.compile(
+    r"(serial_?(number|num|no)?|sku|[ug]uid|(asset|service)tag|servicecode|ppid|nodeid|durablename|ww[np]?n"
+    r"|address|(host|user|server|domain|dns)name|fqdn|password|secret|token|key|latitude|longitude|(?-i:SN))$",
+    re.IGNORECASE,
+)
+_HARMLESS = frozenset({"", "enabled", "disabled", "on", "off", "auto", "none", "uefi", "legacy", "unknown"})
+_MAC = r"(?:[0-9a-f]{2}[:-]){5}[0-9a-f]{2}"
+_UUID = r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}"
+# A shorter value, like "1" or "N/A", would be found in unrelated texts.
+_SHORTEST = 4
+
+
+def anonymize(document: dict[str, Any], secrets: Iterable[str]) -> dict[str, Any]:
+    """Return a copy without private values. Equal identifiers get equal aliases, so links stay valid.
+
+    :param secrets: further texts to remove wherever they occur.
+    """
+    identifiers = {text for text in _private_texts("", document) if len(text) >= _SHORTEST}
+    identifiers |= {re.sub("[:-]", "", text) for text in identifiers if re.fullmatch(f"{_MAC}|{_UUID}", text)}
+    aliases = _Aliases({*(identifiers - _HARMLESS), *filter(None, secrets)})
+    return {key: aliases.clean(key, value) for key, value in document.items()}
+
+
+def _private_texts(key: str, value: object) -> Iterator[str]:
+    if isinstance(value, dict):
+        for name, inner in value.items():
+            yield from _private_texts(name, inner)
+    elif isinstance(value, list):
+        for inner in value:
+            yield from _private_texts(key, inner)
+    elif isinstance(value, str) and _PRIVATE.search(key):
+        yield value.strip().lower()
+
+
+class _Aliases:
+    def __init__(self, private: Iterable[str]) -> None:
+        # A host that is named `system` must not change the word `Systems`.
+        texts = [
+            rf"(?<![a-z]){text}(?![a-z])" if text.isalpha() else re.escape(text)
+            for text in sorted(private, key=len, reverse=True)
+        ]
+        self._private = re.compile("|".join([_UUID, _MAC, *texts]), re.IGNORECASE)
+        self._numbers: dict[str, int] = {}
+
+    def clean(self, key: str, value: object) -> object:
+        if isinstance(value, dict):
+            return {self._replace(name): self.clean(name, inner) for name, inner in value.items()}
+        if isinstance(value, list):
+            return [self.clean(key, inner) for inner in value]
+        if isinstance(value, str):
+            return self._text(key, value)
+        return 0 if type(value) in (int, float) and _PRIVATE.search(key) else value
+
+    def _text(self, key: str, text: str) -> str:
+        if _PRIVATE.search(key):
+            return self._alias(text.strip()) if text.strip() else text
+        if _PUBLIC.fullmatch(key) or text.lower() in _HARMLESS:
+            return self._replace(text)
+        return _REMOVED
+
+    def _replace(self, text: str) -> str:
+        return self._private.sub(lambda match: self._alias(match[0]), text)
+
+    def _alias(self, text: str) -> str:
+        """Return a numbered alias. That of a MAC or a UUID has its form."""
+        text = text.lower()
+        number = self._numbers.setdefault(text, len(self._numbers) + 1)
+        if re.fullmatch(_MAC, text):
+            return f"02:00:00:{number.to_bytes(3).hex(':')}"
+        if re.fullmatch(_UUID, text):
+            return f"7e57ab1e-5a3c-4d21-8b96-{number:012x}"
+        return f"ALIAS{number:04d}"
