@@ -96,19 +96,27 @@ def status(stack, *flags):
     return stack.metalswarm("status", "--stack", "dev", *flags)
 
 
-def leader(stack):
-    """Return its name; empty during an election."""
-    nodes = stack.ssh("n1", "timeout 5 docker node ls --format '{{.Hostname}} {{.ManagerStatus}}'", check=False)
-    return "".join(re.findall(r"(\w+) Leader", nodes))
+def await_leader(stack, among):
+    """Return the answer that ended the wait, because the next request may fail during an election."""
+    leaders = set()
+
+    def is_elected():
+        nodes = stack.ssh("n1", "timeout 10 docker node ls --format '{{.Hostname}} {{.ManagerStatus}}'", check=False)
+        leaders.update(host for host in among if f"{host} Leader" in nodes)
+        return bool(leaders)
+
+    wait_for(f"one of {among} leads", is_elected, seconds=120, interval=1)
+    return leaders.pop()
 
 
 def leader_without_data(stack):
-    wait_for("the swarm has a leader", lambda: bool(leader(stack)), interval=1)
-    if leader(stack) == "n3":
-        stack.ssh("n3", "systemctl kill --kill-whom=main -s STOP docker")
-        wait_for("another manager leads", lambda: leader(stack) in ("n1", "n2"), interval=1)
+    if (leader := await_leader(stack, HOSTS)) != "n3":
+        return leader
+    stack.ssh("n3", "systemctl kill --kill-whom=main -s STOP docker")
+    try:
+        return await_leader(stack, ("n1", "n2"))
+    finally:
         stack.ssh("n3", "systemctl kill --kill-whom=main -s CONT docker")
-    return leader(stack)
 
 
 def test_a_run_is_no_drift(stack, webhook):

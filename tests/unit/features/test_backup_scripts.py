@@ -19,6 +19,9 @@ from metalswarm.settings.volume_backups import BackupRole, VolumeBackups
 from metalswarm.volumes import repositories
 from metalswarm.volumes.snapshots import Catalog, Snapshot, read_snapshots
 from metalswarm.volumes.status import BackupStatus, VolumeStatus
+from tests.unit.features.test_notify import watch as watch
+from tests.unit.features.test_notify import webhook as webhook
+from tests.unit.features.timer_world import world as world
 
 pytestmark = pytest.mark.integration
 
@@ -312,3 +315,17 @@ def test_a_keeper_flushes_its_disk_after_a_backup_and_not_while_it_is_idle(host:
     )
     flushes = [line for line in host.run("serve").splitlines() if not line.startswith("1 ")]
     assert flushes == [f"3 -f {host.root}/state/repository"]
+
+
+def test_the_webhook_hears_once_of_a_failed_backup_and_once_of_its_end(host: Host, world, watch) -> None:
+    (world.root / "docker").symlink_to(host.root)
+    host.configure(repository="missing")
+    host.run("due")
+    (failure,) = watch()
+    assert failure.startswith(f"blue: the backup of volume {VOLUME} on n1 failed: {PLACE}: ")
+    host.run("due")
+    assert not watch()
+    host.configure()
+    host.run("due")
+    (end,) = watch()
+    assert end.startswith("blue: resolved at ")

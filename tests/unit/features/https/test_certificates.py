@@ -24,7 +24,7 @@ from tests.unit.features.test_notify import watch as watch
 from tests.unit.features.test_notify import webhook as webhook
 from tests.unit.features.timer_world import world as world
 from tests.waiting import wait_for
-from tools.acme import acme_programs
+from tools.acme import acme_programs, traefik
 
 pytestmark = [pytest.mark.root, pytest.mark.full, pytest.mark.skipif(os.geteuid() != 0, reason="namespaces need root")]
 COVERS = ("metalswarm/features/https", "metalswarm/compose/proxy.py", "metalswarm/compose/routes.py")
@@ -36,6 +36,7 @@ ENTRIES = "kv/metalswarm/https/?recurse"
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
+    traefik()  # downloads it while the network is in reach
     programs = SimpleNamespace(lego=acme_programs(), consul=ensure_program("consul"))
     with Cluster() as cluster:
         yield cluster.start(tmp_path_factory.mktemp("https"), programs)

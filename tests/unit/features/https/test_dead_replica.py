@@ -17,6 +17,7 @@ from metalswarm.parallel import in_parallel
 from tests.acme import listens
 from tests.unit.features.https.proxies import ADDRESSES, APP_PORT, Swarm, own_network, serving
 from tests.waiting import wait_for
+from tools.acme import traefik
 
 pytestmark = [pytest.mark.root, pytest.mark.full, pytest.mark.skipif(os.geteuid() != 0, reason="namespaces need root")]
 COVERS = ("metalswarm/compose/proxy.py", "metalswarm/compose/routes.py")
@@ -59,11 +60,15 @@ class Site(ExitStack):
 
     def post(self, path, body="", service="shop"):
         headers = {"Host": f"{service}.test", "Connection": "close"}
-        return self._client.post(f"https://{ADDRESSES[0]}{path}", content=body, headers=headers).status_code
+        try:
+            return self._client.post(f"https://{ADDRESSES[0]}{path}", content=body, headers=headers).status_code
+        except httpx.TransportError as error:
+            return repr(error)
 
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory):
+    traefik()  # downloads it while the network is in reach
     with Site() as site:
         yield site.start(tmp_path_factory.mktemp("site"))
 
