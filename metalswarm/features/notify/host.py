@@ -9,7 +9,7 @@ from dataclasses import asdict
 from metalswarm.cluster.timer_records import NOTIFY_RECORD
 from metalswarm.features.notify.plan import PROGRAM
 from metalswarm.features.notify.spec import NAME, NotifySpec, read_urls
-from metalswarm.features.notify.tick import SETTINGS, Settings
+from metalswarm.features.notify.tick import SETTINGS, SPARE_MEMORY, Settings
 from metalswarm.features.timers.host import TimerOnHost
 
 _FORGET = 'systemctl -q is-active docker.service && timeout 30 docker -H unix:///run/docker.sock config rm "$1"'
@@ -26,6 +26,8 @@ class Host(TimerOnHost[NotifySpec]):
 
     def apply(self) -> str:
         super().apply()
+        if self.spec is None:
+            self.ssh.remove(SPARE_MEMORY)
         host = self.ctx.fleet.hosts.get(self.host)
         if self.spec is None and host and host.is_manager and NAME not in host.features:
             # Old messages must not arrive when the key returns. Another manager may have been first.

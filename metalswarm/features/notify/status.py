@@ -10,7 +10,7 @@ from metalswarm.advice import Problem
 from metalswarm.context import Context
 from metalswarm.features.notify.plan import FEATURE, PROGRAM
 from metalswarm.features.notify.spec import NAME
-from metalswarm.features.notify.tick import MEMORY
+from metalswarm.features.notify.tick import MEMORY, SPARE_MEMORY
 from metalswarm.features.status import ClusterView, FeatureStatus
 from metalswarm.features.timers.host import check_timers
 from metalswarm.ssh.session import Ssh
@@ -55,7 +55,7 @@ def observe(ctx: Context, view: ClusterView) -> NotifyStatus | None:
 
 def _check_delivery(ssh: Ssh) -> Problem | None:
     host = ssh.access.host
-    if errors := json.loads(ssh.read(MEMORY) or "{}").get("errors"):
+    if errors := json.loads(ssh.read(SPARE_MEMORY) or ssh.read(MEMORY) or "{}").get("errors"):
         next_step = f"let {host} reach that server, or correct the secret that `notify` names and run `pulumi up`"
         return Problem(f"{host}: {'; '.join(errors)}", next_step)
     return None

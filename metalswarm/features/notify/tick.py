@@ -19,6 +19,8 @@ from metalswarm.features.timers.engine import Engine, EngineError
 
 SETTINGS = "/var/lib/metalswarm-notify/settings.json"
 MEMORY = "/var/lib/metalswarm-notify/memory.json"
+SPARE_MEMORY = "/run/metalswarm-notify.json"
+"""Takes the place of `MEMORY` while the disk is full or read-only, which must not silence a host."""
 _SOCKET = "/run/docker.sock"
 DRAINED_NOTE = "/var/lib/metalswarm/drained.json"
 CERTIFICATE_FAULTS = "/var/lib/metalswarm-https/faults"
@@ -62,7 +64,7 @@ def main() -> None:
 class Tick:
     def __init__(self, settings: Settings, engine: Engine, now: int) -> None:
         self._settings, self._engine, self._now = settings, engine, now
-        self._memory = Memory(**json.loads(_read(Path(MEMORY)) or "{}"))
+        self._memory = Memory(**json.loads(_read(Path(SPARE_MEMORY)) or _read(Path(MEMORY)) or "{}"))
         self._errors: list[str] = []
 
     def run(self) -> None:
@@ -151,13 +153,15 @@ class Tick:
         self._save()
 
     def _save(self) -> None:
-        text, draft = json.dumps(asdict(self._memory), sort_keys=True), Path(f"{MEMORY}.new")
-        if text != _read(Path(MEMORY)):
-            with draft.open("w", encoding="utf-8") as file:
-                file.write(text)
-                file.flush()
-                os.fsync(file.fileno())
-            draft.replace(MEMORY)
+        text, spare = json.dumps(asdict(self._memory), sort_keys=True), Path(SPARE_MEMORY)
+        try:
+            _write(Path(MEMORY), text)
+        except OSError as error:
+            if not spare.exists():
+                print(f"{MEMORY}: {error.strerror}; using {spare}")
+            _write(spare, text)
+        else:
+            spare.unlink(missing_ok=True)
 
 
 def _certificate_faults() -> Faults:
@@ -171,3 +175,14 @@ def _read(file: Path) -> str:
         return file.read_text(encoding="utf-8", errors="replace").strip()
     except FileNotFoundError:
         return ""
+
+
+def _write(file: Path, text: str) -> None:
+    if text == _read(file):
+        return
+    draft = Path(f"{file}.new")
+    with draft.open("w", encoding="utf-8") as opened:
+        opened.write(text)
+        opened.flush()
+        os.fsync(opened.fileno())
+    draft.replace(file)

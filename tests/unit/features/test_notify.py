@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from dataclasses import asdict
+from pathlib import Path
 
 import pytest
 
@@ -31,7 +32,7 @@ def watch(world, webhook, monkeypatch):
     """Return a function that lets time pass, and returns the new messages."""
     settings = Settings("blue", "n1", True, webhook.url, webhook.url)
     world.write(SETTINGS, json.dumps(asdict(settings)))
-    for name in ("MEMORY", "DRAINED_NOTE", "CERTIFICATE_FAULTS", "BACKUP_STATE"):
+    for name in ("MEMORY", "SPARE_MEMORY", "DRAINED_NOTE", "CERTIFICATE_FAULTS", "BACKUP_STATE"):
         monkeypatch.setattr(tick, name, f"{world.root}{getattr(tick, name)}")
 
     def watch(seconds=120):
@@ -196,6 +197,20 @@ def test_a_stopped_engine_is_reported_by_its_own_host_only_without_other_manager
     watch(20)
     world.write("stopped", "")
     assert len(watch()) == messages
+
+
+def test_a_host_with_a_full_disk_reports_its_fault_once(world, watch):
+    watch(20)
+    draft = Path(f"{tick.MEMORY}.new")
+    draft.symlink_to("/dev/full")
+    error = world.write("docker/volumes/data/.backup/error", "No space left on device")
+    (line,) = watch()
+    assert "No space left" in line
+    draft.unlink()
+    assert not watch()
+    error.unlink()
+    (line,) = watch()
+    assert "resolved" in line
 
 
 def test_one_request_suits_slack_and_ntfy(world, webhook):
