@@ -18,6 +18,7 @@ from metalswarm.cluster.timer_records import ENDED, Entry, content_of, host_of, 
 SCHEDULE_LABEL = "metalswarm.schedule"
 RECORD_PREFIX = "metalswarm-job-"
 LATEST_START_SECONDS = 3600
+_CLOCK_TOLERANCE_SECONDS = 300
 
 
 def schedule_of(spec: Entry) -> str:
@@ -54,6 +55,17 @@ class JobRecord:
     fault_time: int = 0
     paused_until: int = 0
     output: str = ""
+
+    def is_ahead_of(self, now: int) -> bool:
+        """Return True after a jump of the clock. Only a person knows which of the two times is right."""
+        return self.handled > now + _CLOCK_TOLERANCE_SECONDS
+
+    def started_by_hand(self, now: int) -> JobRecord:
+        """Return the record of such a run, which also confirms the present time."""
+        record = replace(self, phase="running", due=now, started=now, version=0)
+        if self.is_ahead_of(now):
+            return replace(record, handled=now, fault_time=now, paused_until=0)
+        return record
 
 
 @dataclass(frozen=True)
@@ -124,6 +136,9 @@ class Job:
     def fault(self, now: int) -> str:
         """Return the failed or missed run, also one that a stopped timer has not recorded."""
         try:
+            if self.record.is_ahead_of(now):
+                resumes = self.cron.spell(self.cron.next_after(self.record.handled))
+                return f"no run starts before {resumes}, because the clock of a manager is or was wrong"
             return self._with_missed(now).fault
         except ValueError as error:
             return f"its schedule {error}"
@@ -139,7 +154,7 @@ class Job:
         if record.phase == "ended":
             return Decision(record, replicas=0) if self.replicas else Decision(replace(record, phase="idle"))
         if self.replicas:  # `docker service scale` has started it
-            return Decision(replace(record, phase="running", due=now, started=now, version=0))
+            return Decision(record.started_by_hand(now))
         due = self.cron.next_after(record.handled)
         if due > now or self._obstacle(now):
             return Decision(record)

@@ -79,6 +79,20 @@ def test_a_leader_whose_clock_is_behind_repeats_no_run(world, running):
     assert world.runs == 1
 
 
+@pytest.mark.parametrize("outcome", ["complete", "failed"])
+def test_a_clock_that_was_ahead_is_a_fault_until_a_run_by_hand_resumes_the_schedule(world, outcome):
+    world.deploy("report", "*/10 * * * *")
+    at(world, 0, 1440)
+    world.end_task(outcome)
+    at(world, 1441, 2, 10, 20)
+    assert world.runs == 1
+    assert "no run starts before 2026-01-02 00:10 UTC" in world.job.fault(world.now)
+    world.deploy("report", "*/10 * * * *", replicas=1)
+    world.end_task()
+    at(world, 21, 22, 30)
+    assert (world.runs, world.job.fault(world.now)) == (3, "")
+
+
 @pytest.mark.parametrize("request_", ["POST /configs", "POST /services"])
 def test_an_election_between_two_writes_neither_loses_nor_repeats_a_run(world, request_):
     world.deploy("report", "*/10 * * * *")
