@@ -5,6 +5,7 @@ Docker Engine on n2 runs with the kernel's 32-bit personality, so its node is an
 
 from __future__ import annotations
 
+import json
 import signal
 import tempfile
 from collections.abc import Iterator
@@ -14,7 +15,7 @@ import pytest
 
 from tests.lab.labs import small_lab
 from tests.lab.stack import LabStack, busybox_image
-from tests.lab.test_builds import exit_code, image_of, in_terminal, local_docker
+from tests.lab.test_builds import exit_code, in_terminal, local_docker
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
@@ -80,6 +81,10 @@ def stack(pulumi_bin: Path, compose_bin: Path) -> Iterator[LabStack]:
             yield stack
 
 
+def inspect(stack: LabStack, service: str) -> dict:
+    return json.loads(stack.ssh("n1", f"docker service inspect shop_{service}"))[0]
+
+
 def served(stack: LabStack, host: str, port: int) -> str:
     return stack.ssh(host, f"curl -sf -m 5 {stack.address(host)}:{port}/architecture", check=False)
 
@@ -87,12 +92,13 @@ def served(stack: LabStack, host: str, port: int) -> str:
 @pytest.mark.parametrize(("host", "architecture"), [("n1", "amd64"), ("n2", "386")])
 def test_each_host_runs_the_build_for_its_architecture(stack: LabStack, host: str, architecture: str) -> None:
     assert served(stack, host, 8000) == architecture
-    assert stack.ssh(host, "docker image inspect -f '{{.Architecture}}' " + image_of(stack, "web")) == architecture
+    image = inspect(stack, "web")["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"]
+    assert stack.ssh(host, "docker image inspect -f '{{.Architecture}}' " + image) == architecture
 
 
 def test_a_rollback_does_not_repeat_the_run_of_a_scheduled_job(stack: LabStack) -> None:
     def replicas() -> list[int]:
-        service = stack.docker("/services/shop_report")
+        service = inspect(stack, "report")
         return [service[key]["Mode"]["Replicated"]["Replicas"] for key in ("Spec", "PreviousSpec")]
 
     stack.ssh("n1", "docker service scale --detach shop_report=1")
@@ -100,7 +106,7 @@ def test_a_rollback_does_not_repeat_the_run_of_a_scheduled_job(stack: LabStack) 
     status = stack.metalswarm("status", "--stack", "dev")
     assert status.returncode == 0, status.stdout + status.stderr
     stack.ssh("n1", "docker service rollback --detach shop_report")
-    assert stack.docker("/services/shop_report")["Spec"]["Mode"] == {"Replicated": {"Replicas": 0}}
+    assert inspect(stack, "report")["Spec"]["Mode"] == {"Replicated": {"Replicas": 0}}
 
 
 def test_run_publishes_a_port(stack: LabStack) -> None:
