@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from dataclasses import asdict
 
+from metalswarm.compose.names import HTTPS
 from metalswarm.compose.proxy import PROXY_DIRECTORY
 from metalswarm.consul import spec as consul
 from metalswarm.errors import HostError
@@ -14,13 +15,15 @@ from metalswarm.features.https.plan import State
 from metalswarm.features.https.program.settings import Settings
 from metalswarm.features.https.spec import HttpsRole
 from metalswarm.host.package_managers import packages_of
+from metalswarm.host.script import HostScript
 from metalswarm.host.service import UNIT_FOLDER, ensure_active, ensure_units, observe_units, remove_unit
 from metalswarm.pki.secrets import derive
 from metalswarm.ssh.session import File, Ssh
 from metalswarm.wait import Deadline
 
 # The proxy's directory itself stays: a proxy that still runs would not see a new one.
-_REMOVE = f"rm -rf {HOME} {PROXY_DIRECTORY}/*"
+_EMPTY_PROXY = f"rm -rf {PROXY_DIRECTORY}/*"
+_AFTER_DEMOTION = HostScript.load(__package__, "after_demotion.sh")
 
 
 class Host(OnHost[HttpsRole, State]):
@@ -56,6 +59,14 @@ class Host(OnHost[HttpsRole, State]):
             self._remove()
         return ""
 
+    def after_return(self) -> None:
+        if self.spec is None:
+            self._empty_proxy_if_demoted()
+
+    def _empty_proxy_if_demoted(self) -> None:
+        """Spare a proxy that still serves: an update removes this feature long before it demotes the manager."""
+        _AFTER_DEMOTION.run(self.ssh, PROXY_DIRECTORY, f"{HTTPS}_proxy")
+
     def _install(self, role: HttpsRole) -> None:
         ssh = self.ssh
         ssh.run(["install", "-d", "-m", "700", HOME, PROXY_DIRECTORY])
@@ -74,7 +85,11 @@ class Host(OnHost[HttpsRole, State]):
                 COMMAND.run(self.ssh, "forget")
             except HostError as error:
                 self.warnings = [f"Consul may keep encrypted certificates under {consul.HTTPS_PREFIX}: {error.brief}"]
-        self.ssh.script(_REMOVE)
+        self.ssh.run(["rm", "-rf", "--", HOME])
+        if cluster and cluster.https and self.host in {*cluster.hosts} - {*cluster.managers}:
+            self._empty_proxy_if_demoted()
+        else:
+            self.ssh.script(_EMPTY_PROXY)
         self.ssh.remove(COMMAND.installed)
 
     def _files(self, role: HttpsRole) -> dict[str, str]:
