@@ -18,6 +18,7 @@ from metalswarm.deployment.plan import (
 )
 from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent, EngineUnready
 from metalswarm.errors import ClusterError
+from metalswarm.swarm.one_offs import has_ended, is_one_off
 from metalswarm.swarm.scheduled import forget_removed_jobs
 from metalswarm.swarm.services import Managers, await_ended
 from metalswarm.wait import Pending, wait_until
@@ -55,7 +56,7 @@ def make_way(ctx: Context, cluster: str, managers: Managers, plan: StackPlan) ->
 def remove_unused(ctx: Context, cluster: str, managers: Managers, wanted: Sequence[Deployment]) -> None:
     """Remove networks, secrets and configs that no service uses any more."""
     with managers() as api:
-        contents = read_contents(api)
+        contents = _remove_ended_runs(api, read_contents(api))
         forget_removed_jobs(api, contents.configs, contents.services)
     left = find_leftovers(wanted, contents, ctx.fleet.owner)
     for kind, objects in (("networks", left.networks), ("secrets", left.secrets), ("configs", left.configs)):
@@ -66,6 +67,14 @@ def remove_unused(ctx: Context, cluster: str, managers: Managers, wanted: Sequen
                 _remove(ctx, cluster, managers, kind, id_, name, seconds=_FREE_SECONDS)
             except ClusterError as error:
                 ctx.run.progress(f"{cluster}: warning: {one} stays, because something still uses it ({error.seen})")
+
+
+def _remove_ended_runs(api: DockerApi, contents: Contents) -> Contents:
+    """Return the contents without the remains of `metalswarm run`, which would keep old secrets and networks."""
+    ended = [service for service in contents.services if is_one_off(service) and has_ended(service, api.all_tasks())]
+    for service in ended:
+        api.service_remove(service["ID"])
+    return read_contents(api) if ended else contents
 
 
 def _remove(ctx: Context, cluster: str, managers: Managers, kind: str, id_: str, name: str, *, seconds: float) -> None:

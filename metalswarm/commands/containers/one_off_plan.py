@@ -15,13 +15,13 @@ from typing import Any
 
 from metalswarm.commands.containers.listing import Listing
 from metalswarm.compose.volumes import is_system_path
-from metalswarm.deployment.objects import Entry, labels_of, name_of, networks_of
+from metalswarm.deployment.objects import Entry, name_of, networks_of
 from metalswarm.errors import ClusterError, InputError
 from metalswarm.host.script import HostScript
 from metalswarm.swarm.listing import service_of
+from metalswarm.swarm.one_offs import ONE_OFF_LABEL, has_ended, is_one_off
 from metalswarm.swarm.placement import NodeCandidate, fits
 
-ONE_OFF_LABEL = "metalswarm.run"
 BASH = "/bin/bash"
 _IDLE = HostScript.load("metalswarm.commands.containers", "idle.sh")
 _LENT = "/.metalswarm"
@@ -162,10 +162,7 @@ def variables_of(service: Entry, image: Entry, request: Request) -> dict[str, st
 
 def abandoned(listing: Listing) -> list[Entry]:
     """Return the one-off services that have ended after their workstation lost the connection."""
-    own = [service for service in listing.services if ONE_OFF_LABEL in labels_of(service)]
-    return [
-        service for service in own if {container.is_current for container in listing.containers(service)} == {False}
-    ]
+    return [service for service in listing.services if is_one_off(service) and has_ended(service, listing.tasks)]
 
 
 def _container(service: Entry) -> Entry:
