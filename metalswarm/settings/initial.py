@@ -12,7 +12,7 @@ from metalswarm.settings.networks import free_address_pool, parse_address
 from metalswarm.settings.spec import HostFacts
 from metalswarm.settings.validate import natural
 
-__all__ = ["Fitness", "first_fleet"]
+__all__ = ["Fitness", "first_fleet", "worst_manager"]
 
 _MANAGERS = 3
 
@@ -21,11 +21,23 @@ class Fitness(IntEnum):
     """Suitability of a host as a manager, by what a list of servers says. The lowest suits best."""
 
     MANAGER = 0
-    UNKNOWN = 1
-    WORKER = 2
-    OTHER_WORK = 3
-    DEVICE = 4
+    MEMBER = 1
+    """It belongs to a swarm or runs Docker, in no particular role."""
+    SERVER = 2
+    WORKER = 3
+    UNKNOWN = 4
+    OTHER_WORK = 5
+    DEVICE = 6
     """It has the name or the group of a switch, a PDU or the like."""
+
+
+def worst_manager(listed: Collection[Fitness]) -> Fitness:
+    """Return the worst fitness that a manager may have among the hosts of a list."""
+    # No list of words finds all devices, but a list that names its servers has told them apart.
+    if {Fitness.MEMBER, Fitness.SERVER, Fitness.WORKER}.intersection(listed):
+        return Fitness.WORKER
+    # If all have the name of a device, it means something else there.
+    return Fitness.DEVICE if set(listed) == {Fitness.DEVICE} else Fitness.OTHER_WORK
 
 
 def first_fleet(
@@ -68,8 +80,8 @@ def first_fleet(
 def _choose_managers(hosts: Collection[HostFacts], fitness: Mapping[str, Fitness]) -> list[str]:
     """Choose the three fittest hosts, in different racks, or one of fewer than three. Hosts on hold come last."""
     fit = {host.name: fitness.get(host.name, Fitness.UNKNOWN) for host in hosts}
-    # If all have such a name, it means something else there.
-    hosts = [host for host in hosts if fit[host.name] is not Fitness.DEVICE] or hosts
+    worst = worst_manager(fit.values())
+    hosts = [host for host in hosts if fit[host.name] <= worst]
     chosen: list[HostFacts] = []
     while len(chosen) < (_MANAGERS if len(hosts) >= _MANAGERS else 1):
         racks = Counter(host.rack for host in chosen)

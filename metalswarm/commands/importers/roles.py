@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from metalswarm.commands.importers.rows import Row
 from metalswarm.settings.initial import Fitness
@@ -22,10 +22,12 @@ _DEVICE = rf"{_CERTAIN}|w?aps?(?! (north|south|east))|ups|patch ?panels?|printer
 _DEVICE_NAME = rf"{_DEVICE}|(access|core|leaf|mgmt|spine|tor)?sw|router"
 # A switch may be in the server room.
 _SERVER = r"(?<!console )(?<!terminal )servers?(?! (room|rack|switch|pdu))"
+# Also in one word, as in `webservers`. An observer is none.
+_ANY_SERVER = rf"(?!console|term|serial|print|observer)[a-z]*{_SERVER}"
 # In Ansible, a group of this name often has Linux servers.
 _APPLIANCE = r"routers?|firewalls?|leaf|spine|tor|console servers?|wireless|wlan|wi ?fi"
 # A domain controller or a wireless one leads no cluster.
-_MANAGER = r"managers?|masters?|(^|(swarm|docker|cluster|kube|k s) )controllers?|control ?planes?"
+_MANAGER = r"managers?|masters?|leaders?|(^|(swarm|docker|cluster|kube|k s) )controllers?|control ?planes?"
 _WORKER = r"workers?|agents?"
 _STORAGE = r"storage|nas|san|filers?|backups?"
 
@@ -76,4 +78,13 @@ def fitness_of(row: Row, name: str) -> Fitness:
         return Fitness.DEVICE
     if _find(f"{_APPLIANCE}|network(ing)?|^power$|cameras?", said) and not _find("servers?|swarm|docker", said):
         return Fitness.DEVICE
-    return Fitness.OTHER_WORK if _find(f"{_STORAGE}|{_APPLIANCE}|controllers?", said) else Fitness.UNKNOWN
+    return _fitness_by_work(said)
+
+
+def _fitness_by_work(roles: Sequence[str]) -> Fitness:
+    """Rank a host that is neither a device, a manager nor a worker."""
+    if _find("swarm|docker", roles):
+        return Fitness.MEMBER
+    if _find(f"{_STORAGE}|{_APPLIANCE}|controllers?", roles):
+        return Fitness.OTHER_WORK
+    return Fitness.SERVER if _find(_ANY_SERVER, roles) else Fitness.UNKNOWN

@@ -19,7 +19,7 @@ from metalswarm.settings.access import BmcProtocol
 from metalswarm.settings.credentials import BmcLogin
 from metalswarm.settings.fields import Address, Endpoint, Login, Mac, Port, Serial, Text, Uuid, is_name
 from metalswarm.settings.identifiers import own_serial, own_uuid
-from metalswarm.settings.initial import Fitness
+from metalswarm.settings.initial import Fitness, worst_manager
 from metalswarm.settings.problems import Problems
 
 __all__ = ["Server", "Taken", "host_name", "lacking", "take_servers"]
@@ -133,13 +133,21 @@ def take_servers(found: ServerList, file: str, named: Named | None = None) -> Ta
     problems.raise_if_any()
     used = {title for several in titles.values() for title in several}
     used |= {title for row in found.rows for title in role_titles(row)}
-    devices = [server.name for server in merged if server.fitness is Fitness.DEVICE]
-    result = "so never chosen as a manager" if len(devices) < len(merged) else "but the list has no other servers"
-    advice = "remove from the inventory and the stack file any that is not a server"
-    for name in devices:
-        notes.add(f"named or described like a switch, PDU or access point, {result}; {advice}", name)
+    _note_doubtful(merged, notes)
     unused = dict.fromkeys(title for row in found.rows for title in row.values if title not in used)
     return Taken(found.kind, tuple(merged), titles, tuple(unused), (*found.notes, *notes.lines()))
+
+
+def _note_doubtful(servers: Sequence[Server], notes: Notes) -> None:
+    """Name the hosts that may be no servers."""
+    worst = worst_manager([server.fitness for server in servers])
+    result = "but the list has no other servers" if worst is Fitness.DEVICE else "so never chosen as a manager"
+    advice = "remove from the inventory and the stack file any that is not a server"
+    for server in servers:
+        if server.fitness is Fitness.DEVICE:
+            notes.add(f"named or described like a switch, PDU or access point, {result}; {advice}", server.name)
+        elif server.fitness > worst:
+            notes.add(f"not listed as a general server or a swarm member, {result}; {advice}", server.name)
 
 
 def _servers_only(found: ServerList, titles: Mapping[Field, Sequence[str]], notes: Notes) -> Iterable[Row]:

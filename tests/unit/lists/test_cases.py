@@ -186,6 +186,26 @@ def test_only_servers_become_managers_and_other_devices_are_named(file, managers
     assert not hosts().keys() & left_out
 
 
+@pytest.mark.parametrize(
+    ("file", "managers", "others"),
+    [
+        ("[leafs]\nleaf[1:2]\n[servers]\nsrv[1:3]\n", "srv1, srv2, srv3", "leaf1, leaf2"),
+        ("[leafs]\nleaf[1:2]\n[webservers]\nsrv[1:2]\n", "srv1", "leaf1, leaf2"),
+        ("[admin]\nlaptop\n[swarm_managers]\nm1\n[swarm_workers]\nw[1:2]\n", "m1, w1, w2", "laptop"),
+        ("[observers]\na\n[dns_servers]\nb\n[docker]\nn[1:3]\n", "n1, n2, n3", "a"),
+        (
+            "name,ip,type\n" + THREE % ("ConsoleServer", "DistRouter", "Workstation") + "d,10.1.0.4,Server\n",
+            "d",
+            "a, b, c",
+        ),
+    ],
+)
+def test_managers_are_among_the_servers_of_a_list_and_the_rest_is_named(file, managers, others):
+    said = init(file, "--cluster", "c")
+    assert f"c: managers {managers}\n" in said
+    assert f"or a swarm member, so never chosen as a manager; {REMOVE}: {others}\n" in said
+
+
 def test_a_list_of_other_devices_is_refused():
     with pytest.raises(SettingsError, match=r"has no servers \(left out, because PDU"):
         init("name,ip,role\na,10.1.0.1,PDU\n")
