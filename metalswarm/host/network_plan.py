@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
+from fnmatch import fnmatchcase
 from ipaddress import ip_address, ip_interface, ip_network
 from typing import Any
 
@@ -44,7 +45,8 @@ def choose_cards(spec: NetworkSpec, cards: Sequence[Nic], first: str) -> list[st
     present = ", ".join(f"{card} ({card.mac})" for card in cards)
 
     def choose(key: str, nics: NicSpec, taken: Sequence[str]) -> list[str]:
-        found = sorted(card.mac for card in cards if is_nic(nics, card) and card.mac not in taken)
+        remaining = _named_for(nics, [card for card in cards if card.mac not in taken])
+        found = sorted(card.mac for card in remaining if is_nic(nics, card))
         if not nics.count.fits(len(found)):
             fit = f"{len(found)} {'remaining ' if taken else ''}cards fit `{key}`"
             raise ValueError(f"{fit}, and {nics.count.spell()} must. Present: {present}")
@@ -57,6 +59,15 @@ def choose_cards(spec: NetworkSpec, cards: Sequence[Nic], first: str) -> list[st
     for link in spec.links:
         macs += choose(f"network.links.{link.name}.nics", link.nics, macs)
     return macs
+
+
+def _named_for(nics: NicSpec, cards: Sequence[Nic]) -> Sequence[Nic]:
+    """Return the cards under the kernel's names, which release 0.3 used, if too few have a name like `eth*` now."""
+    if not nics.name.startswith("eth"):
+        return cards
+    if sum(fnmatchcase(card.name, nics.name) for card in cards) >= (nics.count.exactly or 1):
+        return cards
+    return [replace(card, name=card.kernel_name) for card in cards]
 
 
 def configured_cards(document: Mapping[str, Any]) -> dict[str, list[str]]:
@@ -90,6 +101,7 @@ def _still_fit(nics: NicSpec | None, macs: Sequence[str], cards: Sequence[Nic] |
         return len(macs) == 1
     if cards is None:
         return nics.count.fits(len(macs))
+    cards = _named_for(nics, cards)
     # A card without a link has no speed to compare.
     fit = [
         card for card in cards if card.mac in macs and is_nic(nics if card.speed else replace(nics, speed=None), card)

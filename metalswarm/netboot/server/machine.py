@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from metalswarm.host.hardware import Disk, Nic, known_serial, parse_disks, parse_nics
 
@@ -80,7 +80,7 @@ def parse_machine(text: str, booted: str = "") -> Machine:
         uefi=mode[0] == "uefi" if mode else None,
         drivers=tuple(Driver(*value.split("|", 2)) for value in found.get("driver", ())),
         firmware=tuple(found.get("firmware", ())),
-        nics=tuple(nic for nic in parse_nics(found.get("nic", ())) if nic.mac not in found.get("usb_link", ())),
+        nics=_parse_cards(found),
         lacks_avx2="avx2" in found.get("cpu_lacks", ()),
         # The log has a driver's own name, which may be spelled unlike its module.
         loaded=tuple((name.lower().replace("-", "_"), file) for name, _, file in loaded),
@@ -89,3 +89,13 @@ def parse_machine(text: str, booted: str = "") -> Machine:
         off=tuple(found.get("off", ())),
         kernel="".join(found.get("kernel", ())[:1]),
     )
+
+
+def _parse_cards(reported: Mapping[str, list[str]]) -> tuple[Nic, ...]:
+    """Return the cards without the BMC's USB link. The kernel numbers them in the order of their indexes."""
+    cards = [card for card in parse_nics(reported.get("nic", ())) if card.mac not in reported.get("usb_link", ())]
+    pairs = (value.partition("|") for value in reported.get("index", ()))
+    indexes = {name: int(index) for name, _, index in pairs if index.isdigit()}
+    in_order = sorted((indexes[card.name], card.name) for card in cards if card.name in indexes)
+    names = {name: f"eth{number}" for number, (_, name) in enumerate(in_order)}
+    return tuple(replace(card, kernel_name=names.get(card.name, card.kernel_name)) for card in cards)
