@@ -5,6 +5,7 @@ Vendors put anything anywhere. So a text stays only in a known property, and kno
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Iterable, Iterator
 from typing import Any
@@ -37,7 +38,9 @@ def anonymize(document: dict[str, Any], secrets: Iterable[str]) -> dict[str, Any
     """
     identifiers = {text for text in _private_texts("", document) if len(text) >= _SHORTEST}
     identifiers |= {re.sub("[:-]", "", text) for text in identifiers if re.fullmatch(f"{_MAC}|{_UUID}", text)}
-    aliases = _Aliases({*(identifiers - _HARMLESS), *filter(None, secrets)})
+    # A private property may hold a word like "Storage", which must stay in paths and as the name of a link.
+    link_names = set(re.findall(r'"([a-z]+)": \{"@odata\.id"', json.dumps(document).lower()))
+    aliases = _Aliases({*(identifiers - _HARMLESS - link_names), *filter(None, secrets)})
     return {key: aliases.clean(key, value) for key, value in document.items()}
 
 
