@@ -48,6 +48,8 @@ def test_a_recording_has_no_private_value_and_works_as_a_bmc(redfish, at, make_p
     tree[SYSTEM] |= {
         "HostName": "payroll",
         "AssetTag": "Storage",
+        "LangKey": "boot",
+        "LicenseKey": "918273645-A",
         "Name": f"Payroll 0025B5AA0101 {PASSWORD}",
         "Oem": {"Acme": {"Contact": "ops@example.net", "BoardSerial": 918273645, "7xk2pq1": ["10.9.1.11"]}},
         "Storage": {"@odata.id": f"{SYSTEM}/Storage"},

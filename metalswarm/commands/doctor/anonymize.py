@@ -21,7 +21,7 @@ _PUBLIC = re.compile(
 )
 _PRIVATE = re.compile(
     r"(serial_?(number|num|no)?|sku|[ug]uid|(asset|service)tag|servicecode|ppid|nodeid|durablename|ww[np]?n"
-    r"|address|(host|user|server|domain|dns)name|fqdn|password|secret|token|key|latitude|longitude|(?-i:SN))$",
+    r"|address|(host|user|server|domain|dns)name|fqdn|password|secret|token|latitude|longitude|(?-i:SN))$",
     re.IGNORECASE,
 )
 _HARMLESS = frozenset({"", "enabled", "disabled", "on", "off", "auto", "none", "uefi", "legacy", "unknown"})
