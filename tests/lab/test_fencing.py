@@ -69,10 +69,9 @@ def take_back(stack: LabStack, host: str) -> str:
 def test_a_host_that_is_cut_off_is_powered_off_and_returns_with_one_update(db: Database) -> None:
     stack, old, saved = db.stack, db.host(), db.rows()
     says(stack, "volume backup")
-    stack.lab.host(old).unplug_network()
+    stack.lab.host(old).unplug_network()  # until its next power-on
     assert f"{old}: WILL BE POWERED OFF" in heal(stack, old)
     stack.up(timeout=1200).expect()
-    stack.lab.host(old).plug_network()
 
     assert not stack.lab.host(old).power_is_on()
     rows = served_rows(stack)
