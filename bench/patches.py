@@ -37,23 +37,9 @@ class Removal:
     new: str = "pass  # "
 
 
-_SDK = "runtime/program/sdk.py"
 PATCHES = {
     "nothing": [],  # shows the error of the measurement
-    "debug-lines": [Removal(_SDK, '_replace(pulumi.log, "debug"')],
-    "source-positions": [Removal(_SDK, '_replace(registration, "_get_stack_trace"')],
-    "undeclared-outputs": [Removal(_SDK, '_replace(rpc, "transfer_'), Removal(_SDK, '_replace(rpc, "resolve_')],
-    "urns": [Removal(_SDK, '_replace(registration, "create_urn"')],
-    "types": [Removal(_SDK, '_replace(getattr(pulumi, "_types"')],
-    "plain-values": [Removal(_SDK, '_replace(rpc, "serialize_property"')],
-    "pickles": [Removal(_SDK, '_replace(dynamic, "serialize_provider"')],
-    "check-and-diff": [Removal("runtime/server/compared.py", "_KEEPING.add(")],
-    "garbage-collection": [
-        Removal(_SDK, "gc.set_threshold("),
-        Removal("runtime/program/provider_start.py", "gc.set_threshold("),
-        Removal("providers/server/__main__.py", "gc.set_threshold("),
-        Removal("runtime/program/exiting.py", "gc.freeze("),
-    ],
+    "debug-lines": [Removal("runtime/program/sdk.py", "pulumi.log.debug = ")],
     "early-start": [Removal("runtime/program/provider_start.py", "    program_lock()\n", "")],
 }
 
@@ -110,7 +96,10 @@ def _update(stack: Project, *, elapsed: bool) -> float:
     # Plugins that outlive the engine become our children, so their time counts too.
     ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     before = _processor_time()
-    outcome = stack.run("up", "--yes", "--skip-preview", "--expect-no-changes", "-s", stack.stack, timeout=3000)
+    # Side by side, the programs' hundreds of threads would mostly wait for Python's interpreter lock.
+    limit = () if elapsed else ("--parallel", "8")
+    update = ("up", "--yes", "--skip-preview", "--expect-no-changes", *limit)
+    outcome = stack.run(*update, "-s", stack.stack, timeout=3000)
     outcome.expect()
     with suppress(ChildProcessError):
         while True:

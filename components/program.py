@@ -13,7 +13,7 @@ from metalswarm.components.internal.fleet import BuiltFleet
 from metalswarm.components.internal.outputs import fleet_outputs
 from metalswarm.components.internal.secrecy import kept_secret, stack_file_secrecy
 from metalswarm.components.internal.steps import read_settings, register, stack_settings
-from metalswarm.runtime.program.exiting import exit_cleanly, exit_quickly, refuse_early_exit
+from metalswarm.runtime.program.exiting import exit_cleanly, refuse_early_exit
 from metalswarm.runtime.program.sdk import trim
 
 __all__ = ["read_settings", "register", "run", "stack_settings"]
@@ -26,7 +26,6 @@ def run(more: Callable[[BuiltFleet], None] | None = None) -> None:
     :raises pulumi.RunError: the settings are invalid.
     """
     exit_cleanly()
-    exit_quickly()
     refuse_early_exit()
     trim(os.environ)
     secrecy = stack_file_secrecy()

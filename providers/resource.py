@@ -28,7 +28,6 @@ from metalswarm.rollout.change import Change, Operation, disruptions, explained
 from metalswarm.runtime.provider.destroying import prepare_destroy
 from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.provider.stall import note_path
-from metalswarm.runtime.server.compared import keeps_inputs
 from metalswarm.runtime.server.unfinished import Unfinished
 from metalswarm.settings.access import Access
 from metalswarm.settings.codec import decode, defaults, encode
@@ -150,7 +149,6 @@ class HostResource(ResourceProvider):
     def configure(self, req: ConfigureRequest) -> None:
         process.configure(req.config._props)
 
-    @keeps_inputs
     def check(self, olds: dict[str, Any], news: dict[str, Any]) -> CheckResult:
         process.remember("host" if "host" in news else "cluster", str(news.get("host") or news.get("cluster")))
         spec = self._full(news)

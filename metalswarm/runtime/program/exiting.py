@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import asyncio
 import atexit
-import gc
 import os
 import signal
 import sys
@@ -21,7 +20,7 @@ from typing import Any, NoReturn
 
 import pulumi
 
-__all__ = ["exit_cleanly", "exit_quickly", "owns_process", "refuse_early_exit"]
+__all__ = ["exit_cleanly", "owns_process", "refuse_early_exit"]
 
 _SCRIPT = "pulumi-language-python-exec"
 # Tells the language host that the user has seen the reason.
@@ -40,21 +39,6 @@ def exit_cleanly() -> None:
     if program := asyncio.current_task():
         program.remove_done_callback(_exit_if_refused)
         program.add_done_callback(_exit_if_refused)
-
-
-def exit_quickly() -> None:
-    """Skip the garbage collections at the exit of the default program. The engine would wait for them.
-
-    A program with more code may have objects that clean up when they are collected.
-    """
-    program = vars(sys.modules["__main__"])
-
-    def freeze() -> None:
-        if {name for name in program if not name.startswith("__")} == {"metalswarm"}:
-            gc.freeze()
-
-    if owns_process():
-        atexit.register(freeze)
 
 
 def refuse_early_exit() -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gc
 import os
 import tempfile
 from pathlib import Path
@@ -13,8 +12,7 @@ from pulumi.runtime.proto.resource_pb2 import ResourceInvokeRequest
 from pulumi.runtime.proto.resource_pb2_grpc import ResourceMonitorStub
 from pulumi.runtime.settings import get_monitor, get_project, get_stack
 
-from metalswarm.runtime.program.exiting import owns_process
-from metalswarm.runtime.server import COLLECT_AFTER, LOAD
+from metalswarm.runtime.server import LOAD
 
 __all__ = ["program_lock", "start_provider"]
 
@@ -27,8 +25,6 @@ _requests: list[Any] = []
 def start_provider() -> None:
     """Call the provider once, so that the engine starts it. Do nothing in a process that is no program of Pulumi."""
     program_lock()
-    if owns_process():
-        gc.set_threshold(max(COLLECT_AFTER, gc.get_threshold()[0]))
 
 
 def program_lock() -> Path:

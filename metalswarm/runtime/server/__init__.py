@@ -22,6 +22,3 @@ SETTINGS = "pulumi-python:index:settings"
 
 SUMMARY = "pulumi-python:index:summary"
 """Token of the function that returns the summary of a preview."""
-
-COLLECT_AFTER = 100_000
-"""New objects between two garbage collections. Python's 700 cause hundreds of them during the imports alone."""

@@ -18,7 +18,6 @@ from metalswarm.errors import Cancelled, MetalError
 from metalswarm.runtime.command.selected import for_stack
 from metalswarm.runtime.provider.partial import guard_partial
 from metalswarm.runtime.provider.process import process
-from metalswarm.runtime.server.compared import answer_compared
 from metalswarm.runtime.server.unfinished import Unfinished, known_of, trailer
 
 __all__ = ["RequestInterceptor", "error_text"]
@@ -56,7 +55,7 @@ class RequestInterceptor(grpc.ServerInterceptor):  # type: ignore[misc]
         method = handler_call_details.method
         behaviour = self._invoke if method.endswith("/Invoke") else handler.unary_unary
         return grpc.unary_unary_rpc_method_handler(
-            self._around(answer_released(method, guard_partial(method, answer_compared(method, behaviour)))),
+            self._around(answer_released(method, guard_partial(method, behaviour))),
             request_deserializer=handler.request_deserializer,
             response_serializer=handler.response_serializer,
         )

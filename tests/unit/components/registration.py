@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import threading
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any
 from unittest import mock
@@ -13,6 +13,7 @@ from unittest import mock
 import pulumi
 from pulumi.runtime import resource, rpc
 from pulumi.runtime.mocks import MockMonitor, MockResourceArgs, Mocks, set_mocks
+from pulumi.runtime.proto import source_pb2
 
 from metalswarm.components.internal.fleet import build_fleet
 from metalswarm.runtime.program import sdk
@@ -95,10 +96,11 @@ def register(fleet: Fleet) -> dict[str, Registered]:
 
 @contextmanager
 def _trimmed() -> Iterator[None]:
-    """Switch off the same work of the SDK as the program does, until the block ends."""
-    with ExitStack() as undo, mock.patch.object(sdk, "gc"):
-        for module in (pulumi.log, pulumi._types, resource, sdk.rpc, sdk.dynamic):
-            undo.callback(vars(module).update, vars(module).copy())
+    """Drop the SDK's debug lines as the program does, and keep the SDK from reading pytest's deep call stack."""
+    with (
+        mock.patch.object(pulumi.log, "debug", pulumi.log.debug),
+        mock.patch.object(resource, "_get_stack_trace", source_pb2.StackTrace),
+    ):
         sdk.trim({})
         yield
 
