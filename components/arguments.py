@@ -23,6 +23,7 @@ __all__ = [
     "HostSettingsArgs",
     "HttpsArgs",
     "IdentityArgs",
+    "Ipv6Args",
     "LinkArgs",
     "ManagerArgs",
     "NicArgs",
@@ -30,6 +31,7 @@ __all__ = [
     "OwnCertificateArgs",
     "PoolArgs",
     "ReadyArgs",
+    "RouteArgs",
     "SshArgs",
     "StackEngineArgs",
     "StorageArgs",
@@ -192,10 +194,18 @@ class HostArgs(TypedDict, total=False):
 
 class HostNetworkArgs(TypedDict, total=False):
     bond: Input[Literal["lacp", "active-backup"] | None]
+    dns: Input[Sequence[Any]]
+    gateway: Input[Any | None]
+    gateways: Input[Mapping[str, Any]]
+    ipv6: Input[Ipv6Args | None]
     links: Input[Mapping[str, LinkArgs]]
     mtu: Input[int]
     nics: Input[NicArgs | None]
+    on_link: Input[bool]
+    prefix: Input[int | None]
     routes: Input[Sequence[str]]
+    static_routes: Input[Sequence[RouteArgs]]
+    vlan: Input[int | None]
     vlans: Input[Mapping[str, VlanArgs]]
 
 
@@ -220,12 +230,20 @@ class IdentityArgs(TypedDict, total=False):
     swarm: Input[int]
 
 
+class Ipv6Args(TypedDict, total=False):
+    addresses: Required[Input[Mapping[str, str]]]
+    gateway: Input[Any | None]
+
+
 class LinkArgs(TypedDict, total=False):
     addresses: Input[Mapping[str, Any]]
     bond: Input[Literal["lacp", "active-backup"] | None]
     gateway: Input[Any | None]
+    ipv6: Input[Ipv6Args | None]
     mtu: Input[int]
     nics: Input[NicArgs | None]
+    on_link: Input[bool]
+    static_routes: Input[Sequence[RouteArgs]]
     subnet: Input[str | None]
     vlans: Input[Mapping[str, VlanArgs]]
 
@@ -303,6 +321,11 @@ class ReadyArgs(TypedDict, total=False):
     time_sync: Input[bool]
 
 
+class RouteArgs(TypedDict, total=False):
+    to: Required[Input[str]]
+    via: Required[Input[Any]]
+
+
 class SshArgs(TypedDict, total=False):
     address: Input[str | None]
     jump: Input[str | None]
@@ -362,7 +385,10 @@ class VlanArgs(TypedDict, total=False):
     addresses: Input[Mapping[str, Any]]
     gateway: Input[Any | None]
     id: Required[Input[int]]
+    ipv6: Input[Ipv6Args | None]
     mtu: Input[int | None]
+    on_link: Input[bool]
+    static_routes: Input[Sequence[RouteArgs]]
     subnet: Required[Input[str]]
 
 

@@ -10,7 +10,7 @@ from ipaddress import ip_address, ip_interface, ip_network
 from typing import Any
 
 from metalswarm.host.hardware import Nic, is_nic
-from metalswarm.settings.layout import BOND, Bond, LinkSpec, NetworkSpec, VlanSpec
+from metalswarm.settings.layout import BOND, TAGGED, Bond, LinkSpec, NetworkSpec, VlanSpec
 from metalswarm.settings.requirements import NicSpec
 
 __all__ = [
@@ -18,6 +18,7 @@ __all__ = [
     "choose_cards",
     "configured_cards",
     "further_addresses",
+    "ipv6_addresses",
     "is_same",
     "kept_cards",
     "link_cards",
@@ -118,6 +119,11 @@ def network_document(spec: NetworkSpec, macs: Sequence[str]) -> dict[str, Any]:
 
     def add(link: NetworkSpec | LinkSpec, bond: str, card: str, own: Sequence[str]) -> None:
         addressing = _addressing(spec, link)
+        parent = bond if link.bond else f"{card}0"
+        if link is spec and spec.vlan:
+            document["vlans"] = {TAGGED: {"id": spec.vlan, "link": parent, "mtu": spec.mtu, **addressing}}
+            # A router of the untagged boot network must not give the host an address or a route.
+            addressing = {"accept-ra": False}
         # A boot must not wait for a member of a bond.
         each = {"optional": True} if link.bond else addressing
         cards = {f"{card}{at}": {"match": {"macaddress": mac}, "mtu": link.mtu, **each} for at, mac in enumerate(own)}
@@ -127,7 +133,7 @@ def network_document(spec: NetworkSpec, macs: Sequence[str]) -> dict[str, Any]:
             made = {"interfaces": list(cards), "macaddress": own[0], "mtu": link.mtu, "parameters": parameters}
             document.setdefault("bonds", {})[bond] = made | addressing
         for vlan in link.vlans:
-            made = {"id": vlan.id, "link": bond if link.bond else f"{card}0", "mtu": vlan.mtu}
+            made = {"id": vlan.id, "link": parent, "mtu": vlan.mtu}
             document.setdefault("vlans", {})[vlan.name] = made | _addressing(spec, vlan)
 
     counts = [link.nics.count.exactly or 0 for link in spec.links]
@@ -145,20 +151,47 @@ def _addressing(spec: NetworkSpec, part: NetworkSpec | LinkSpec | VlanSpec) -> d
     if part is spec and not spec.address:
         # A DHCP server knows the machine by its MAC; systemd would send another identifier.
         own = {"dhcp4": True, "dhcp-identifier": "mac"}
-    routes = (_ANYWHERE,) if part.gateway == spec.default_gateway else spec.routes
-    own |= {"routes": [{"to": to, "via": part.gateway} for to in routes]} if part.gateway and routes else {}
+    if part.ipv6:
+        own.setdefault("addresses", []).append(part.ipv6.address)
+        if part.ipv6.gateway:
+            own["accept-ra"] = False
+    if routes := _routes(spec, part):
+        own["routes"] = routes
     dns = [server for server in spec.dns if _way_to(spec, server) is part]
     return own | ({"nameservers": {"addresses": dns}} if dns else {})
 
 
+def _routes(spec: NetworkSpec, part: NetworkSpec | LinkSpec | VlanSpec) -> list[dict[str, Any]]:
+    behind_gateway = (_ANYWHERE,) if part is _default_interface(spec) else spec.routes
+    routes = [_route(to, part.gateway, part.address) for to in behind_gateway if part.gateway]
+    routes += [_route(route.to, route.via, part.address) for route in part.static_routes]
+    if part.ipv6 and part.ipv6.gateway:
+        routes.append(_route("::/0", part.ipv6.gateway, part.ipv6.address))
+    return routes
+
+
+def _route(to: str, via: str, address: str) -> dict[str, Any]:
+    """:param address: of the interface. The kernel refuses a router outside its network without `on-link`."""
+    if address and ip_address(via) not in ip_interface(address).network:
+        return {"to": to, "via": via, "on-link": True}
+    return {"to": to, "via": via}
+
+
+def _default_interface(spec: NetworkSpec) -> NetworkSpec | LinkSpec | VlanSpec:
+    return next((part for part in spec.further if part.gateway), None) or spec
+
+
 def _way_to(spec: NetworkSpec, server: str) -> NetworkSpec | LinkSpec | VlanSpec:
     """Return the interface for a DNS server. systemd-resolved sends queries only through the one that names it."""
-    default = next((each for each in spec.further if each.gateway), None)
-    if default is None:
-        return spec
     parts: tuple[NetworkSpec | LinkSpec | VlanSpec, ...] = (spec, *spec.further)
-    near = next((each for each in parts if ip_address(server) in ip_interface(each.address).network), None)
-    return near or (spec if any(ip_address(server) in ip_network(to) for to in spec.routes) else default)
+    default = _default_interface(spec)
+    if default is spec and not any(part.static_routes for part in parts):
+        return spec
+    table = [(ip_interface(part.address).network, part) for part in parts]
+    table += [(ip_network(route.to), part) for part in parts for route in part.static_routes]
+    table += [(ip_network(to), spec) for to in spec.routes]
+    matches = [(network.prefixlen, part) for network, part in table if ip_address(server) in network]
+    return max(matches, key=lambda match: match[0], default=(0, default))[1]
 
 
 def sections(document: Mapping[str, Any]) -> dict[str, Mapping[str, Any]]:
@@ -167,11 +200,17 @@ def sections(document: Mapping[str, Any]) -> dict[str, Mapping[str, Any]]:
 
 
 def further_addresses(document: Mapping[str, Any]) -> dict[str, str]:
-    """Return the addresses of the VLANs and links in a document, each with a description such as "VLAN swarm"."""
+    """Return the IPv4 addresses beside that of the inventory, each with a description such as "VLAN swarm"."""
     names = {name: f"link {link[1]}" for name in document.get("ethernets") or () if (link := _OF_LINK.fullmatch(name))}
     names |= {name: f"link {name}" for name in document.get("bonds") or () if name != BOND}
-    names |= {name: f"VLAN {name}" for name in document.get("vlans") or ()}
-    return {address: names[name] for name in names for address in sections(document)[name].get("addresses", ())}
+    names |= {name: f"VLAN {name}" for name in document.get("vlans") or () if name != TAGGED}
+    addresses = {address: names[name] for name in names for address in sections(document)[name].get("addresses", ())}
+    return {address: name for address, name in addresses.items() if ":" not in address}
+
+
+def ipv6_addresses(document: Mapping[str, Any]) -> list[str]:
+    """Return the IPv6 addresses in a document, with their prefix lengths."""
+    return [address for part in sections(document).values() for address in part.get("addresses", ()) if ":" in address]
 
 
 def is_same(one: Any, other: Any) -> bool:

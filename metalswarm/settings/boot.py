@@ -138,7 +138,8 @@ def _check_service(path: Path, boot: BootModel, inventory: Inventory, problems: 
         elif value and ":" in value:
             problems.add((*path, key), "is not an IPv4 address, like `subnet`", "an IPv4 address", value=value)
         elif key == "gateway" and value and boot.subnet and not _is_in(value, boot.subnet):
-            problems.add((*path, key), f"is outside of its subnet {boot.subnet}", "an address inside", value=value)
+            allowed = "an address inside, or `gateway` with `on_link: true` in a pool's `network`"
+            problems.add((*path, key), f"is outside of its subnet {boot.subnet}", allowed, value=value)
     if boot.subnet and ipaddress.ip_network(boot.subnet).prefixlen > _SMALLEST:
         problems.add((*path, "subnet"), "is too small", f"/{_SMALLEST} or larger", value=boot.subnet)
 
@@ -230,7 +231,8 @@ def _check_installable(where: Path, facts: HostFacts, intent: Intent, problems: 
     networks = [boot.subnet for boot in services if boot.subnet] if all(intent.boot.values()) else []
     if networks and not any(_is_in(facts.access.address, network) for network in networks):
         what = f"has an address outside the networks of `boot`: {', '.join(networks)}"
-        problems.add(where, what, "one inside, or a boot service for its network", value=host)
+        allowed = "one inside, a boot service for its network, or `network.prefix` instead of `boot.subnet`"
+        problems.add(where, what, allowed, value=host)
 
 
 def _check_release(path: Path, pool: PoolModel, intent: Intent, problems: Problems) -> None:

@@ -26,6 +26,7 @@ from metalswarm.settings.fields import (
 from metalswarm.settings.inventory_model import Model
 from metalswarm.settings.layout import Bond
 from metalswarm.settings.requirements import Amount, DiskKind, DiskSpec, Expectations, NicSpec
+from metalswarm.settings.routing_model import Ipv4, Ipv6Model, RouteModel
 from metalswarm.settings.rules import Rules, problem
 from metalswarm.settings.spec import (
     ReadyFloors,
@@ -185,6 +186,9 @@ class StorageModel(Model):
     docker: DiskModel | None = None
 
 
+VlanId = Annotated[int, Rules(strict=True, ge=1, le=4094)]
+
+
 class VlanModel(Model):
     """A tagged network.
 
@@ -193,13 +197,19 @@ class VlanModel(Model):
     :ivar mtu: MTU; default: that of its cards.
     :ivar addresses: addresses by host name, for hosts with another host number.
     :ivar gateway: router that gets the default route instead of `boot.gateway`.
+    :ivar static_routes: routes through this interface.
+    :ivar on_link: its gateway and routers may be outside its subnet.
+    :ivar ipv6: its IPv6 addresses and gateway.
     """
 
-    id: Annotated[int, Rules(strict=True, ge=1, le=4094)]
+    id: VlanId
     subnet: Cidr
     mtu: Mtu | None = None
     addresses: dict[Name, Address] = Field(default_factory=dict)
     gateway: Address | None = None
+    static_routes: list[RouteModel] = Field(default_factory=list)
+    on_link: Flag = False
+    ipv6: Ipv6Model | None = None
 
 
 class LinkModel(Model):
@@ -211,6 +221,9 @@ class LinkModel(Model):
     :ivar subnet: untagged network, with host numbers as in a VLAN.
     :ivar addresses: addresses by host name, for hosts with another host number.
     :ivar gateway: router that gets the default route instead of `boot.gateway`.
+    :ivar static_routes: routes through this interface.
+    :ivar on_link: its gateway and routers may be outside its subnet.
+    :ivar ipv6: its IPv6 addresses and gateway.
     :ivar vlans: tagged networks, by interface name.
     """
 
@@ -220,11 +233,14 @@ class LinkModel(Model):
     subnet: Cidr | None = None
     addresses: dict[Name, Address] = Field(default_factory=dict)
     gateway: Address | None = None
+    static_routes: list[RouteModel] = Field(default_factory=list)
+    on_link: Flag = False
+    ipv6: Ipv6Model | None = None
     vlans: dict[Interface, VlanModel] = Field(default_factory=dict)
 
 
 class HostNetworkModel(Model):
-    """Network cards, bond and VLANs. The inventory's address is untagged.
+    """Network cards, bond, VLANs and routes.
 
     :ivar nics: network cards; exactly `count` must match; default: the card that booted, or two cards with `bond`.
     :ivar bond: bonding mode; the interface is named `bond0`.
@@ -232,6 +248,14 @@ class HostNetworkModel(Model):
     :ivar vlans: tagged networks, by interface name.
     :ivar links: further cards and bonds, by name.
     :ivar routes: networks behind `boot.gateway`, if a VLAN or link has the default route.
+    :ivar vlan: VLAN id of the inventory's address; its interface is named `lan`; default: untagged.
+    :ivar prefix: prefix length of the inventory's address; default: that of `boot.subnet`, or else DHCP.
+    :ivar gateway: replaces `boot.gateway` in the installed system.
+    :ivar gateways: gateways by host name, for hosts with another one.
+    :ivar dns: replaces `boot.dns` in the installed system.
+    :ivar static_routes: routes through the interface with the inventory's address.
+    :ivar on_link: its gateway and routers may be outside its subnet.
+    :ivar ipv6: its IPv6 addresses and gateway.
     """
 
     nics: NicModel | None = None
@@ -240,6 +264,14 @@ class HostNetworkModel(Model):
     vlans: dict[Interface, VlanModel] = Field(default_factory=dict)
     links: dict[Interface, LinkModel] = Field(default_factory=dict)
     routes: list[Cidr] = Field(default_factory=list)
+    vlan: VlanId | None = None
+    prefix: Annotated[int, Rules(strict=True, ge=8, le=32)] | None = None
+    gateway: Ipv4 | None = None
+    gateways: dict[Name, Ipv4] = Field(default_factory=dict)
+    dns: list[Ipv4] = Field(default_factory=list)
+    static_routes: list[RouteModel] = Field(default_factory=list)
+    on_link: Flag = False
+    ipv6: Ipv6Model | None = None
 
     @model_validator(mode="before")
     @classmethod

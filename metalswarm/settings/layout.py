@@ -7,10 +7,23 @@ from enum import StrEnum
 
 from metalswarm.settings.requirements import DiskSpec, NicSpec
 
-__all__ = ["BOND", "Bond", "LinkSpec", "NetworkSpec", "StorageSpec", "VlanSpec", "addresses_of"]
+__all__ = [
+    "BOND",
+    "TAGGED",
+    "Bond",
+    "Ipv6Spec",
+    "LinkSpec",
+    "NetworkSpec",
+    "Route",
+    "StorageSpec",
+    "VlanSpec",
+    "addresses_of",
+]
 
 BOND = "bond0"
 """Name of the bond that has the inventory's address."""
+TAGGED = "lan"
+"""Name of the VLAN that has the inventory's address."""
 
 
 @dataclass(frozen=True)
@@ -40,6 +53,26 @@ class Bond(StrEnum):
 
 
 @dataclass(frozen=True)
+class Route:
+    to: str
+    via: str
+
+    def __str__(self) -> str:
+        return f"{self.to} via {self.via}"
+
+
+@dataclass(frozen=True)
+class Ipv6Spec:
+    """The IPv6 address of an interface with its prefix length, and its default gateway."""
+
+    address: str
+    gateway: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.address} via {self.gateway}" if self.gateway else self.address
+
+
+@dataclass(frozen=True)
 class VlanSpec:
     """A tagged network of one host.
 
@@ -52,6 +85,8 @@ class VlanSpec:
     address: str
     mtu: int
     gateway: str = ""
+    static_routes: tuple[Route, ...] = ()
+    ipv6: Ipv6Spec | None = None
 
 
 @dataclass(frozen=True)
@@ -70,6 +105,8 @@ class LinkSpec:
     address: str = ""
     gateway: str = ""
     vlans: tuple[VlanSpec, ...] = ()
+    static_routes: tuple[Route, ...] = ()
+    ipv6: Ipv6Spec | None = None
 
     def __str__(self) -> str:
         return f"{self.name}: {_describe_link(self)}"
@@ -79,11 +116,13 @@ class LinkSpec:
 class NetworkSpec:
     """Network configuration of one host.
 
-    :ivar address: the inventory's address with its prefix length, untagged; empty for DHCP.
-    :ivar gateway: in the network of that address. It has the default route unless a VLAN or link has a gateway.
+    :ivar address: the inventory's address with its prefix length; empty for DHCP.
+    :ivar gateway: on the interface of that address. It has the default route unless a VLAN or link has a gateway.
     :ivar nics: with an exact count; None for the card that booted.
     :ivar links: in the order in which they choose their cards.
     :ivar routes: networks that stay behind `gateway` if the default route is elsewhere.
+    :ivar vlan: id of the VLAN with the inventory's address; 0 if it is untagged.
+    :ivar prefix: prefix length of `address` if the pool sets it; otherwise 0.
     """
 
     mtu: int
@@ -95,6 +134,10 @@ class NetworkSpec:
     vlans: tuple[VlanSpec, ...] = ()
     links: tuple[LinkSpec, ...] = ()
     routes: tuple[str, ...] = ()
+    vlan: int = 0
+    prefix: int = 0
+    static_routes: tuple[Route, ...] = ()
+    ipv6: Ipv6Spec | None = None
 
     def __str__(self) -> str:
         """Describe what the hosts of a pool have in common."""
@@ -105,6 +148,10 @@ class NetworkSpec:
         """The VLANs and links in which the host has an address, beside that of the inventory."""
         tagged = (vlan for link in self.links for vlan in link.vlans)
         return (*self.vlans, *(link for link in self.links if link.address), *tagged)
+
+    @property
+    def has_ipv6(self) -> bool:
+        return bool(self.ipv6) or any(part.ipv6 for part in self.further)
 
     @property
     def default_gateway(self) -> str:
@@ -118,14 +165,28 @@ class NetworkSpec:
         new = self._values()
         if old is None:
             return [f"{what} {value}" for what, value in new.items() if value]
-        was = old._values() | {f"address in {each.name}": each.address for each in old.further}
-        new |= {f"address in {each.name}": each.address for each in self.further}
+        was = old._values() | old._interface_values()
+        new |= self._interface_values()
         changed = [what for what in new if what in was and was[what] != new[what]]
         return [f"{what} {was[what] or 'none'} to {new[what] or 'none'}" for what in changed]
 
+    def _interface_values(self) -> dict[str, str]:
+        values = {"VLAN of the inventory's address": str(self.vlan or ""), "IPv6 address": str(self.ipv6 or "")}
+        values["prefix length"] = str(self.prefix or "default")
+        for part in self.further:
+            values[f"address in {part.name}"] = part.address
+            values[f"IPv6 address in {part.name}"] = str(part.ipv6 or "")
+        return values
+
     def _values(self) -> dict[str, str]:
         routes = f"{' and '.join(self.routes)} via {self.gateway}" if self.routes else ""
-        return {"gateway": self.default_gateway, "DNS servers": " and ".join(self.dns), "routes": routes}
+        static = [*self.static_routes, *(route for part in self.further for route in part.static_routes)]
+        return {
+            "gateway": self.default_gateway,
+            "DNS servers": " and ".join(self.dns),
+            "routes": routes,
+            "static routes": " and ".join(map(str, static)),
+        }
 
 
 def _describe_link(link: NetworkSpec | LinkSpec) -> str:
@@ -133,9 +194,13 @@ def _describe_link(link: NetworkSpec | LinkSpec) -> str:
     parts = [f"{link.bond} bond of {count} cards" if link.bond else "one card", f"MTU {link.mtu}"]
     if isinstance(link, LinkSpec) and link.gateway:
         parts.append(f"default route via {link.gateway}")
+    if isinstance(link, NetworkSpec) and link.vlan:
+        parts.append(f"the inventory's address in VLAN {link.vlan}")
+    if link.ipv6:
+        parts.append("IPv6")
     for vlan in link.vlans:
         route = f" with the default route via {vlan.gateway}" if vlan.gateway else ""
-        parts.append(f"VLAN {vlan.id} as {vlan.name}{route}")
+        parts.append(f"VLAN {vlan.id} as {vlan.name}{' (also IPv6)' if vlan.ipv6 else ''}{route}")
     return ", ".join(parts)
 
 

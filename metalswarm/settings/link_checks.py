@@ -12,11 +12,12 @@ from typing import TYPE_CHECKING
 
 import yaml
 
-from metalswarm.settings.layout import BOND
+from metalswarm.settings.layout import BOND, TAGGED
 from metalswarm.settings.links import address_in, links_in_order, nics_of, resolve_network, selector_of
 from metalswarm.settings.networks import overlays
 from metalswarm.settings.problems import Path, Problems
 from metalswarm.settings.requirements import NicSpec
+from metalswarm.settings.routing_checks import INSIDE_OR_ON_LINK, RoutingChecks
 from metalswarm.settings.stack_model import ClusterModel, HostNetworkModel, LinkModel, PoolModel, VlanModel
 from metalswarm.settings.swarm import SwarmSpec
 
@@ -76,8 +77,19 @@ def check_networks(intent: Intent, inventory: Inventory, problems: Problems) -> 
         _check_routes(path, pool, network, intent, inventory, problems)
         for part in parts:
             _check_addresses(part, pool, inventory, owners, problems)
+        _check_routing(path, pool, intent, inventory, owners, problems)
         if cluster:
             _check_swarm(path, pool, network, cluster, intent, problems)
+
+
+def _check_routing(
+    path: Path, pool: PoolModel, intent: Intent, inventory: Inventory, owners: dict[str, str], problems: Problems
+) -> None:
+    assert pool.network
+    parts = {part.path: part.model for part in parts_of(path, pool.network)}
+    hosts = [inventory.facts[host].access for host in pool.hosts if host in inventory.facts]
+    services = [boot for boot in intent.boot.values() if boot]
+    RoutingChecks(path, pool.network, parts, hosts, services, inventory.files, owners, problems).run()
 
 
 def _check_cards(path: Path, pool: PoolModel, network: HostNetworkModel, problems: Problems) -> None:
@@ -99,7 +111,7 @@ def _check_cards(path: Path, pool: PoolModel, network: HostNetworkModel, problem
         # Without either key, it has the card that booted.
         if place != path or link.nics or link.bond:
             earlier[place] = link
-        ids: dict[int, str] = {}
+        ids = {network.vlan: "the inventory's address"} if link is network else {}
         for name, vlan in link.vlans.items():
             if ids.setdefault(vlan.id, name) != name:
                 problems.add((*place, "vlans", name, "id"), f"is that of {ids[vlan.id]}", "another id", value=vlan.id)
@@ -139,7 +151,8 @@ def _check_parts(parts: list[Part], taken: Mapping[str, str], problems: Problems
             problems.add(part.path, "is the name of another interface", "a name like swarm or vlan20")
         names.add(part.name)
         if model.subnet is None:
-            if model.gateway or model.addresses or (isinstance(model, LinkModel) and not model.vlans):
+            needs_subnet = any((model.gateway, model.addresses, model.static_routes, model.ipv6))
+            if needs_subnet or (isinstance(model, LinkModel) and not model.vlans):
                 problems.add((*part.path, "subnet"), "is missing", "the untagged network, or only `vlans`")
             continue
         for other, subnet in taken.items():
@@ -156,13 +169,15 @@ def _check_routes(
         place, gateway, subnet = (*part.path, "gateway"), str(part.model.gateway), part.model.subnet
         if part is not routers[0]:
             problems.add(place, f"is a second default route, beside that of {routers[0].name}", "one", value=gateway)
-        elif subnet and not _is_host_in(gateway, subnet):
-            problems.add(place, f"is not a host's address in {subnet}", "an address inside", value=gateway)
+        elif subnet and not _may_route(gateway, subnet, on_link=part.model.on_link):
+            problems.add(place, f"is not a host's address in {subnet}", INSIDE_OR_ON_LINK, value=gateway)
     if not network.routes:
         return
     hosts = (inventory.facts[host].access for host in pool.hosts if host in inventory.facts)
     if not routers:
-        problems.add((*path, "routes"), "has no effect", "`routes` with a `gateway` in a VLAN or link")
+        problems.add(
+            (*path, "routes"), "has no effect", "`routes` with a `gateway` in a VLAN or link, or `static_routes`"
+        )
     elif without := [one.host for one in hosts if not resolve_network(network, one, intent.boot.values()).gateway]:
         problems.add((*path, "routes"), f"needs `boot.gateway` in the network of {without[0]}", "`boot.gateway` too")
     if "0.0.0.0/0" in network.routes:
@@ -173,6 +188,11 @@ def _check_routes(
         ):
             what = f"is inside the subnet of {part.name}"
             problems.add((*path, "routes"), what, "networks behind `boot.gateway`", value=route)
+
+
+def _may_route(gateway: str, subnet: str, *, on_link: bool) -> bool:
+    is_outside = ":" not in gateway and ip_address(gateway) not in IPv4Network(subnet)
+    return on_link if is_outside else _is_host_in(gateway, subnet)
 
 
 def _is_host_in(address: str, subnet: str) -> bool:
@@ -240,6 +260,8 @@ class _SwarmLink:
             if not (interface == BOND and self.network.bond):
                 what = f"has no interface {interface}, which its swarm uses"
                 self.problems.add(self.path, what, "a `bond` or VLAN of this name")
+            elif self.network.vlan:
+                self._refuse("interface", interface, f"has no address in pool {self.path[1]}, which has `vlan`", TAGGED)
         elif not used.model.subnet:
             what = "is missing, and the swarm uses this interface"
             self.problems.add((*used.path, "subnet"), what, "its untagged network")
@@ -251,6 +273,8 @@ class _SwarmLink:
     def check_foreign_name(self, interface: str) -> Part | None:
         """Refuse the name that other tools would give to one of the VLANs, and return that VLAN."""
         usual = _USUAL_NAMES.fullmatch(interface)
+        if usual and usual[1] == str(self.network.vlan):
+            self._refuse("interface", interface, f"is not created by pool {self.path[1]}", TAGGED)
         for part in self.parts:
             if usual and isinstance(part.model, VlanModel) and str(part.model.id) == usual[1]:
                 self._refuse("interface", interface, f"is not created by pool {self.path[1]}", part.name)

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator, Sequence
 from ipaddress import IPv4Network, ip_address, ip_interface
 
-from metalswarm.settings.layout import BOND
+from metalswarm.settings.layout import BOND, TAGGED
 from metalswarm.settings.link_checks import Part, parts_of
 from metalswarm.settings.links import ANY_CARD, address_in, selector_of
 from metalswarm.settings.networks import bridges
@@ -92,6 +92,8 @@ def _of_bridges(part: Part, host: HostSpec, fleet: Fleet) -> Iterator[tuple[str,
 
 def _of_interface(name: str, pool: str, network: HostNetworkModel, parts: Sequence[Part]) -> Iterator[tuple[str, str]]:
     made = [*([BOND] if network.bond else []), *(part.name for part in parts if not part.is_card)]
+    if network.vlan:
+        made = [TAGGED, *(other for other in made if other != BOND)]
     if name in made:
         return
     if not _CARD.fullmatch(name):
@@ -99,3 +101,5 @@ def _of_interface(name: str, pool: str, network: HostNetworkModel, parts: Sequen
         yield what, ", ".join([*made, "the name of a card"])
     elif network.bond and selector_of(network) == ANY_CARD:
         yield f"has no address in pool {pool}, whose cards are all in {BOND}", ", ".join(made)
+    elif network.vlan and not network.links:
+        yield f"has no address in pool {pool}, which has `vlan`", ", ".join(made)

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from ipaddress import IPv4Network, ip_address, ip_network
 
 from metalswarm.settings.access import Access
 from metalswarm.settings.boot_model import BootModel
-from metalswarm.settings.layout import LinkSpec, NetworkSpec, VlanSpec
+from metalswarm.settings.layout import Ipv6Spec, LinkSpec, NetworkSpec, Route, VlanSpec
 from metalswarm.settings.requirements import Amount, NicSpec
 from metalswarm.settings.stack_model import HostNetworkModel, LinkModel, VlanModel
 
@@ -49,7 +49,7 @@ def address_in(part: LinkModel | VlanModel, host: Access) -> str:
 def resolve_network(network: HostNetworkModel, host: Access, services: Iterable[BootModel | None]) -> NetworkSpec:
     """Return the network of a host.
 
-    :param services: all boot services. That of the host's network has its prefix length, gateway and DNS servers.
+    :param services: all boot services. That of the host's network has the default prefix length, gateway and DNS.
     """
 
     def address(part: LinkModel | VlanModel) -> str:
@@ -57,22 +57,58 @@ def resolve_network(network: HostNetworkModel, host: Access, services: Iterable[
 
     def vlans(link: HostNetworkModel | LinkModel) -> tuple[VlanSpec, ...]:
         return tuple(
-            VlanSpec(name, vlan.id, address(vlan), vlan.mtu or link.mtu, vlan.gateway or "")
+            VlanSpec(
+                name, vlan.id, address(vlan), vlan.mtu or link.mtu, vlan.gateway or "", _routes(vlan), _ipv6(vlan, host)
+            )
             for name, vlan in sorted(link.vlans.items())
         )
 
     links = tuple(
-        LinkSpec(name, nics_of(link), link.mtu, link.bond, address(link), link.gateway or "", vlans(link))
+        LinkSpec(
+            name,
+            nics_of(link),
+            link.mtu,
+            link.bond,
+            address(link),
+            link.gateway or "",
+            vlans(link),
+            _routes(link),
+            _ipv6(link, host),
+        )
         for name, link in links_in_order(network)
     )
     nics = nics_of(network) if network.nics or network.bond else None
     spec = NetworkSpec(network.mtu, nics=nics, bond=network.bond, vlans=vlans(network), links=links)
-    subnets = {boot.subnet: boot for boot in services if boot and boot.subnet}
-    own = next((subnet for subnet in subnets if ip_address(host.address) in ip_network(subnet)), None)
-    if own is None:
+    spec = replace(spec, vlan=network.vlan or 0, prefix=network.prefix or 0)
+    spec = replace(spec, static_routes=_routes(network), ipv6=_ipv6(network, host))
+    return _with_inventory_address(
+        spec, network, host, {boot.subnet: boot for boot in services if boot and boot.subnet}
+    )
+
+
+def _with_inventory_address(
+    spec: NetworkSpec, network: HostNetworkModel, host: Access, services: Mapping[str, BootModel]
+) -> NetworkSpec:
+    """Add the static address with its gateway and DNS servers, unless DHCP assigns them.
+
+    :param services: by their subnet.
+    """
+    prefix, gateway, dns = network.prefix, network.gateways.get(host.host, network.gateway), network.dns
+    own = next((subnet for subnet in services if ip_address(host.address) in ip_network(subnet)), "")
+    if boot := services.get(own):
+        prefix, gateway, dns = prefix or ip_network(own).prefixlen, gateway or boot.gateway, dns or boot.dns
+    if not prefix:
         return spec
-    boot = subnets.pop(own)
     # The hosts of other racks would get replies through another router than the one that they send through.
-    routes = tuple(sorted({*network.routes, *subnets})) if boot.gateway and spec.default_gateway else ()
-    with_prefix = f"{host.address}/{ip_network(own).prefixlen}"
-    return replace(spec, address=with_prefix, gateway=boot.gateway or "", dns=tuple(boot.dns), routes=routes)
+    routes = tuple(sorted({*network.routes, *(services.keys() - {own})})) if gateway and spec.default_gateway else ()
+    return replace(spec, address=f"{host.address}/{prefix}", gateway=gateway or "", dns=tuple(dns), routes=routes)
+
+
+def _routes(part: HostNetworkModel | LinkModel | VlanModel) -> tuple[Route, ...]:
+    return tuple(Route(route.to, route.via) for route in part.static_routes)
+
+
+def _ipv6(part: HostNetworkModel | LinkModel | VlanModel, host: Access) -> Ipv6Spec | None:
+    if part.ipv6 and host.host in part.ipv6.addresses:
+        return Ipv6Spec(part.ipv6.addresses[host.host], part.ipv6.gateway or "")
+    return None

@@ -41,9 +41,10 @@ class NodeAddresses:
 
 
 def advertise_address(ctx: Context, spec: NodeSpec) -> str:
-    """Return the address or interface for a join. Docker refuses an interface that also has a floating address."""
+    """Return the address or interface for a join. Docker refuses an interface with a floating or an IPv6 address."""
     host = ctx.fleet.hosts.get(spec.host)
-    if not (spec.swarm.interface and host and "floating" in host.features):
+    has_several = host and ("floating" in host.features or (host.network and host.network.has_ipv6))
+    if not (spec.swarm.interface and has_several):
         return spec.advertise
     ssh = ctx.ssh.connect(spec.access, deadline=ctx.run.deadline(ctx.fleet.deadlines.ssh))
     own = ssh.run(["ip", "-o", "-4", "address", "show", "dev", spec.swarm.interface, "scope", "global"]).stdout

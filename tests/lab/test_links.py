@@ -173,6 +173,24 @@ def test_netplan_makes_units_for_a_second_bond_and_a_gateway_on_a_vlan(rack: Rac
     assert shown(rack, "n1", "grep -rh ^Destination=0.0.0.0 /tmp/new/run/systemd/network") == "Destination=0.0.0.0/0"
 
 
+def test_netplan_makes_units_for_a_tagged_single_address_with_ipv6_and_a_static_route(rack: Rack) -> None:
+    network = {
+        "vlan": 10,
+        "prefix": 32,
+        "ipv6": {"addresses": {"n1": "fd00:1::2/64"}, "gateway": "fe80::1"},
+        "static_routes": [{"to": "10.95.0.0/16", "via": GATEWAY}],
+    }
+    document = network_document(wanted(rack, "n1", network), ["02:00:00:00:00:01"])
+    rack.ssh("n1").write(f"/tmp/tagged{FILE}", from_cloud_init(rack, document), mode=0o600)
+    rack.ssh("n1").run(["netplan", "generate", "--root-dir", "/tmp/tagged"])
+    units = "/tmp/tagged/run/systemd/network/10-netplan"
+    assert "Id=10" in shown(rack, "n1", f"cat {units}-lan.netdev").splitlines()
+    assert "VLAN=lan" in shown(rack, "n1", f"cat {units}-lan0.network").splitlines()
+    lines = shown(rack, "n1", f"cat {units}-lan.network").splitlines()
+    assert {f"Address={rack.access('n1').address}/32", "Address=fd00:1::2/64", "Destination=10.95.0.0/16"} <= {*lines}
+    assert lines.count("GatewayOnLink=true") == 3
+
+
 @pytest.mark.parametrize(
     ("boot", "seen"),
     [("gateway", "the gateway {} does not answer"), ("dns", "the DNS server {} does not answer")],

@@ -48,7 +48,13 @@ class Network(Feature[NetworkSpec, Seen]):
 
     def edit(self, spec: NetworkSpec) -> str:
         def shared(part: dict[str, Any]) -> dict[str, Any]:
-            return part | {"address": str(ip_interface(part["address"]).network)} if part.get("address") else part
+            if not part.get("address"):
+                return part
+            network = ip_interface(part["address"]).network
+            if network.version == 6 or network.num_addresses == 1:
+                # A rented server has such a network, and often its gateway, to itself.
+                return part | {"address": network.prefixlen, "gateway": "gateway" in part}
+            return part | {"address": str(network)}
 
         return repr(json.loads(super().edit(spec), object_hook=shared))
 

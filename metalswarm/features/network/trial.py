@@ -21,6 +21,7 @@ from metalswarm.host.network_plan import (
     choose_cards,
     configured_cards,
     further_addresses,
+    ipv6_addresses,
     link_cards,
     network_document,
     objection,
@@ -28,7 +29,7 @@ from metalswarm.host.network_plan import (
 )
 from metalswarm.script_files import read_script
 from metalswarm.settings.access import Access
-from metalswarm.settings.layout import BOND, NetworkSpec
+from metalswarm.settings.layout import BOND, TAGGED, NetworkSpec
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Pending, wait_until
 
@@ -88,7 +89,8 @@ def prepare_network(ctx: Context, ssh: Ssh, wanted: NetworkSpec, seen: Seen) -> 
             next_step="correct `network` of its pool in the stack file. To move a swarm to another network, add the "
             "new VLAN, then change `swarm.interface`, then remove the old VLAN, each in an update of its own",
         )
-    refuse_removal(ssh, old, new)
+    has_subnet = any(boot.subnet for boot in ctx.fleet.boot)
+    refuse_removal(ssh, old, new, "boot" if has_subnet else f"pools.{ctx.fleet.hosts[host].pool}.network")
     further = link_cards(old) | link_cards(new)
     return NetworkChange(old, new, tuple(card.name for card in cards if card.mac in further))
 
@@ -153,7 +155,8 @@ def change_network(ctx: Context, access: Access, change: NetworkChange) -> None:
         # An interface gets its address only when it has a link.
         down = (f"the {name} has no link" for address, name in wanted.items() if address not in own)
         silent = (why for target in tested if (why := _ping(fresh, target)))
-        if lost := next(down, "") or next(silent, "") or lost_uplink(fresh, uplink, change.new):
+        lost = next(down, "") or _missing_ipv6(fresh, change.new) or next(silent, "")
+        if lost := lost or lost_uplink(fresh, uplink, change.new):
             return Pending(lost)
         if fresh.run(["sh", _TRIAL, "keep"], check=False).rc:
             lost = f"it passed the checks, but was not confirmed within `deadlines.network` ({limits.network:.0f} s)"
@@ -224,6 +227,17 @@ def _addresses(ssh: Ssh) -> dict[str, int]:
     }
 
 
+def _missing_ipv6(ssh: Ssh, document: Mapping[str, Any]) -> str:
+    """Return why the host cannot use an IPv6 address of a document; empty if it can use all."""
+    for address in ipv6_addresses(document):
+        shown = ssh.run(["ip", "-6", "-oneline", "address", "show", "to", address.partition("/")[0]]).stdout
+        if "dadfailed" in shown:
+            return f"another machine has its address {address}"
+        if "tentative" in shown or not shown.strip():
+            return f"its address {address} does not come up"
+    return ""
+
+
 def _find_peers(ctx: Context, host: str) -> dict[str, dict[str, int]]:
     """Return some other hosts of the pool or cluster with their addresses.
 
@@ -253,7 +267,7 @@ def _find_peers(ctx: Context, host: str) -> dict[str, dict[str, int]]:
 def _routed(ctx: Context, ssh: Ssh, peers: Collection[str]) -> Target | None:
     """Return a peer that answers now at its inventory address, and the packet size that routers must carry to it."""
     cluster = ctx.fleet.clusters.get(ctx.fleet.hosts[ssh.access.host].cluster or "")
-    size = cluster.swarm.mtu if cluster and cluster.swarm.interface in (None, BOND) else None
+    size = cluster.swarm.mtu if cluster and cluster.swarm.interface in (None, BOND, TAGGED) else None
     each = (Target(name, ctx.access(name).address, size or _USUAL_MTU) for name in peers)
     each = (target for target in each if ip_address(target.address).version == 4)
     return next((target for target in each if not _ping(ssh, replace(target, size=2 * _HEADERS))), None)

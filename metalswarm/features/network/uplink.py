@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from metalswarm.errors import PlanRefused
@@ -32,20 +32,29 @@ _LEASED_DNS = "/run/systemd/resolve/resolv.conf"
 
 @dataclass(frozen=True)
 class Uplink:
-    """Addresses of a host's gateways and DNS servers."""
+    """Addresses of a host's default gateways for IPv4 and its DNS servers.
+
+    :ivar silent_routers: routers of any route that do not answer.
+    """
 
     gateways: tuple[str, ...]
     dns: tuple[str, ...]
+    silent_routers: tuple[str, ...] = ()
 
 
 def answering(ssh: Ssh, document: Mapping[str, Any]) -> Uplink:
     """Return the gateways and DNS servers that answer a host that has this netplan document."""
-    return _answering(ssh, _configured(ssh, document))
+    configured = _configured(ssh, document)
+    uplink = _answering(ssh, configured)
+    silent = [gateway for gateway in configured.gateways if gateway not in uplink.gateways]
+    silent += [router for router in _other_routers(document) if not _router_answers(ssh, router)]
+    return replace(uplink, silent_routers=tuple(silent))
 
 
-def refuse_removal(ssh: Ssh, old: Mapping[str, Any], new: Mapping[str, Any]) -> None:
+def refuse_removal(ssh: Ssh, old: Mapping[str, Any], new: Mapping[str, Any], section: str) -> None:
     """Refuse a netplan document without a gateway or DNS server, if the host has one that answers.
 
+    :param section: path of the settings that take `gateway` and `dns`.
     :raises PlanRefused: it is such a document.
     """
     if _has_dhcp(new):
@@ -53,9 +62,9 @@ def refuse_removal(ssh: Ssh, old: Mapping[str, Any], new: Mapping[str, Any]) -> 
     before, after = _configured(ssh, old), _configured(ssh, new)
     gone = _answering(ssh, Uplink(() if after.gateways else before.gateways, () if after.dns else before.dns))
     if gone.gateways or gone.dns:
-        what, edit = "gateway", "".join(f"boot.gateway: {each}" for each in gone.gateways[:1])
+        what, edit = "gateway", "".join(f"{section}.gateway: {each}" for each in gone.gateways[:1])
         if not edit:
-            what, edit = "DNS servers", f"boot.dns: [{', '.join(gone.dns)}]"
+            what, edit = "DNS servers", f"{section}.dns: [{', '.join(gone.dns)}]"
         raise PlanRefused(
             f"its network is not changed, because it would lose its {what}",
             host=ssh.access.host,
@@ -81,7 +90,27 @@ def lost_uplink(ssh: Ssh, before: Uplink, document: Mapping[str, Any]) -> str:
             silent = ", ".join(each for each in named if each not in new)
             seen = f"the {what} {silent} does not answer" if silent else f"it has no {what}"
             return f"{seen}; {', '.join(old)} answered before"
+    return _lost_router(ssh, before, document)
+
+
+def _lost_router(ssh: Ssh, before: Uplink, document: Mapping[str, Any]) -> str:
+    for router in _other_routers(document):
+        if router not in before.silent_routers and not _router_answers(ssh, router):
+            return f"the router {router} does not answer"
     return ""
+
+
+def _routes(document: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+    return [route for part in sections(document).values() for route in part.get("routes", ()) if "via" in route]
+
+
+def _default_gateways(document: Mapping[str, Any]) -> list[str]:
+    return [route["via"] for route in _routes(document) if route.get("to") in ("0.0.0.0/0", "default")]
+
+
+def _other_routers(document: Mapping[str, Any]) -> list[str]:
+    """Return the routers of static routes, and the gateway for IPv6."""
+    return sorted({route["via"] for route in _routes(document)}.difference(_default_gateways(document)))
 
 
 def _has_dhcp(document: Mapping[str, Any]) -> bool:
@@ -91,7 +120,7 @@ def _has_dhcp(document: Mapping[str, Any]) -> bool:
 def _configured(ssh: Ssh, document: Mapping[str, Any]) -> Uplink:
     """Return the addresses in a document. With DHCP, those that it lacks are read from the host."""
     parts = sections(document).values()
-    gateways = [route["via"] for part in parts for route in part.get("routes", ()) if "via" in route]
+    gateways = _default_gateways(document)
     dns = [server for part in parts for server in part.get("nameservers", {}).get("addresses", ())]
     if _has_dhcp(document):
         gateways = gateways or re.findall(r"via ([\d.]+)", ssh.run(["ip", "-4", "route", "show", "default"]).stdout)
@@ -106,11 +135,18 @@ def _answering(ssh: Ssh, uplink: Uplink) -> Uplink:
     )
 
 
-def _is_neighbour(ssh: Ssh, gateway: str) -> bool:
+def _router_answers(ssh: Ssh, router: str) -> bool:
+    """Ask a router on the interface of its routes. An address outside the subnet, or a link-local one, tells none."""
+    routes = ssh.run(["ip", "-6" if ":" in router else "-4", "route", "show", "via", router], check=False).stdout
+    device = re.search(r"\bdev (\S+)", routes)
+    return device is not None and _is_neighbour(ssh, router, "-I", device[1])
+
+
+def _is_neighbour(ssh: Ssh, gateway: str, *ping_options: str) -> bool:
     """Return True if a gateway answers a ping, or the ARP request before it. Some routers ignore pings."""
     # A neighbour stops being reachable at a random time. The kernel then waits 5 s before it verifies it again.
     return any(
-        not ssh.run(["ping", "-c", "1", "-w", "2", gateway], check=False).rc
+        not ssh.run(["ping", "-c", "1", "-w", "2", *ping_options, gateway], check=False).rc
         or ssh.run(["ip", "neighbour", "show", "to", gateway, "nud", "reachable"], check=False).stdout.strip()
         for _ in range(5)
     )

@@ -18,7 +18,7 @@ from metalswarm.features.network.uplink import answering
 from metalswarm.host.network_plan import network_document
 from metalswarm.settings.access import Access
 from metalswarm.settings.credentials import Credentials
-from metalswarm.settings.layout import NetworkSpec, VlanSpec
+from metalswarm.settings.layout import Ipv6Spec, NetworkSpec, Route, VlanSpec
 from metalswarm.ssh.session import Completed
 from metalswarm.wait import Run
 from tests.unit.small_fleet import small_fleet
@@ -66,9 +66,16 @@ class Ssh:
         network = self.network
         mtu = 9000 if self.access.host == "n1" or network.on_trial else network.lasting
         match argv:
+            case ("ip", _, "route", *_):
+                return Completed(0, "default dev eno1 proto static metric 1024 onlink pref medium", "")
+            case ("ip", "-6", *_, address):
+                flags = "dadfailed tentative" if address in network.answering else ""
+                return Completed(0, f"2: eno1    inet6 {address}/64 scope global {flags}", "")
             case ("ip", "neighbour", *_):
                 return Completed(0, "REACHABLE" if network.is_verified(network.now) else "", "")
-            case ("ping", "-c", _, "-w", seconds, address) if address not in network.answering:
+            case ("ping", "-c", _, "-w", _, "fe80::1"):
+                return Completed(2, "", "ping: sendmsg: Invalid argument")
+            case ("ping", "-c", _, "-w", seconds, *_, address) if address not in network.answering:
                 network.now += float(seconds)
                 return Completed(1, "", "")
             case ("ping", "-c", *_, address) | ("python3", *_, address):
@@ -131,11 +138,15 @@ def document(**values: Any) -> dict[str, Any]:
         ({"gateway": GATEWAY}, {}, "it has no gateway"),
         ({"dns": (DNS,)}, {"dns": (TYPO,)}, f"the DNS server {TYPO} does not answer"),
         ({"dns": (DNS, SECOND)}, {"dns": (DNS, TYPO)}, f"the DNS server {TYPO} does not answer"),
+        ({"gateway": GATEWAY}, {"static_routes": (Route("10.8.0.0/16", GATEWAY),)}, "it has no gateway"),
+        ({}, {"static_routes": (Route("10.8.0.0/16", TYPO),)}, f"the router {TYPO} does not answer"),
+        ({}, {"ipv6": Ipv6Spec("2001:db8::2/64", "fe80::2")}, "the router fe80::2 does not answer"),
+        ({}, {"ipv6": Ipv6Spec("2001:db8::1/64")}, "another machine has its address 2001:db8::1/64"),
         ({}, {"vlans": (VlanSpec("back", 20, "10.2.0.2/24", 1500),)}, "the VLAN back has no link"),
     ],
 )
 def test_a_change_that_loses_a_gateway_or_dns_is_rolled_back(tmp_path: Path, old: Any, new: Any, seen: str) -> None:
-    network = Network(switch=9000, answering=(GATEWAY, DNS, SECOND))
+    network = Network(switch=9000, answering=(GATEWAY, DNS, SECOND, "2001:db8::1", "fe80::1"))
     with pytest.raises(HostError, match="the host has rolled it back") as failed:
         change(network, tmp_path, document(**old), document(**new))
     assert failed.value.seen.startswith(seen)
@@ -147,11 +158,12 @@ def test_a_change_that_loses_a_gateway_or_dns_is_rolled_back(tmp_path: Path, old
     [
         ({"gateway": TYPO, "dns": (TYPO,)}, {"gateway": TYPO, "dns": (TYPO,)}),
         ({"gateway": GATEWAY, "dns": (DNS, SECOND)}, {"gateway": GATEWAY, "dns": (SECOND,)}),
+        ({"static_routes": (Route("10.8.0.0/16", TYPO),)}, {"static_routes": (Route("10.9.0.0/16", TYPO),)}),
         ({"dns": (DNS, TYPO)}, {"dns": (SECOND, TYPO)}),
     ],
 )
 def test_a_gateway_or_dns_server_that_was_silent_may_stay_so(tmp_path: Path, old: Any, new: Any) -> None:
-    network = Network(switch=9000, answering=(GATEWAY, DNS, SECOND))
+    network = Network(switch=9000, answering=(GATEWAY, DNS, SECOND, "2001:db8::1", "fe80::1"))
     change(network, tmp_path, document(**old), document(**new))
     assert network.lasting == 9000
 
@@ -168,3 +180,10 @@ def test_checks_that_pass_too_late_name_the_deadline(tmp_path):
     with pytest.raises(HostError, match="the host has rolled it back") as failed:
         change(network, tmp_path, document(gateway=GATEWAY), document(gateway=TYPO))
     assert "it passed the checks, but was not confirmed within `deadlines.network`" in failed.value.seen
+
+
+def test_ipv6_with_a_link_local_gateway_is_kept_and_a_static_route_may_go(tmp_path):
+    network = Network(switch=9000, answering=(GATEWAY, "fe80::1"))
+    old = document(static_routes=(Route("10.8.0.0/16", GATEWAY),))
+    change(network, tmp_path, old, document(ipv6=Ipv6Spec("2001:db8::2/64", "fe80::1")))
+    assert network.lasting == 9000

@@ -169,7 +169,11 @@ SECOND_POOL = {"pools": {"engines": {"purpose": "swarm", "cluster": "blue", "sys
         ({"vlans": {"swarm": VLAN}}, swarm(interface="bond1"), "interface = bond1: is not created by pool core"),
         ({"vlans": {"swarm": VLAN}}, swarm(interface="swarm") | SECOND_POOL, "is not created by pool engines"),
         ({"bond": "lacp"}, swarm(interface="eno1"), "whose cards are all in bond0; allowed: bond0"),
-        ({"links": {"a": {"subnet": "10.0.0.0/24"}}}, {"boot": {"subnet": None}}, "the inventory address of n1"),
+        (
+            {"links": {"a": {"subnet": "10.0.0.0/24", "addresses": {"n1": "10.0.0.201", "n2": "10.0.0.202"}}}},
+            {"boot": {"subnet": None}},
+            "the inventory address of n1",
+        ),
     ],
 )
 def test_a_probable_mistake_is_valid_with_a_warning(tmp_path, network, edit, said):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -10,10 +11,13 @@ import pytest
 from metalswarm.settings.access import Access
 from metalswarm.settings.spec import SwarmSpec
 from metalswarm.ssh.process import Completed
-from metalswarm.swarm.addresses import NodeAddresses, find_move, observe_move
+from metalswarm.swarm.addresses import NodeAddresses, advertise_address, find_move, observe_move
 from metalswarm.swarm.plan import Role
 from metalswarm.swarm.spec import NodeSpec
 from metalswarm.swarm.state import SwarmState
+from metalswarm.wait import Run
+from tests.unit.settings.test_layout import fleet
+from tests.unit.settings.test_routing import IPV6
 
 PRESENT = {"10.0.0.4": "eth0", "10.5.0.4": "eth1", "172.17.0.1": "docker0"}
 
@@ -85,3 +89,12 @@ def test_the_settings_of_a_swarm_are_compared_with_those_of_its_creation() -> No
         "swarm.data_path_port is 4790 since its creation, wanted 4789; restore the setting",
     )
     assert SwarmState.of({"ID": "s", "DefaultAddrPool": None, "DataPathPort": 0}).differences(SwarmSpec()) == ()
+
+
+@pytest.mark.parametrize(("network", "advertised"), [({}, "eno1"), ({"ipv6": IPV6}, "10.0.0.2")])
+def test_an_interface_with_ipv6_is_advertised_by_its_ipv4_address(tmp_path, network, advertised) -> None:
+    ssh = SimpleNamespace(run=lambda _: Completed(0, "2: eno1    inet 10.0.0.2/24 scope global eno1\n", ""))
+    pool = SimpleNamespace(connect=lambda access, deadline: ssh)
+    ctx = SimpleNamespace(fleet=fleet(tmp_path, network=network), run=Run(), ssh=pool)
+    node = NodeSpec("n2", ctx.fleet.hosts["n2"].access, "blue", Role.WORKER, SwarmSpec(interface="eno1"))
+    assert advertise_address(ctx, node) == advertised

@@ -1,0 +1,63 @@
+"""Static routes and IPv6 addresses in a pool's `network`, as the user writes them."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from ipaddress import IPv6Interface
+from typing import Annotated
+
+from metalswarm.settings.fields import Address, Cidr, Name
+from metalswarm.settings.inventory_model import Model
+from metalswarm.settings.rules import Rules, problem
+
+__all__ = ["Ipv4", "Ipv6Model", "RouteModel"]
+
+
+def _ipv4(address: str) -> str:
+    if ":" in address:
+        raise problem("is not an IPv4 address", "an address like 10.77.1.1")
+    return address
+
+
+def _ipv6(address: str) -> str:
+    if ":" not in address or "%" in address:
+        raise problem("is not a plain IPv6 address", "an address like 2001:db8::1 or fe80::1, without an interface")
+    return address
+
+
+def _ipv6_with_prefix(value: str) -> str:
+    with suppress(ValueError):
+        interface = IPv6Interface(value)
+        address = interface.ip
+        if (
+            "/" in value
+            and "%" not in value
+            and not (address.is_multicast or address.is_link_local or address.is_reserved)
+        ):
+            return str(interface)
+    raise problem("is not a host's IPv6 address with its prefix length", "an address like 2001:db8::2/64")
+
+
+Ipv4 = Annotated[Address, Rules(_ipv4)]
+
+
+class RouteModel(Model):
+    """A static route.
+
+    :ivar to: the destination network.
+    :ivar via: the router.
+    """
+
+    to: Cidr
+    via: Ipv4
+
+
+class Ipv6Model(Model):
+    """Static IPv6 addresses of an interface, beside its IPv4 address.
+
+    :ivar addresses: the address of each host with its prefix length, by host name.
+    :ivar gateway: default gateway for IPv6; default: from router advertisements.
+    """
+
+    addresses: dict[Name, Annotated[str, Rules(_ipv6_with_prefix)]]
+    gateway: Annotated[Address, Rules(_ipv6)] | None = None
