@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from pathlib import Path
 
 from metalswarm.cluster.preview import names_in_short
@@ -62,6 +63,8 @@ def _read_recipes(result: Translated, reader: RecipeReader, source: Source) -> d
             continue
         try:
             recipes[name] = reader.read(service["build"])
+            if names_registry(service.get("image", "")):
+                recipes[name] = replace(recipes[name], platform=service.get("platform", ""))
             _check_exposure(recipes[name], source)
             _check_shared_tag(recipes[name], recipes)
         except BadBuild as fault:

@@ -20,6 +20,7 @@ class Recipe:
     :ivar options: of `docker build`, which change the image.
     :ivar hints: options that only change how it is made, such as caches. They are not in the tag; nor are `secrets`.
     :ivar more_contexts: local ones of `additional_contexts`, by name.
+    :ivar platform: of the service, if its image is for a registry, where a tag has one architecture.
     """
 
     context: BuildContext
@@ -29,12 +30,15 @@ class Recipe:
     hints: tuple[str, ...] = field(repr=False)
     secrets: Mapping[str, bytes] = field(repr=False)
     more_contexts: Mapping[str, BuildContext]
+    platform: str = ""
 
     @property
     def tag(self) -> str:
         """A digest of the inputs. Another formula would restart every built service after an upgrade."""
         more = {name: context.digest for name, context in self.more_contexts.items()}
         inputs = [self.context.digest, self.dockerfile.hex(), dict(self.arguments), sorted(self.options), more]
+        if self.platform:
+            inputs.append(self.platform)
         return hashlib.sha256(json.dumps(inputs, sort_keys=True).encode()).hexdigest()[:TAG_DIGITS]
 
 

@@ -33,6 +33,8 @@ _CURES = {
     "unknown flag": "install Docker's plugin buildx on this machine",
     "Cannot connect to the Docker daemon": "start Docker on this machine, or set `builder: cluster` in the stack",
 }
+_OTHER_PLATFORM = ("no matching manifest", "no match for platform", "the specified platform")
+_ARCHITECTURE = ("docker", "-H", "unix:///var/run/docker.sock", "image", "inspect", "--format={{.Architecture}}")
 
 
 def supply_images(
@@ -124,7 +126,7 @@ class _Supply:
                 "so that each host gets the image for its own architecture",
             )
         host = _answering(hosts, on_engines(self.ctx, hosts, lambda _host, _ssh, api: None))[0]
-        missing = [image for image in self.build.images if self._pull(host, image)]
+        missing = [image for image in self.build.images if not self._is_in_registry(host, image, architecture)]
         if not missing:
             return
         with self._built(architecture, host) as builder:
@@ -133,6 +135,24 @@ class _Supply:
         for image in missing:
             if refusal := self._pull(host, image):
                 raise refusal
+
+    def _is_in_registry(self, host: str, image: str, architecture: str) -> bool:
+        """Refuse a tag of another architecture: it cannot run here, and a push would break the cluster that uses it."""
+        if refusal := self._pull(host, image):
+            evidence = refusal.seen or ""
+            if not any(sign in evidence for sign in _OTHER_PLATFORM):
+                return False
+        else:
+            pulled = connect(self.ctx, host).run([*_ARCHITECTURE, image]).stdout.strip()
+            if pulled == architecture:
+                return True
+            evidence = f"its architecture is {pulled or 'unknown'}"
+        raise MetalError(
+            f"the registry has the image {image}, but not for {architecture}",
+            host=host,
+            seen=evidence,
+            next_step=f"set `platform: linux/{architecture}` in this cluster's services, which gives them another tag",
+        )
 
     def _push(self, builder: Builder, image: str) -> None:
         try:

@@ -226,3 +226,8 @@ def test_a_project_that_is_its_own_context_gives_the_build_only_the_application(
     assert context() == {*application}
     (tmp_path / ".dockerignore").write_text("!racks")
     assert context() == {*application, "racks/a.yaml"}
+
+
+def test_each_platform_has_its_own_tag_in_a_registry(tmp_path: Path) -> None:
+    keys = "build: ., image: registry.example.net/web, platform: linux/"
+    assert image(built(tmp_path, web(f"{keys}amd64"))) != image(built(tmp_path, web(f"{keys}arm64")))
