@@ -37,7 +37,7 @@ class SwarmNodeProvider(HostResource):
 
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
         from metalswarm.deployment.turn import between_releases
-        from metalswarm.features.service import enter_service, leave_service, returning_on_failure
+        from metalswarm.features.service import enter_service, finish_demotion, leave_service, returning_on_failure
         from metalswarm.rollout.rolling import Layer, rolling
         from metalswarm.swarm.join import ensure_node
         from metalswarm.swarm.record import ReachedRecord
@@ -74,6 +74,8 @@ class SwarmNodeProvider(HostResource):
                 leave_service(ctx, spec.access, spec.cluster)
             report = ensure_node(ctx, spec, record, disrupt=disrupt)
         enter_service(ctx, spec.access, spec.cluster)
+        if before.get("role") == "manager":
+            finish_demotion(ctx, spec.access, spec.cluster)
         volumes.rejoin(spec.host, report.swarm)
         return {"swarm_id": report.swarm, "node_id": report.node, "endpoint": report.endpoint, "membership": MEMBER}
 
@@ -94,8 +96,12 @@ class SwarmNodeProvider(HostResource):
         super().end(id_, seen)
 
     def delete_remote(self, props: dict[str, Any]) -> None:
-        spec = spec_of(NodeSpec, props)
-        leave_swarm(process.ctx(str(props["owner"])), props, identity=spec.identity, spec=spec)
+        from metalswarm.features.service import finish_demotion
+
+        spec, ctx = spec_of(NodeSpec, props), process.ctx(str(props["owner"]))
+        leave_swarm(ctx, props, identity=spec.identity, spec=spec)
+        if props.get("role") == "manager":
+            finish_demotion(ctx, spec.access, spec.cluster)
 
 
 class SwarmNode(Resource, module="metalswarm", name="SwarmNode"):

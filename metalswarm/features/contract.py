@@ -247,6 +247,9 @@ class OnHost(Step, Generic[Spec, Seen]):
     def after_return(self) -> None:
         """Undo :meth:`before_drain`. Also called after a join, and whenever a killed update may have skipped it."""
 
+    def after_demotion(self) -> None:
+        """Remove what only a manager needs. The host has become a worker, or has left the swarm."""
+
     def before_silent_removal(self, silence: str) -> None:
         """Refuse to forget a leaving host that does not answer, if the feature may have data there.
 

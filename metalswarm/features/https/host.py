@@ -10,6 +10,7 @@ from metalswarm.compose.proxy import PROXY_DIRECTORY
 from metalswarm.consul import spec as consul
 from metalswarm.errors import HostError
 from metalswarm.features.contract import OnHost
+from metalswarm.features.demotion import postpone_until_demotion
 from metalswarm.features.https.files import COMMAND, HOME, PROGRAM, SETTINGS, TIMERS, UNITS
 from metalswarm.features.https.plan import State
 from metalswarm.features.https.program.settings import Settings
@@ -63,6 +64,9 @@ class Host(OnHost[HttpsRole, State]):
         if self.spec is None:
             self._empty_proxy_if_demoted()
 
+    def after_demotion(self) -> None:
+        self.ssh.script(_EMPTY_PROXY)
+
     def _empty_proxy_if_demoted(self) -> None:
         """Spare a proxy that still serves: an update removes this feature long before it demotes the manager."""
         _AFTER_DEMOTION.run(self.ssh, PROXY_DIRECTORY, f"{HTTPS}_proxy")
@@ -88,7 +92,7 @@ class Host(OnHost[HttpsRole, State]):
         self.ssh.run(["rm", "-rf", "--", HOME])
         if cluster and cluster.https and self.host in {*cluster.hosts} - {*cluster.managers}:
             self._empty_proxy_if_demoted()
-        else:
+        elif not (cluster and cluster.https and postpone_until_demotion(self)):
             self.ssh.script(_EMPTY_PROXY)
         self.ssh.remove(COMMAND.installed)
 

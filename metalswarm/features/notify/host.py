@@ -24,12 +24,14 @@ class Host(TimerOnHost[NotifySpec]):
         settings = Settings(spec.cluster, self.host, spec.manager, *read_urls(spec, self.ctx.credentials))
         return {**PROGRAM.sources, SETTINGS: json.dumps(asdict(settings))}
 
-    def apply(self) -> str:
-        super().apply()
+    def _served_manager(self) -> bool:
+        return self.change.old is not None and self.change.old.manager
+
+    def _change_timer(self) -> None:
+        super()._change_timer()
         if self.spec is None:
             self.ssh.remove(SPARE_MEMORY)
         host = self.ctx.fleet.hosts.get(self.host)
         if self.spec is None and host and host.is_manager and NAME not in host.features:
             # Old messages must not arrive when the key returns. Another manager may have been first.
             self.ssh.script(_FORGET, NOTIFY_RECORD, check=False)
-        return ""

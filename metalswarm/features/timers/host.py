@@ -9,6 +9,7 @@ from metalswarm.advice import Problem, on_host
 from metalswarm.context import Context
 from metalswarm.errors import HostError
 from metalswarm.features.contract import OnHost, Spec
+from metalswarm.features.demotion import postpone_until_demotion
 from metalswarm.features.timers.files import TimerProgram
 from metalswarm.features.timers.plan import TimerState
 from metalswarm.host.package_managers import packages_of
@@ -34,6 +35,18 @@ class TimerOnHost(OnHost[Spec, TimerState]):
             install_python(self.ctx, self.ssh)
 
     def apply(self) -> str:
+        if not (self._served_manager() and postpone_until_demotion(self)):
+            self._change_timer()
+        return ""
+
+    def after_demotion(self) -> None:
+        if read_timer(self.ssh, self.program, self.files()) is not TimerState.MISSING:
+            self._change_timer()
+
+    def _served_manager(self) -> bool:
+        return self.change.old is not None
+
+    def _change_timer(self) -> None:
         ssh, program, deadline = self.ssh, self.program, self.ctx.run.deadline(self.ctx.fleet.deadlines.ready)
         if self.spec:
             files = [File(path, text, 0o600) for path, text in self.files().items()]
@@ -42,7 +55,6 @@ class TimerOnHost(OnHost[Spec, TimerState]):
         else:
             remove_unit(ssh, *program.units, deadline=deadline)
             ssh.run(["rm", "-rf", "--", program.folder])
-        return ""
 
 
 def install_python(ctx: Context, ssh: Ssh) -> None:

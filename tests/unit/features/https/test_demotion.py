@@ -4,7 +4,7 @@ import pytest
 
 from metalswarm.compose.proxy import PROXY_DIRECTORY
 from metalswarm.features.https.files import SETTINGS
-from metalswarm.features.service import enter_service
+from metalswarm.features.service import enter_service, finish_demotion
 from metalswarm.runtime.provider.process import process
 from tests.unit.features import machine as machines
 from tests.unit.small_fleet import OWNER
@@ -45,4 +45,12 @@ def test_a_host_that_was_demoted_by_hand_loses_them_at_once(stack, machine):
 
 def test_a_destroy_deletes_them(stack, machine):
     stack.destroy()
+    assert not machine.read(CERTIFICATES)
+
+
+def test_a_manager_that_moves_to_another_pool_keeps_them_until_it_has_left(stack, machine):
+    stack.up(managed_by("n1") | {"pools": {"core": {"hosts": ["n1"]}, "engines": {"hosts": ["n2", "n3"]}}})
+    assert machine.read(CERTIFICATES)
+    ctx = process.ctx(OWNER)
+    finish_demotion(ctx, ctx.access("n2"), "blue")
     assert not machine.read(CERTIFICATES)
