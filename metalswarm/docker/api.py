@@ -25,9 +25,10 @@ from metalswarm.ssh.session import Ssh
 from metalswarm.ssh.tunnel_client import TunnelClient
 from metalswarm.wait import Deadline
 
-__all__ = ["DockerApi", "EngineRefused", "EngineSilent", "EngineUnready", "read_data_folder"]
+__all__ = ["NOT_INSTALLED", "DockerApi", "EngineRefused", "EngineSilent", "EngineUnready", "read_data_folder"]
 
 
+NOT_INSTALLED = "Docker is not installed yet"
 _SOCKET = "/var/run/docker.sock"
 # An explicit -H, because root's Docker context or DOCKER_HOST may name another engine.
 _DIAL = ("docker", "-H", f"unix://{_SOCKET}", "system", "dial-stdio")
@@ -412,7 +413,7 @@ def _message(answer: httpx.Response) -> str:
 def _cause(client: TunnelClient) -> str:
     """Return the reason why the connection failed, if known."""
     failure = client.failure or ""
-    return "Docker is not installed yet" if "status 127" in failure else failure
+    return NOT_INSTALLED if "status 127" in failure else failure
 
 
 def read_data_folder(api: DockerApi) -> DataFolder:

@@ -259,11 +259,12 @@ def _not_reached(access: Access, verdict: Verdict, seen: str) -> HostError | Non
 
 
 def _refused(access: Access, seen: str, count: int) -> HostError:
+    logins = "1 login" if count == 1 else f"{count} logins"
     return HostError(
         f"the host refuses the SSH key of profile {access.key!r}",
         fault=HostFault.AUTH,
         host=access.host,
-        tried=[f"{count} logins as {access.user!r} with this key"],
+        tried=[f"{logins} as {access.user!r} with this key"],
         seen=seen,
         next_step=(
             f"on the host's console, add the public key of this profile to ~{access.user}/.ssh/authorized_keys. If "

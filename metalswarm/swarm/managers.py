@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from metalswarm.advice import quorum_lost
 from metalswarm.context import Context
-from metalswarm.docker.api import DockerApi, EngineSilent
+from metalswarm.docker.api import NOT_INSTALLED, DockerApi, EngineSilent
 from metalswarm.errors import Cancelled, ClusterError, HostError, HostFault, MetalError
 from metalswarm.settings.access import Access
 from metalswarm.settings.spec import HostFacts
@@ -39,7 +39,6 @@ class ReachableManagers:
     :param access: SSH access of that host; None leaves it out.
     :param peers: more hosts from the inventory, tried after those of the cluster.
     :ivar seen: why no manager has answered.
-    :ivar next_step: what to do then.
     """
 
     def __init__(
@@ -55,12 +54,23 @@ class ReachableManagers:
         self._silent: dict[str, float] = {}
         self._failures: dict[str, str] = {}
         self.seen = "no host was asked yet"
-        self.next_step = quorum_lost(spec.name if spec else cluster)
+        self._recovery = quorum_lost(spec.name if spec else cluster)
+        self._login_cures: dict[str, str] = {}
+
+    @property
+    def next_step(self) -> str:
+        """Advice if no manager answers. One that only refuses the login needs no recovery."""
+        return next((cure for name, cure in self._login_cures.items() if name in self._wanted), self._recovery)
 
     @property
     def names(self) -> tuple[str, ...]:
         """Other hosts that may be managers."""
         return tuple(self._names)
+
+    @property
+    def all_lack_docker(self) -> bool:
+        """True if every host has answered that it has no Docker, as before the first update."""
+        return bool(self._names) and all(self._failures.get(name, "").endswith(NOT_INSTALLED) for name in self._names)
 
     def learn(self, *hosts: str, addresses: tuple[str, ...] = ()) -> None:
         """Add possible managers, as host names or as `ip:port` addresses."""
@@ -82,6 +92,7 @@ class ReachableManagers:
             if access is None or (briefly and name not in briefly):
                 continue
             begun = self._ctx.run.clock()
+            self._login_cures.pop(name, None)
             with ExitStack() as stack:
                 try:
                     ssh = self._connect(access)
@@ -90,7 +101,7 @@ class ReachableManagers:
                 except Cancelled:
                     raise
                 except MetalError as error:
-                    self._failures[name] = f"{name}: {error.seen or error.what}"
+                    self._note_failure(name, error)
                     answers.append(self._failures[name])
                     is_expected = briefly and isinstance(error, EngineSilent)
                     if (now := self._ctx.run.clock()) - begun > _QUICK_SECONDS and not is_expected:
@@ -121,6 +132,11 @@ class ReachableManagers:
             except MetalError:
                 continue
             yield name, local
+
+    def _note_failure(self, name: str, error: MetalError) -> None:
+        self._failures[name] = f"{name}: {error.seen or error.what}"
+        if isinstance(error, HostError) and error.fault is HostFault.AUTH and error.next_step:
+            self._login_cures[name] = error.next_step
 
     def _connect(self, access: Access) -> Ssh:
         """Connect to a host, and refuse another key than the pinned one before anything is sent.
@@ -193,6 +209,12 @@ def open_manager(ctx: Context, cluster: str) -> Iterator[tuple[DockerApi, View]]
     """
     managers = ReachableManagers(ctx, cluster)
     with managers.open(None) as found:
+        if found is None and managers.all_lack_docker:
+            raise ClusterError(
+                f"{cluster} has no swarm yet",
+                seen=managers.seen,
+                next_step="run `pulumi up --refresh`, which installs Docker",
+            )
         if found is None:
             raise ClusterError(
                 f"no manager of {cluster} answers",

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
+from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
 from metalswarm.deployment.objects import Entry, labels_of, name_of
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import ClusterError
@@ -119,6 +120,11 @@ class Listing:
             if container.is_running and index in (None, container.index):
                 return container
         name = name_of(service)
+        if SCHEDULE_LABEL in labels_of(service):
+            raise ClusterError(
+                f"job {name} has a container only during a scheduled run",
+                next_step=f"use `metalswarm run {name} sh`, which opens a shell in a new container",
+            )
         raise ClusterError(
             f"service {name} has no running replica {index}" if index else f"service {name} is not running",
             next_step=f"run `metalswarm ps --all {name}`, which shows its tasks. `metalswarm run` starts a new one",

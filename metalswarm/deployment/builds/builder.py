@@ -140,7 +140,7 @@ class Builder:
         ):
 
             def has_ended() -> bool | Pending:
-                return process.poll() is not None or Pending("".join(self._tail(log.fileno())[-1:]))
+                return process.poll() is not None or Pending("".join(self._tail(log.fileno())[-1:]) or "no output yet")
 
             try:
                 next_step = "run `pulumi up` again, which continues from Docker's cache"

@@ -100,15 +100,18 @@ def choose_key(running: Sequence[Access]) -> Key:
     return keys[0] if len(keys) == 1 else _try_keys(keys, log_in)[0]
 
 
-def _try_keys(keys: Sequence[Key], use: Callable[[SshPool], T]) -> tuple[Key, T]:
+def _try_keys(keys: Sequence[Key], use: Callable[[SshPool], T], refused: Sequence[Key] = ()) -> tuple[Key, T]:
     try:
         with SshPool(Credentials.from_config({"metalswarm:ssh-default": keys[0].text})) as pool:
             return keys[0], use(pool)
     except HostError as error:
+        tried = [*refused, keys[0]]
         if len(keys) > 1 and error.fault in _REFUSED:
-            return _try_keys(keys[1:], use)
+            return _try_keys(keys[1:], use, tried)
         if error.fault is HostFault.AUTH:
-            error.next_step = "check the user, and load a key that all hosts accept with `ssh-add`"
+            error.what = "the host refuses the SSH login"
+            error.tried = tuple(f"the key from {key.source}" for key in tried)
+            error.next_step = "correct the user in USER@ADDRESS, or load a key that all hosts accept with `ssh-add`"
         elif error.fault in SILENT:
             error.next_step = "check the address. Give a server that is off as NAME=ADDRESS,bmc=ADDRESS"
         raise

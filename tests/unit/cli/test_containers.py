@@ -61,6 +61,13 @@ def test_a_task_on_a_dead_host_is_not_entered() -> None:
         listing.running(web, 1)
 
 
+def test_exec_between_scheduled_runs_advises_a_new_container() -> None:
+    report = service("shop_report")
+    report["Spec"]["Labels"] |= {"metalswarm.schedule": "@daily"}
+    with pytest.raises(ClusterError, match="`metalswarm run shop_report sh`"):
+        Listing([report], (), NODES).running(report, None)
+
+
 def test_run_never_starts_away_from_the_data() -> None:
     db = service("shop_db")
     db["Spec"]["TaskTemplate"]["Placement"] = {"Constraints": ["node.labels.metalswarm.volume.data == here"]}

@@ -16,7 +16,7 @@ from typer.testing import CliRunner
 from metalswarm.cli.init import app
 from metalswarm.cli.validate import app as validate
 from metalswarm.commands.discover.write import write_down
-from metalswarm.errors import SettingsError
+from metalswarm.errors import HostError, SettingsError
 from metalswarm.project.ci_files import ci_files
 from metalswarm.project.new_project import complete_project
 from metalswarm.project.setup.ssh import choose_key
@@ -428,3 +428,12 @@ def test_setup_chooses_the_key_that_the_hosts_accept(sshd, tmp_path, monkeypatch
     make_key(tmp_path / ".ssh/id_ed25519")
     (tmp_path / ".ssh/id_rsa").write_text((sshd.folder / "login").read_text())
     assert choose_key([sshd.access()]).source.endswith("id_rsa")
+
+
+def test_a_refused_setup_names_the_keys_that_it_has_tried(sshd, tmp_path, monkeypatch):
+    monkeypatch.setenv("HOME", str(tmp_path))
+    (tmp_path / ".ssh").mkdir()
+    make_key(tmp_path / ".ssh/id_ed25519")
+    make_key(tmp_path / ".ssh/id_rsa")
+    with pytest.raises(HostError, match=r"(?s)refuses the SSH login.*/id_ed25519.*/id_rsa.*correct the user"):
+        choose_key([sshd.access()])

@@ -10,8 +10,9 @@ from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding
 
-from metalswarm.docker.api import EngineUnready
-from metalswarm.swarm.managers import ReachableManagers
+from metalswarm.docker.api import NOT_INSTALLED, EngineSilent, EngineUnready
+from metalswarm.errors import ClusterError, HostError, HostFault
+from metalswarm.swarm.managers import ReachableManagers, open_manager
 from metalswarm.swarm.nodes import set_availability
 from metalswarm.wait import Run
 from tests.unit.small_fleet import small_fleet
@@ -89,3 +90,21 @@ def test_a_manager_that_is_being_changed_is_asked_after_the_others_and_before_wo
     ctx = Mock(run=Run(), fleet=Mock(clusters={"blue": cluster}, facts=lambda _: None))
     ctx.slots.holds, ctx.fencing.known = "n1".__eq__, lambda _: None
     assert [*ReachableManagers(ctx, "blue")._order()] == order.split()
+
+
+@pytest.mark.parametrize(
+    ("second", "advice"),
+    [
+        (EngineSilent("silent", seen=NOT_INSTALLED), "which installs Docker"),
+        (HostError("refused", host="n2", fault=HostFault.AUTH, next_step="correct the user"), "correct the user"),
+        (EngineSilent("silent", seen="timed out"), "`metalswarm recover blue`"),
+    ],
+)
+def test_a_recovery_is_advised_only_for_managers_that_may_be_lost(second, advice):
+    cluster = SimpleNamespace(name="blue", managers=["n1", "n2"], hosts=["n1", "n2"])
+    ctx = Mock(run=Run(), fleet=Mock(clusters={"blue": cluster}, facts=lambda _: Mock(hold=False, lost=False)))
+    ctx.slots.holds, ctx.fencing.known = lambda _: False, lambda _: None
+    ctx.ssh.connect.side_effect = [EngineSilent("silent", seen=NOT_INSTALLED), second]
+    with pytest.raises(ClusterError) as refusal, open_manager(ctx, "blue"):
+        pass
+    assert refusal.value.next_step.endswith(advice)
