@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
+from dataclasses import dataclass, field
 from email.utils import parsedate_to_datetime
 from typing import Any, Protocol
 
@@ -34,6 +35,19 @@ _SLOW = 1.0  # seconds of an answer from which on a BMC gets more time
 _PATIENCE = 8  # a slow BMC gets this multiple of its last answer's time, and in all of `deadlines.bmc`
 _SHOWN = 80
 _DIGITS = 9  # longest number of seconds that is parsed
+
+
+@dataclass
+class _Attempts:
+    """History of one request.
+
+    :ivar busy: status of the last answer, if the BMC reported busy.
+    """
+
+    what: str
+    progress: Progress
+    tried: list[str] = field(default_factory=list)
+    busy: int | None = None
 
 
 class RedfishConnection:
@@ -115,63 +129,82 @@ class RedfishConnection:
                 seen=ascii(path)[:_SHOWN],
             )
         first = self.deadline.within(self._timeout)
-        progress = Progress(f"its BMC answers: {what}", self.deadline, self.address.host)
-        tried: list[str] = []
-        busy: int | None = None
+        attempts = _Attempts(what, Progress(f"its BMC answers: {what}", self.deadline, self.address.host))
+        not_repeated = final if method == "GET" else (*final, *_MAYBE_DONE)
         while not (limit := self.deadline if self._reached else first).passed:
             self._pace.wait(self.deadline.run, self.address.host)
             once = limit.within(max(_ANSWER, limit.remaining / 2))
             try:
-                own = {} if public else self._login.headers(once, tried)
+                own = {} if public else self._login.headers(once, attempts.tried)
                 answer = self._exchange(method, path, {**(headers or {}), **own}, body, once)
             except LoginLater as later:
                 answer = later.answer
             except CertificateRefused as refused:
                 raise untrusted(self.address, refused) from None
             except Unreachable as error:
-                tried.append(f"connect: {error}")
-                if not self._reached:
-                    raise failure(
-                        self.address, BmcFault.UNREACHABLE, "does not answer", tried=tried, seen=str(error)
-                    ) from None
-                progress.waiting(str(error))
-                self._wait(_PAUSE, limit)  # the BMC answered before, so it is restarting
+                self._await_restart(error, attempts, limit)
                 continue
             except (Silence, Hangup, Garbled) as error:
-                if busy and limit.passed and once.seconds < _ANSWER:
+                if attempts.busy and limit.passed and once.seconds < _ANSWER:
                     break  # the deadline has cut off this request, which is no sign of silence
-                tried.append(f"{what}: {error}")
-                busy = None
-                if not repeatable:
-                    raise self._unanswered(what, tried, "; it may have taken effect") from None
-                if isinstance(error, Garbled):
-                    raise failure(
-                        self.address, BmcFault.PROTOCOL, "does not support Redfish", tried=tried, seen=str(error)
-                    ) from None
-                progress.waiting(str(error))
-                self._wait(_PAUSE, limit)
+                self._pause_after_loss(error, attempts, limit, repeatable=repeatable)
                 continue
             self._reached = True
-            if answer.status == 401 and public:
-                public = False  # against the standard, this BMC requires a login here
-                continue
-            if answer.status == 401:
-                self._login.refused(answer, tried)
-                continue
-            if not public and answer.status < 500 and answer.status not in BUSY_CODES:
-                self._login.accepted()
-            if answer.status in {_FORBIDDEN}.difference(final):
-                raise self.refusal(answer, f"refuses to {what}")
-            pause = self.retry_after(answer)
-            again = repeatable and answer.status not in final and (method == "GET" or answer.status not in _MAYBE_DONE)
-            if again and pause is not None and pause < self.deadline.remaining:
-                tried.append(f"{what}: {describe(answer, self._secrets)}")
-                busy = answer.status if answer.status in BUSY_CODES else None
-                progress.waiting(describe(answer, self._secrets))
-                self._wait(pause, self.deadline)
-                continue
-            return answer
-        raise self._unanswered(what, tried, f" within {limit}", busy)
+            if not self._is_admitted(answer, attempts, public=public, final=final):
+                public = False  # against the standard, some BMCs require a login for the service root
+            elif not repeatable or answer.status in not_repeated or not self._pause_if_busy(answer, attempts):
+                return answer
+        raise self._unanswered(what, attempts.tried, f" within {limit}", attempts.busy)
+
+    def _await_restart(self, error: Unreachable, attempts: _Attempts, limit: Deadline) -> None:
+        """Pause after a failed connection. Only a BMC that has answered before counts as restarting."""
+        attempts.tried.append(f"connect: {error}")
+        if not self._reached:
+            raise failure(
+                self.address, BmcFault.UNREACHABLE, "does not answer", tried=attempts.tried, seen=str(error)
+            ) from None
+        attempts.progress.waiting(str(error))
+        self._wait(_PAUSE, limit)
+
+    def _pause_after_loss(self, error: Exception, attempts: _Attempts, limit: Deadline, *, repeatable: bool) -> None:
+        """Pause after a lost answer. Raise a BmcError if the request is not to be sent again."""
+        attempts.tried.append(f"{attempts.what}: {error}")
+        attempts.busy = None
+        if not repeatable:
+            raise self._unanswered(attempts.what, attempts.tried, "; it may have taken effect") from None
+        if isinstance(error, Garbled):
+            raise failure(
+                self.address, BmcFault.PROTOCOL, "does not support Redfish", tried=attempts.tried, seen=str(error)
+            ) from None
+        attempts.progress.waiting(str(error))
+        self._wait(_PAUSE, limit)
+
+    def _is_admitted(self, answer: Answer, attempts: _Attempts, *, public: bool, final: tuple[int, ...]) -> bool:
+        """Tell the login how it has fared. Return False if the request needs another one.
+
+        :raises BmcError: AUTH, PRIVILEGE.
+        """
+        if answer.status == 401:
+            if not public:
+                self._login.refused(answer, attempts.tried)
+            return False
+        if not public and answer.status < 500 and answer.status not in BUSY_CODES:
+            self._login.accepted()
+        if answer.status == _FORBIDDEN and _FORBIDDEN not in final:
+            raise self.refusal(answer, f"refuses to {attempts.what}")
+        return True
+
+    def _pause_if_busy(self, answer: Answer, attempts: _Attempts) -> bool:
+        """Wait as long as a busy BMC asks. Return False if it is not busy, or the deadline would pass."""
+        pause = self.retry_after(answer)
+        if pause is None or pause >= self.deadline.remaining:
+            return False
+        reason = describe(answer, self._secrets)
+        attempts.tried.append(f"{attempts.what}: {reason}")
+        attempts.busy = answer.status if answer.status in BUSY_CODES else None
+        attempts.progress.waiting(reason)
+        self._wait(pause, self.deadline)
+        return True
 
     def _exchange(
         self, method: str, path: str, headers: Mapping[str, str], body: Mapping[str, Any] | None, limit: Deadline
