@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import replace
 from datetime import UTC, datetime
 
-from metalswarm.bmc.errors import failure
+from metalswarm.bmc.errors import Unlicensed, failure
 from metalswarm.bmc.interface import Account, PasswordLogin
 from metalswarm.bmc.password_journal import (
     Change,
@@ -68,7 +68,11 @@ def ensure_password(
             problem = refuse_password(login, logins[wanted], wanted)
             if problem:
                 raise SettingsError([f"metalswarm:bmc-{wanted}: {problem}"])
-        return _PasswordChange(bmc, records, logins, wanted).run(change)
+        try:
+            return _PasswordChange(bmc, records, logins, wanted).run(change)
+        except Unlicensed as refusal:  # at the login or the list of users, so no password was set
+            ipmi = pool.password_over_ipmi(address, refusal, deadline=deadline)
+        return _PasswordChange(ipmi, records, logins, wanted).run(change)
 
 
 class _PasswordChange:

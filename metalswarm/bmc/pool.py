@@ -123,14 +123,19 @@ class BmcPool:
             try:
                 bmc = session.enter_context(self._logged_in(used, spoken, deadline))
             except Unlicensed as refusal:
-                ipmi = self._protocols.over_ipmi(used, deadline, route)
-                if ipmi is None:
-                    raise
-                reason = f"its BMC has no license for Redfish: {refusal.seen}"
-                deadline.run.progress(f"{used.host}: {reason}; using IPMI")
-                self._protocols.note_unlicensed(used, reason)
+                ipmi = self._ipmi_instead(used, refusal, deadline)
                 bmc = session.enter_context(self._logged_in(used, ipmi, deadline))
             yield bmc
+
+    def _ipmi_instead(self, address: BmcAddress, refusal: Unlicensed, deadline: Deadline) -> BmcAddress:
+        """Use IPMI for the rest of this run, and return its address. Raise the refusal if IPMI cannot be used."""
+        ipmi = self._protocols.over_ipmi(address, deadline, route_to(address, self.ssh))
+        if ipmi is None:
+            raise refusal
+        reason = f"its BMC has no license for Redfish: {refusal.seen}"
+        deadline.run.progress(f"{address.host}: {reason}; using IPMI")
+        self._protocols.note_unlicensed(address, reason)
+        return ipmi
 
     @contextmanager
     def ipmi_beside(self, address: BmcAddress, profile: str, *, deadline: Deadline) -> Iterator[Bmc | None]:
@@ -290,6 +295,11 @@ class BmcPool:
         ):
             spoken = self._protocols.settle(address, deadline, route)
             yield self._password_login(spoken, self._endpoint(spoken), deadline), self._records
+
+    def password_over_ipmi(self, address: BmcAddress, refusal: Unlicensed, *, deadline: Deadline) -> PasswordLogin:
+        """Replace the login of :meth:`alone`, within its block. Raise the refusal if IPMI cannot be used."""
+        ipmi = self._ipmi_instead(address, refusal, deadline)
+        return self._password_login(ipmi, self._endpoint(ipmi), deadline)
 
     def _password_login(self, address: BmcAddress, endpoint: Endpoint, deadline: Deadline) -> PasswordLogin:
         pace = self._rate_limit(endpoint)

@@ -24,6 +24,7 @@ __all__ = [
     "argument_of",
     "describe",
     "names_any",
+    "needs_license",
     "refusal",
     "session_path",
 ]
@@ -54,6 +55,11 @@ def describe(answer: Answer, secrets: Collection[str] = ()) -> str:
     return f"HTTP {answer.status}" + (f" ({text[:_SHOWN]})" if text else "")
 
 
+def needs_license(answer: Answer) -> bool:
+    """Return True for a refusal with a vendor's key like OemLicenseNotPassed or LicenseKeyRequired."""
+    return not answer.ok and any("License" in _key(message) for message in _messages(answer))
+
+
 def refusal(
     address: BmcAddress,
     answer: Answer,
@@ -65,8 +71,7 @@ def refusal(
 ) -> BmcError:
     """Make the error for a request that the BMC refused."""
     next_step, kind = None, BmcError
-    # Vendors have their own keys, like OemLicenseNotPassed and LicenseKeyRequired.
-    if any("License" in _key(message) for message in _messages(answer)):
+    if needs_license(answer):
         what = f"{'refuses the login' if fault is BmcFault.AUTH else what}: it needs a license"
         fault, next_step, kind = BmcFault.PRIVILEGE, advice(_GET_LICENSE, address), Unlicensed
     elif names_any(answer, MUST_CHANGE):

@@ -10,7 +10,16 @@ from typing import Any
 from metalswarm.bmc.errors import SET_BY_HAND, advice, failure
 from metalswarm.bmc.interface import PasswordResult
 from metalswarm.bmc.limits import RateLimit
-from metalswarm.bmc.redfish.auth import MUST_CHANGE, SLOT_MESSAGES, argument_of, describe, names_any, session_path
+from metalswarm.bmc.redfish.auth import (
+    MUST_CHANGE,
+    SLOT_MESSAGES,
+    argument_of,
+    describe,
+    names_any,
+    needs_license,
+    refusal,
+    session_path,
+)
 from metalswarm.bmc.redfish.connection import ROOT, patch, untrusted
 from metalswarm.bmc.redfish.http import Answer, CertificateRefused, Garbled, Hangup, Http, Silence, is_sendable
 from metalswarm.bmc.redfish.systems import link_to, member_paths
@@ -103,6 +112,7 @@ class RedfishAccount:
             if answer.ok and is_sendable(token := answer.headers.get("x-auth-token", "")) and token:
                 self._token, self._session = token, session_path(answer, sessions)
                 return
+            self._check_license(answer, "refuses the login")
             fault = self._fault(answer)
             if fault not in (BmcFault.NO_SLOT, BmcFault.TIMEOUT):
                 break
@@ -110,6 +120,10 @@ class RedfishAccount:
         words = f"wrong user or password (credential profile '{self._address.credentials}')"
         what = words if fault is BmcFault.AUTH else "opens no session"
         raise failure(self._address, fault, what, tried=tried, seen=seen)
+
+    def _check_license(self, answer: Answer, what: str) -> None:
+        if needs_license(answer):
+            raise refusal(self._address, answer, BmcFault.PRIVILEGE, what, secrets=(self._login.password,))
 
     def _fault(self, answer: Answer) -> BmcFault:
         if names_any(answer, SLOT_MESSAGES):
@@ -141,7 +155,9 @@ class RedfishAccount:
 
     def get(self, path: str) -> Answer:
         """Call :meth:`ask` for a resource."""
-        return self.ask("GET", path)
+        answer = self.ask("GET", path)
+        self._check_license(answer, f"does not return {path}")
+        return answer
 
     def request(
         self,
@@ -160,6 +176,7 @@ class RedfishAccount:
         names: list[str] = []
         try:
             service = self.ask("GET", link_to(self._root, "AccountService") or f"{ROOT}AccountService")
+            self._check_license(service, "does not list its users")
             if names_any(service, MUST_CHANGE):
                 self._path = argument_of(service, MUST_CHANGE)
             else:

@@ -185,6 +185,24 @@ def test_auto_is_changed_over_the_protocol_that_answers(bench, tmp_path):
         redfish.close()
 
 
+@pytest.mark.parametrize("path", ["/Sessions", "/AccountService", "/Accounts"])
+def test_auto_is_changed_over_ipmi_if_redfish_needs_a_license(bench, tmp_path, path):
+    redfish = LockingRedfish(tmp_path / "bmc", OLD)
+    redfish.fault(
+        {"match": {"path": path}, "action": "answer", "status": 403, "message": "SMC.1.0.OemLicenseNotPassed"}
+    )
+    pinned = replace(bench.address, fingerprint=redfish.certificate.fingerprint)
+    only_redfish = replace(pinned, protocol=BmcProtocol.REDFISH, port=redfish.port)
+    auto = replace(pinned, protocol=BmcProtocol.AUTO, redfish_port=redfish.port)
+    try:
+        with pytest.raises(BmcError, match="next: install the license"):
+            ensure_password(bench.pool, bench.credentials, only_redfish, "new", deadline=Run().deadline(60))
+        assert ensure_password(bench.pool, bench.credentials, auto, "new", deadline=Run().deadline(60))
+    finally:
+        redfish.close()
+    assert (bench.bmc.password, bench.bmc.wrong, bench.power()) == (NEW, 0, "off")
+
+
 def closed_port() -> int:
     with socket.create_server(("127.0.0.1", 0)) as server:
         return int(server.getsockname()[1])
