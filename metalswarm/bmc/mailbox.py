@@ -15,13 +15,17 @@ from metalswarm.wait import Run
 if TYPE_CHECKING:
     from metalswarm.bmc.pool import BmcPool
 
-__all__ = ["Mailbox"]
+__all__ = ["Mailbox", "new_secret"]
 
 _MARK = bytes.fromhex("4d535731")
 """Begin of a secret in the BMC's mailbox, which may hold the data of other programs."""
 _SECRET_BYTES = 16
 # Seconds for IPMI beside a Redfish session, whose deadline goes on meanwhile.
 _BESIDE_SECONDS = 6.0
+
+
+def new_secret() -> str:
+    return (_MARK + secrets.token_bytes(_SECRET_BYTES - len(_MARK))).hex()
 
 
 @dataclass(frozen=True)
@@ -38,8 +42,12 @@ class Mailbox:
 
     def leave_secret(self) -> str:
         """Leave a new secret, by which the machine proves itself. Return it; empty without a mailbox."""
-        secret = _MARK + secrets.token_bytes(_SECRET_BYTES - len(_MARK))
-        return secret.hex() if self._use(lambda bmc: bmc.set_mailbox(secret)) else ""
+        secret = new_secret()
+        return secret if self.write(secret) else ""
+
+    def write(self, secret: str) -> bool:
+        """Return True if the BMC has confirmed the secret. After a lost answer, it may have it all the same."""
+        return self._use(lambda bmc: bmc.set_mailbox(bytes.fromhex(secret)))
 
     def clear(self) -> None:
         self._use(lambda bmc: bmc.set_mailbox(bytes(_SECRET_BYTES)))

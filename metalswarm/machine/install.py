@@ -6,8 +6,8 @@ import secrets
 from dataclasses import dataclass, replace
 
 from metalswarm.actions import Action, Verb
-from metalswarm.bmc.interface import Bmc, HasIdentifiers
-from metalswarm.bmc.mailbox import Mailbox
+from metalswarm.bmc.interface import Bmc, HasIdentifiers, HasMailbox
+from metalswarm.bmc.mailbox import Mailbox, new_secret
 from metalswarm.context import Context
 from metalswarm.errors import SILENT, HostError, HostFault, SettingsError
 from metalswarm.machine.bios import stage_bios
@@ -26,7 +26,7 @@ from metalswarm.netboot.boot_host import (
 )
 from metalswarm.netboot.seed import answers, network_config, user_data
 from metalswarm.netboot.task import Event, InstallTask
-from metalswarm.settings.access import Access, BmcProtocol
+from metalswarm.settings.access import Access, BmcAddress, BmcProtocol
 from metalswarm.settings.credentials import correction
 from metalswarm.settings.installation import BootSpec, InstallSpec, System
 from metalswarm.ssh.keys import authorized_keys
@@ -72,47 +72,60 @@ def boot_installer(ctx: Context, spec: MachineSpec, *, is_up: bool = True) -> st
     """
     assert spec.bmc is not None
     ctx.before_erase(ctx, spec.host, spec.access if is_up else None)
-    secret = ""
     if spec.install:
         # Before the BMC is told, because a boot host that does not answer is the most frequent fault.
         boot, system = _service(ctx, spec), _system(ctx, spec.host, spec.install)
-        _public_keys(ctx, spec, system)
+        task = _task(ctx, spec, spec.install, system, boot)
         ensure_service(ctx, boot, [*ctx.fleet.images(boot), system])
     if (wanted := ctx.fleet.hosts.get(spec.host)) and stage_bios(ctx, spec.bmc, wanted.bios):
         ctx.run.record(Action(Verb.CHANGE_BIOS, spec.host))
+    if spec.install:
+        task = _with_identity(ctx, spec.bmc, task)
     with ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(ctx.fleet.deadlines.bmc)) as bmc:
         guid = bmc.guid()
-        if spec.install:
-            secret = Mailbox(ctx.bmcs, spec.bmc, bmc, ctx.run).leave_secret()
-            if not secret:
-                spec = _identified_by_mac(ctx, spec, bmc)
         ctx.run.record(Action(Verb.INSTALL, spec.host))
         request_installer(ctx, bmc, spec)
     if spec.install:
         try:
-            arm_task(ctx, boot, _task(ctx, spec, spec.install, system, boot, secret), spec.access.address)
+            arm_task(ctx, boot, task, spec.access.address)
         except BaseException:
             remove_network_boot(ctx, spec)
             raise
     return guid
 
 
-def _identified_by_mac(ctx: Context, spec: MachineSpec, bmc: Bmc) -> MachineSpec:
-    """Return the spec with MACs: those of the inventory, else those that the BMC lists.
+def _with_identity(ctx: Context, address: BmcAddress, task: InstallTask) -> InstallTask:
+    """Leave a secret in the BMC, and return the task with what identifies its machine.
+
+    This has a session of its own, because IPMI beside Redfish may use up the deadline.
+    """
+    secret = new_secret()
+    with ctx.bmcs.open(address, deadline=ctx.run.deadline(ctx.fleet.deadlines.bmc)) as bmc:
+        stored = Mailbox(ctx.bmcs, address, bmc, ctx.run).write(secret)
+        if not stored:
+            task = _identified_by_mac(ctx, task, bmc)
+    if address.protocol is BmcProtocol.AUTO and not isinstance(bmc, HasMailbox):
+        # Over Redfish, MACs are enough: a server may have no access to its own BMC.
+        return replace(task, secret=secret, secret_optional=bool(task.macs))
+    return replace(task, secret=secret) if stored else task
+
+
+def _identified_by_mac(ctx: Context, task: InstallTask, bmc: Bmc) -> InstallTask:
+    """Return the task with MACs: those of the inventory, else those that the BMC lists.
 
     :raises HostError: neither has any.
     """
-    if not spec.macs and isinstance(bmc, HasIdentifiers):
-        spec = replace(spec, macs=bmc.identifiers().macs)
-    if not spec.macs:
+    if not task.macs and isinstance(bmc, HasIdentifiers):
+        task = replace(task, macs=bmc.identifiers().macs)
+    if not task.macs:
         raise HostError(
             "nothing identifies the machine when it boots: its BMC has no mailbox, and the inventory no `macs`",
             fault=HostFault.NOT_READY,
-            host=spec.host,
-            next_step=f"add the MAC of the network card that boots to `hosts.{spec.host}.macs` in the inventory",
+            host=task.host,
+            next_step=f"add the MAC of the network card that boots to `hosts.{task.host}.macs` in the inventory",
         )
-    ctx.run.progress(f"{spec.host}: its BMC has no mailbox; MAC, serial number and UUID identify the machine")
-    return spec
+    ctx.run.progress(f"{task.host}: its BMC has no mailbox; MAC, serial number and UUID identify the machine")
+    return task
 
 
 def _service(ctx: Context, spec: MachineSpec) -> BootSpec:
@@ -149,9 +162,7 @@ def _public_keys(ctx: Context, spec: MachineSpec, system: System) -> str:
     return "\n".join(keys)
 
 
-def _task(
-    ctx: Context, spec: MachineSpec, install: InstallSpec, system: System, boot: BootSpec, secret: str
-) -> InstallTask:
+def _task(ctx: Context, spec: MachineSpec, install: InstallSpec, system: System, boot: BootSpec) -> InstallTask:
     public = _public_keys(ctx, spec, system)
     id_ = f"{spec.host}-{secrets.token_hex(8)}"
     return InstallTask(
@@ -164,7 +175,6 @@ def _task(
         wipe=install.wipe,
         serial=spec.serial or "",
         uuid=spec.uuid or "",
-        secret=secret,
         user_data="" if system.installer else user_data(spec.access, public, install.user_data),
         network_config="" if system.installer else network_config(spec.access, boot, install.user_data),
         answers=answers(spec.access, boot, public, system.answers, id_, system.installer) if system.installer else "",

@@ -8,9 +8,9 @@ from metalswarm.actions import Action, Verb
 from metalswarm.advice import by_bmc
 from metalswarm.bmc.interface import Bmc, BootTarget, Power, restoring
 from metalswarm.context import Context
-from metalswarm.errors import HostError, HostFault
+from metalswarm.errors import BmcError, HostError, HostFault
 from metalswarm.host.marker import Marker
-from metalswarm.machine.boot_device import boots_installer, request_boot, request_network_boot
+from metalswarm.machine.boot_device import boots_installer, remove_network_boot, request_boot, request_network_boot
 from metalswarm.machine.console_log import showing_console
 from metalswarm.machine.identity import other_machine, refuse_other_machine
 from metalswarm.machine.install import await_install, boot_installer, end_install
@@ -105,26 +105,17 @@ def reach_power(ctx: Context, spec: MachineSpec, records: HostRecords) -> str:
         return PowerState.ON.value
     record = records.read(spec.host)
     begun = record if record and record.armed == spec.incarnation else None
-    with ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(_visit_seconds(ctx, spec))) as bmc:
-        refuse_other_machine(ctx, spec.bmc, bmc)
-        now = bmc.power()
-        armed = False
-        if not (begun and begun.started and now is Power.ON):
-            if begun and begun.prepared:
-                request_network_boot(ctx, bmc, spec)
-                armed = boots_installer(bmc.boot_device(), spec)
-            else:
-                armed = bmc.boot_device().installs
-            if now is Power.ON and armed:
-                switch_off(ctx, spec.host, bmc, soft=False)
-                now = Power.OFF
-            if now is Power.OFF and (armed or spec.power is PowerState.ON):
-                if begun:
-                    # Before the command, because its answer may be lost. A host that is on later was started by it.
-                    records.note_start(spec.host)
-                switch_on(ctx, spec.host, bmc)
-            elif now is Power.ON and spec.power is PowerState.OFF and not begun:
-                switch_off(ctx, spec.host, bmc)
+    is_own_bmc = False
+    try:
+        with ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(_visit_seconds(ctx, spec))) as bmc:
+            refuse_other_machine(ctx, spec.bmc, bmc)
+            is_own_bmc = True
+            armed = _switch_for_first_boot(ctx, spec, bmc, records, begun)
+    except BmcError:
+        if is_own_bmc and spec.install and begun and begun.prepared:
+            records.note_missed(spec.host, spec.incarnation)  # The next run arms it again.
+            remove_network_boot(ctx, spec)
+        raise
     if begun:
         records.note_on(spec.host)
     if spec.power is PowerState.OFF and (armed or begun):
@@ -138,6 +129,34 @@ def reach_power(ctx: Context, spec: MachineSpec, records: HostRecords) -> str:
             switch_off(ctx, spec.host, bmc)
         records.write(spec.host, Entry(spec.generation))
     return spec.power.value
+
+
+def _switch_for_first_boot(
+    ctx: Context, spec: MachineSpec, bmc: Bmc, records: HostRecords, begun: Entry | None
+) -> bool:
+    """Send the power commands of :func:`reach_power`. Return True if they start a network boot.
+
+    :param begun: the host's record, if this incarnation's installation is armed.
+    """
+    now = bmc.power()
+    if begun and begun.started and now is Power.ON:
+        return False
+    if begun and begun.prepared:
+        request_network_boot(ctx, bmc, spec)
+        armed = boots_installer(bmc.boot_device(), spec)
+    else:
+        armed = bmc.boot_device().installs
+    if now is Power.ON and armed:
+        switch_off(ctx, spec.host, bmc, soft=False)
+        now = Power.OFF
+    if now is Power.OFF and (armed or spec.power is PowerState.ON):
+        if begun:
+            # Before the command, because its answer may be lost. A host that is on later was started by it.
+            records.note_start(spec.host)
+        switch_on(ctx, spec.host, bmc)
+    elif now is Power.ON and spec.power is PowerState.OFF and not begun:
+        switch_off(ctx, spec.host, bmc)
+    return armed
 
 
 def release_power(ctx: Context, spec: MachineSpec, what: OnLeave) -> None:
@@ -171,13 +190,22 @@ def release_power(ctx: Context, spec: MachineSpec, what: OnLeave) -> None:
             next_step=f"give the BMC of {spec.host} its former address. To remove the host without erasing its disks, "
             f"set `hosts.{spec.host}.lost: true` in the inventory",
         )
+    _reinstall(ctx, spec, spec.bmc)
+
+
+def _reinstall(ctx: Context, spec: MachineSpec, address: BmcAddress) -> None:
     boot_installer(ctx, spec)
-    with ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(power_off_seconds(ctx))) as bmc:
-        request_network_boot(ctx, bmc, spec)
-        if bmc.power() is Power.ON:
-            bmc.power_cycle()
-        else:
-            switch_on(ctx, spec.host, bmc)
+    try:
+        with ctx.bmcs.open(address, deadline=ctx.run.deadline(power_off_seconds(ctx))) as bmc:
+            request_network_boot(ctx, bmc, spec)
+            if bmc.power() is Power.ON:
+                bmc.power_cycle()
+            else:
+                switch_on(ctx, spec.host, bmc)
+    except BmcError:
+        if spec.install:
+            remove_network_boot(ctx, spec)
+        raise
     _await_fresh_system(ctx, spec)
 
 

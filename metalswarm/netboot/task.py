@@ -42,6 +42,7 @@ class InstallTask:
     :ivar wipe: all disks that fit one of these are erased first.
     :ivar secret: what the program has left in the machine's BMC, in hexadecimal digits. Without one, MAC, serial number
         and UUID identify the machine.
+    :ivar secret_optional: they also identify a machine that cannot read the secret.
     :ivar user_data, network_config: documents for cloud-init.
     :ivar answers: answer file for an installer. `{url}`, `{mac}` and `{disk}` are not filled in yet.
     :ivar storage: replaces `disk`.
@@ -65,3 +66,4 @@ class InstallTask:
     storage: StorageSpec | None = None
     data_root: str = ""
     network: NetworkSpec | None = None
+    secret_optional: bool = False

@@ -27,6 +27,7 @@ import sys
 import threading
 import time
 from collections.abc import Iterator
+from dataclasses import replace
 from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from ipaddress import IPv4Address, IPv4Network
@@ -54,6 +55,7 @@ from metalswarm.settings.installation import BootSpec
 __all__ = ["serve"]
 
 _LONGEST_REPORT = 100_000
+_BY_BMC = "its BMC"
 _PUBLIC = ("ram", "images")
 """Folders with what machines fetch. They hold nothing secret."""
 
@@ -103,7 +105,15 @@ class _Tasks:
     def proven(self, mac: str, text: str, proof: str) -> InstallTask | None:
         """Find the task whose machine has written the text."""
         tasks = self.of(mac)
+        if not proof:
+            tasks = [replace(task, secret="") for task in tasks if not self._needs_proof(task)]
         return next((task for task in tasks if hmac.compare_digest(prove(task.secret, text), proof)), None)
+
+    def _needs_proof(self, task: InstallTask) -> bool:
+        """Return True if the secret is required. An optional one is, once the machine has shown that it knows it."""
+        if task.secret_optional:
+            return any(line["event"] == Event.STARTED and line["text"].endswith(_BY_BMC) for line in self.events(task))
+        return bool(task.secret)
 
     def note(self, task: InstallTask, event: str, text: str, **more: str) -> None:
         line = json.dumps({"time": round(time.time(), 1), "event": event, "text": text, **more})
@@ -192,7 +202,7 @@ class _Handler(BaseHTTPRequestHandler):
                 return
             if not begun:
                 compared = ["MAC", *(["serial number"] if task.serial else []), *(["UUID"] if task.uuid else [])]
-                how = "its BMC" if task.secret else " and ".join(compared)
+                how = _BY_BMC if task.secret else " and ".join(compared)
                 tasks.note(task, Event.STARTED, f"the RAM system runs, identified by {how}", nonce=nonce, mac=mac)
         (self.server.folder / "hardware" / task.host).write_text(hardware)
         machine, images = parse_machine(hardware, mac), self.server.folder.parent / "images"

@@ -20,6 +20,7 @@ from metalswarm.errors import BmcError, BmcFault, Cancelled, HostError
 from metalswarm.machine import install
 from metalswarm.machine.boot import arm_boot, disarm_boot, power_first
 from metalswarm.machine.install import await_install, boot_installer
+from metalswarm.machine.power import release_power
 from metalswarm.machine.records import HostRecords
 from metalswarm.netboot import boot_host
 from metalswarm.providers.boot_device import machine_spec
@@ -28,7 +29,7 @@ from metalswarm.settings.access import Access, BmcProtocol
 from metalswarm.settings.codec import encode
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.installation import BootSpec, InstallSpec, System
-from metalswarm.settings.spec import Deadlines
+from metalswarm.settings.spec import Deadlines, OnLeave
 from metalswarm.wait import Limit, Run
 from tests.bmc.ipmi.test_first_boot import Pools
 from tests.bmc.redfish.test_auto import auto, spoken
@@ -43,6 +44,7 @@ SERVICE = BootSpec("eno2", Access("bastion1", "10.0.0.9"))
 DEBIAN = InstallSpec("debian-13")
 MAC = "52:54:00:00:00:01"
 ENABLED, TARGET, MODE = (f"BootSourceOverride{name}" for name in ("Enabled", "Target", "Mode"))
+NO_POWER = {"match": {"path": "Reset", "method": "POST"}, "action": "answer", "status": 403, "count": 1}
 NO_LICENSE = {"action": "answer", "status": 403, "message": "SMC.1.0.OemLicenseNotPassed", "text": "DCMS is needed"}
 
 
@@ -117,6 +119,28 @@ def test_the_network_boot_is_removed_if_the_boot_host_does_not_take_the_task(ctx
     assert (responder.asked("PATCH"), responder.machine.override[ENABLED]) == (2, "Disabled")
 
 
+def test_a_failed_power_command_leaves_no_network_boot_and_the_next_run_installs(ctx, service, redfish, at):
+    responder, records = redfish(), HostRecords(service / "records")
+    wanted = spec(bmc=at(responder), install=DEBIAN, macs=(MAC,), blank=True)
+    arm_boot(ctx, wanted, records)
+    responder.fault(NO_POWER)
+    with pytest.raises(BmcError):
+        power_first(ctx, wanted, records)
+    assert responder.machine.override[ENABLED] == "Disabled"
+    reset, targets = responder.machine.reset, []
+    responder.machine.reset = lambda kind: (targets.append(responder.machine.override[TARGET]), reset(kind))[1]
+    power_first(ctx, wanted, records)
+    assert targets == ["Pxe"]
+
+
+def test_a_leaver_whose_power_command_fails_keeps_no_network_boot(ctx, service, redfish, at):
+    responder = redfish()
+    responder.fault(NO_POWER)
+    with pytest.raises(BmcError):
+        release_power(ctx, spec(bmc=at(responder), install=DEBIAN, macs=(MAC,)), OnLeave.REINSTALL)
+    assert (responder.asked("PATCH"), responder.machine.override[ENABLED]) == (2, "Disabled")
+
+
 def test_a_network_boot_is_taken_back_after_ctrl_c(make_pool, redfish, at):
     responder, run = redfish(), Run()
     keep = responder.machine.set_boot
@@ -151,6 +175,18 @@ def test_auto_takes_the_mailbox_from_ipmi_beside_redfish(ctx, service, redfish, 
     assert mailbox() == bytes(16)
 
 
+@pytest.mark.parametrize(
+    ("protocol", "macs", "optional"),
+    [(BmcProtocol.AUTO, (MAC,), True), (BmcProtocol.AUTO, (), False), (BmcProtocol.IPMI, (MAC,), False)],
+)
+def test_macs_are_enough_if_auto_finds_redfish(ctx, service, redfish, ipmi, certificate, protocol, macs, optional):
+    """Release 0.4 installed such a server, also if it could not read its BMC's mailbox."""
+    address = replace(auto(redfish(), ipmi, fingerprint=certificate.fingerprint), protocol=protocol)
+    boot_installer(ctx, spec(bmc=address, install=DEBIAN, macs=macs))
+    assert task_in(service)["secret"]
+    assert task_in(service).get("secret_optional", False) is optional
+
+
 @pytest.mark.parametrize("why", ["no IPMI", "two systems"])
 def test_without_a_mailbox_the_bmc_supplies_missing_macs(ctx, service, redfish, ipmi, certificate, why):
     systems = [SystemSpec(macs=[MAC])]
@@ -161,7 +197,7 @@ def test_without_a_mailbox_the_bmc_supplies_missing_macs(ctx, service, redfish, 
     address = auto(redfish(tree=documents(systems)), ipmi, fingerprint=certificate.fingerprint, serial="LAB0001")
     boot_installer(ctx, spec(bmc=address, install=DEBIAN))
     assert task_in(service)["macs"] == [MAC]
-    assert not task_in(service).get("secret")
+    assert task_in(service)["secret_optional"]
 
 
 @pytest.mark.parametrize("path", ["/Systems", "/v1/."])

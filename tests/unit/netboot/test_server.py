@@ -64,8 +64,10 @@ def url(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
     thread.join()
 
 
-def arm(folder: Path, secret: str = SECRET, macs: tuple[str, ...] = (MAC,), answers: str = "") -> None:
-    task = InstallTask("n1-1", "n1", macs, IMAGE, serial="S1", secret=secret, answers=answers)
+def arm(
+    folder: Path, secret: str = SECRET, macs: tuple[str, ...] = (MAC,), answers: str = "", *, optional: bool = False
+) -> None:
+    task = InstallTask("n1-1", "n1", macs, IMAGE, serial="S1", secret=secret, answers=answers, secret_optional=optional)
     (folder / "eth0/tasks/n1.json").write_text(json.dumps(encode(task)))
     (folder / "eth0/logs/n1").write_text("")
 
@@ -128,8 +130,9 @@ def test_a_machine_without_known_macs_is_found_by_its_secret(url: str, tmp_path:
     assert [event for event, _ in log(tmp_path)] == ["started", "installed"]
 
 
-def test_reports_need_the_secret_too(url: str, tmp_path: Path) -> None:
-    arm(tmp_path)
+@pytest.mark.parametrize("optional", [False, True])
+def test_reports_need_the_secret_too(url: str, tmp_path: Path, optional: bool) -> None:
+    arm(tmp_path, optional=optional)
     start(url, "a")
     assert request(url, "report", "ssh-ed25519 A", event="installed", nonce="a", proof="")[0] == 403
     proof = prove(SECRET, "installed ssh-ed25519 A")
@@ -157,6 +160,17 @@ def test_a_bmc_without_a_mailbox_leaves_mac_and_serial_number(url: str, tmp_path
     assert request(url, "report", "ssh-ed25519 A", event="installed", nonce="", proof="")[0] == 403
     assert start(url, "a", "")[0] == 200
     assert log(tmp_path)[-1][1].endswith("identified by MAC and serial number")
+
+
+@pytest.mark.parametrize(("optional", "status"), [(True, 200), (False, 403)])
+def test_only_an_optional_secret_admits_a_machine_without_access_to_its_bmc(
+    url: str, tmp_path: Path, optional: bool, status: int
+) -> None:
+    arm(tmp_path, optional=optional)
+    assert request(url, "start", HARDWARE, mac=OTHER, nonce="x", proof="")[0] == 403
+    assert start(url, "a", "")[0] == status
+    assert log(tmp_path)[-1][1].endswith("identified by MAC and serial number") is optional
+    assert request(url, "report", "ssh-ed25519 A", event="installed", nonce="a", proof="")[0] == status
 
 
 def test_a_machine_that_comes_too_late_keeps_its_system(url: str, tmp_path: Path) -> None:
