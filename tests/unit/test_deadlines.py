@@ -246,7 +246,7 @@ def test_the_doctor_waits_for_the_turn_of_a_bmc_before_it_looks_over_redfish(sta
     pool: Any = SimpleNamespace(used=lambda *a, **k: nullcontext(address), stands_in=lambda address: False)
     budget: Any = SimpleNamespace(hold=stage.long(nullcontext()))
     asked: list[float] = []
-    stage.put(doctor, "_by_protocol", lambda *a: asked.append(stage.now) or doctor.BmcStatus("redfish"))
+    stage.put(doctor, "_log_in_as_update", lambda *a: asked.append(stage.now) or doctor.BmcStatus("redfish"))
     doctor.observe_bmc(
         address,
         credentials=stage.ctx.credentials,
