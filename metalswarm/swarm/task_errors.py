@@ -12,7 +12,7 @@ from metalswarm.errors import Cancelled, MetalError, SettingsError
 from metalswarm.host.script import HostScript
 from metalswarm.swarm.placement import NodeCandidate, Task, cause_of
 
-__all__ = ["TaskErrors"]
+__all__ = ["TaskErrors", "plain_lines"]
 
 _SECONDS = 8.0
 _LONGEST = 200
@@ -67,7 +67,7 @@ class TaskErrors:
         if not ended:
             return []
         newest = max(ended, key=lambda task: task.created)
-        return _plain_lines(self._ask(hosts[newest.node], "output", newest.id, ""))[-_OUTPUT_LINES:]
+        return plain_lines(self._ask(hosts[newest.node], "output", newest.id, ""))[-_OUTPUT_LINES:]
 
     def _detail_of(self, failed: Sequence[Task], hosts: Mapping[str, str]) -> str:
         """Return what a host knows about the error that these tasks share."""
@@ -117,12 +117,12 @@ class TaskErrors:
             return ""
 
 
-def _plain_lines(output: str) -> list[str]:
+def plain_lines(output: str) -> list[str]:
     return [line.rstrip() for line in _CONTROLS.sub("", output).splitlines() if line.strip()]
 
 
 def _detail(output: str, kind: str, host: str) -> str:
-    last = "".join(_plain_lines(output)[-1:]).strip()
+    last = "".join(plain_lines(output)[-1:]).strip()
     detail = last.replace('\\"', '"')[: _LONGEST_PULL if kind == "image" else _LONGEST]
     return f"{detail} on {host}" if detail and kind == "port" else detail
 

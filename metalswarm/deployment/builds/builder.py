@@ -15,6 +15,7 @@ from metalswarm.compose.names import BUILT_LABEL
 from metalswarm.deployment.command import client_settings
 from metalswarm.errors import MetalError
 from metalswarm.ssh.session import Ssh
+from metalswarm.swarm.task_errors import plain_lines
 from metalswarm.wait import Deadline, Pending, wait_until
 
 _SOCKET = "/var/run/docker.sock"
@@ -153,7 +154,7 @@ class Builder:
 
     def _tail(self, log: int) -> list[str]:
         text = os.pread(log, _TAIL_BYTES, max(0, os.fstat(log).st_size - _TAIL_BYTES)).decode(errors="replace")
-        return [line for line in self.mask(text).splitlines() if line.strip()][-_SHOWN_LINES:]
+        return plain_lines(self.mask(text))[-_SHOWN_LINES:]
 
 
 def _fits_variable(content: bytes) -> bool:

@@ -71,9 +71,15 @@ def spread(ctx: Context, images: Sequence[str], source: str, targets: Sequence[s
 
 def _copy_layers(ctx: Context, images: Sequence[str], source: str, targets: Sequence[str]) -> dict[str, MetalError]:
     seconds = ctx.fleet.deadlines.packages
-    ctx.run.progress(f"{source}: copying the new layers of an image to {', '.join(targets)}")
+    limit = f"at most {seconds:g} s"
+    ctx.run.progress(f"{source}: unpacking the new image for {', '.join(targets)} ({limit})")
     try:
         with unpack_image(connect(ctx, source), images, seconds=seconds) as unpacked:
-            return on_engines(ctx, targets, lambda _host, ssh, _api: unpacked.copy_to(ssh, seconds=seconds))
+
+            def copy(host: str, ssh: Ssh, _api: DockerApi) -> None:
+                ctx.run.progress(f"{host}: copying the image's new layers from {source} ({limit})")
+                unpacked.copy_to(ssh, seconds=seconds)
+
+            return on_engines(ctx, targets, copy)
     except HostError as error:
         return dict.fromkeys(targets, error)
