@@ -23,7 +23,7 @@ pytestmark = [pytest.mark.root, pytest.mark.full, pytest.mark.skipif(os.geteuid(
 COVERS = ("metalswarm/compose/proxy.py", "metalswarm/compose/routes.py")
 
 # Milliseconds between requests. A retry meets the dead task again if an odd number of others has come meanwhile.
-RHYTHMS = (200, 250, 333, 400, 500, 1000)
+RHYTHMS = (200, 250, 325, 400, 485, 950)
 SERVICES = ("shop", *(f"every{pause}" for pause in RHYTHMS))
 
 
@@ -76,11 +76,11 @@ def site(tmp_path_factory):
 def test_steady_traffic_is_answered_and_arrives_once_while_swarm_has_no_leader(site, monkeypatch):
     def send_every(pause):
         with ThreadPoolExecutor(50) as clients:
-            answers = {}
-            for number in range(10_000 // pause):
+            answers, began = {}, time.monotonic()
+            for number in range(15_000 // pause):
                 body = f"order {pause}-{number}"
                 answers[body] = clients.submit(site.post, "/", body, f"every{pause}")
-                time.sleep(pause / 1000)
+                time.sleep(max(0, began + len(answers) * pause / 1000 - time.monotonic()))
         return {(answer.result(), site.live.bodies.count(body)) for body, answer in answers.items()}
 
     monkeypatch.setattr(site.swarm, "has_leader", False)
