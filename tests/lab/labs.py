@@ -43,7 +43,7 @@ STANDING: list[LabSpec] = []
 
 def current_test() -> tuple[str, str]:
     """Name the test that runs now: its module, and itself as a file name."""
-    path, _, test = os.environ["PYTEST_CURRENT_TEST"].rpartition(" ")[0].partition("::")
+    path, _, test = os.environ.get("PYTEST_CURRENT_TEST", "bench::run (call)").rpartition(" ")[0].partition("::")
     return Path(path).stem, re.sub(r"[^\w.-]+", "-", test)
 
 

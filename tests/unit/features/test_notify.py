@@ -214,8 +214,10 @@ def test_a_host_with_a_full_disk_reports_its_fault_once(world, watch):
 
 
 def test_one_request_suits_slack_and_ntfy(world, webhook):
+    """Slack takes JSON with `text`, in which `&`, `<` and `>` are escaped. `test_ntfy.py` has a real ntfy."""
     post(webhook.url.replace("//", "//ops:p%40ss@"), ["<!channel> & {{more}}"])
     (request,) = webhook.posts
     assert request.body == {"text": "&lt;!channel&gt; &amp; {{more}}", "message": "<!channel> & {{more}}"}
+    assert request.headers["Content-Type"] == "application/json"
     assert (request.headers["X-Template"], request.headers["X-Message"]) == ("yes", "{{.message}}")
     assert request.headers["Authorization"] == "Basic b3BzOnBAc3M="
