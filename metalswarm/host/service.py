@@ -141,6 +141,11 @@ def remove_unit(ssh: Ssh, *names: str, deadline: Deadline) -> bool:
     units = observe_units(ssh, *names)
     if all(seen.load == "not-found" and seen.active == "inactive" for seen in units.values()):
         return False
+    if timers := [name for name, seen in units.items() if name.endswith(".timer") and seen.up]:
+        for timer in timers:
+            stop(ssh, timer, deadline=deadline, disable=False)
+        # A timer may have started its service in the meantime.
+        units = observe_units(ssh, *names)
     for name, seen in units.items():
         if seen.active not in ("inactive", "failed"):
             stop(ssh, name, deadline=deadline, disable=False)

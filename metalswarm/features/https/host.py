@@ -81,7 +81,6 @@ class Host(OnHost[HttpsRole, State]):
             ensure_active(ssh, unit, deadline=self._deadline(), restarted=True)
 
     def _remove(self) -> None:
-        remove_unit(self.ssh, *TIMERS, deadline=self._deadline())  # first, so that no further run starts
         remove_unit(self.ssh, *UNITS, deadline=self._deadline())
         cluster = self.ctx.fleet.clusters.get(self.change.old.cluster) if self.change.old else None
         if cluster and not cluster.https:
