@@ -12,6 +12,7 @@ import typer
 
 from metalswarm.actions import Action, Verb
 from metalswarm.cli import volume_backups
+from metalswarm.compose.volumes import VOLUME_LABEL
 from metalswarm.swarm.spec import OWNER_LABEL
 from tests.simulator.hosts import DATA
 from tests.simulator.ledger import Command
@@ -197,3 +198,19 @@ def test_the_preview_promises_no_copy_of_backups_that_end_with_a_reinstall(user)
     del user.simulation.fleet["clusters"]["blue"]["backup"]
     user.play("reinstall n4; up")
     assert any("backups on n4 WILL BE ERASED, without a copy" in line for line in user.world.trace)
+
+
+def test_a_dead_host_loses_the_label_of_a_volume_before_another_host_gets_its_binding(user):
+    """Otherwise it could return after a killed update, and take writes that the restored copy lacks."""
+    swarm, label = user.world.swarm, f"{VOLUME_LABEL}{VOLUME}"
+    (dead,) = (node for node in swarm.nodes.values() if label in node.spec["Labels"])
+    has_label = []
+
+    def look_after_the_switch(_change):
+        if user.simulation.bound[VOLUME] != "n2" and dead in swarm.nodes.values():
+            has_label.append(label in dead.spec["Labels"])
+
+    user.play("die n2; heal n2")
+    user.world.on_change = look_after_the_switch
+    user.succeeds("up")
+    assert set(has_label) == {False}
