@@ -15,6 +15,7 @@ from xml.sax.saxutils import escape
 __all__ = [
     "AnsibleFigures",
     "Figure",
+    "Headline",
     "Measured",
     "PowerOn",
     "Rule",
@@ -41,6 +42,15 @@ def say(line: str) -> None:
 def memory_gib() -> int:
     """Return the memory of this machine."""
     return round(os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 2**30)
+
+
+@dataclass(frozen=True)
+class Headline:
+    """Row of the table at the top of docs/benchmarks.md."""
+
+    title: str
+    result: str
+    baseline: str = "-"
 
 
 @dataclass(frozen=True)
@@ -71,6 +81,9 @@ class Figure:
     @property
     def met(self) -> bool:
         return statistics.median(self.measured) <= self.limit
+
+    def headline(self, title: str, baseline: str) -> Headline:
+        return Headline(title, _median(self.measured), f"{baseline}: {_median(self.against)}")
 
     def rule(self) -> str:
         extra = f" + {self.allowance:g} s" if self.allowance else ""
@@ -109,10 +122,11 @@ def range_of(seconds: Sequence[float], digits: int = 1) -> str:
     return f"{min(seconds):.{digits}f}-{max(seconds):.{digits}f} s" if len(seconds) > 1 else "-"
 
 
-def put_section(path: Path, command: str, text: str) -> None:
+def put_section(path: Path, command: str, text: str, headlines: Sequence[Headline] = ()) -> None:
     """Replace the section that `command` wrote before, or append it; other sections stay.
 
     :param command: command as a person types it; a hidden comment in the document names it.
+    :param headlines: replace the section's rows in the table at the top.
     """
     before = path.read_text(encoding="utf-8")
     start, end = f"<!-- {command} -->", f"<!-- end of {command} -->"
@@ -120,7 +134,19 @@ def put_section(path: Path, command: str, text: str) -> None:
     found = re.compile(re.escape(start) + ".*?" + re.escape(end), re.DOTALL)
     # A function, because `sub` interprets backslashes in a replacement text.
     after = found.sub(lambda _: part, before) if found.search(before) else f"{before.rstrip()}\n\n{part}\n"
-    path.write_text(after, encoding="utf-8")
+    path.write_text(_with_headlines(after, text, headlines) if headlines else after, encoding="utf-8")
+
+
+def _with_headlines(page: str, section: str, headlines: Sequence[Headline]) -> str:
+    """Replace the rows of the page's first table that link to the section, or append them to it."""
+    heading = section.strip().splitlines()[0].removeprefix("## ")
+    link = "(#" + re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") + ")"
+    table = next(block for block in page.split("\n\n") if block.startswith("|"))
+    old = table.splitlines()
+    place = next((number for number, row in enumerate(old) if link in row), len(old))
+    rows = [row for row in old if link not in row]
+    rows[place:place] = [f"| [{one.title}]{link} | {one.result} | {one.baseline} |" for one in headlines]
+    return page.replace(table, "\n".join(rows), 1)
 
 
 _PARALLEL, _SEQUENCE = 8, 20

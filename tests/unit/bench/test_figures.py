@@ -10,6 +10,7 @@ import pytest
 from bench.figures import (
     AnsibleFigures,
     Figure,
+    Headline,
     Measured,
     PowerOn,
     Sweep,
@@ -145,3 +146,15 @@ def test_a_part_of_the_document_is_replaced_and_the_others_stay(tmp_path):
         "# Benchmarks\n\n<!-- make a -->\nnew\n<!-- end of make a -->\n\n"
         "<!-- make b -->\nof b again\n<!-- end of make b -->\n"
     )
+
+
+def test_a_benchmark_replaces_its_own_rows_in_the_table_at_the_top(tmp_path):
+    document = tmp_path / "benchmarks.md"
+    document.write_text("# Benchmarks\n\n| what | result | baseline |\n|---|---|---|\n")
+    put_section(document, "make a", "## 300 BMCs, off\n", [Headline("old", "9 s"), Headline("gone", "8 s")])
+    put_section(document, "make b", "## Other\n\n| its | table |\n", [Headline("other", "1 s")])
+    put_section(document, "make a", "## 300 BMCs, off\n", [Figure("", [2], [3], 1).headline("new", "peer")])
+    assert document.read_text().split("\n\n")[1].splitlines()[2:] == [
+        "| [new](#300-bmcs-off) | 2.0 s | peer: 3.0 s |",
+        "| [other](#other) | 1 s | - |",
+    ]
