@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from lab.machine.traits import Trait, has_trait
 from lab.network import BRIDGE
 from lab.process import Daemon, output
 from lab.spec import HostSpec, LabSpec
@@ -31,7 +32,7 @@ ip -netns {switch} link set "$port" mtu 9000 arp off
 [ "$port" = {host}-2 ] || exit 0
 {control} --if-exists del-port {host}
 {control} add-bond lacp {host} {host}-1 {host}-2 lacp=active bond_mode=balance-tcp vlan_mode=native-untagged tag=1 \\
-    other_config:lacp-fallback-ab=true other_config:lacp-time=fast other_config:bond-primary={host}-1
+    other_config:lacp-fallback-ab={fallback} other_config:lacp-time=fast other_config:bond-primary={host}-1
 """
 
 
@@ -84,4 +85,7 @@ def port_of(host: HostSpec, card: int) -> str:
 def plug_script(spec: LabSpec, host: HostSpec) -> str:
     """Return the script that connects a machine's cards to the switch."""
     control = " ".join(_control(spec))
-    return _PLUG.format(host=host.name, switch=spec.switch, control=control, folder=host.machine_directory)
+    fallback = "false" if has_trait(host, Trait.NO_LACP_FALLBACK) else "true"
+    return _PLUG.format(
+        host=host.name, switch=spec.switch, control=control, folder=host.machine_directory, fallback=fallback
+    )

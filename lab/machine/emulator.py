@@ -17,7 +17,7 @@ from lab.process import replace_file
 from lab.spec import Firmware, HostSpec, LabSpec
 from lab.switch import plug_script
 
-__all__ = ["PACKAGES", "Emulator", "identity_of"]
+__all__ = ["PACKAGES", "VIRTUAL_CD", "Emulator", "identity_of"]
 
 PACKAGES = (
     "dnsmasq-base",
@@ -34,6 +34,9 @@ PACKAGES = (
     "seabios",
 )
 """Debian packages that only labs with emulated machines need."""
+
+VIRTUAL_CD = "cd.iso"
+"""File in the machine's directory that it has as a USB CD from its next start."""
 
 _SYSTEM_SIZE, _DATA_SIZE, _DOCKER_SIZE = 6 * 2**30, 2**28, 3 * 2**30
 
@@ -56,12 +59,12 @@ def identity_of(host: HostSpec) -> dict[str, str]:
 class Emulator:
     """One start of the machine; a reset inside ends it too, because the BMC may have another boot device by then."""
 
-    def __init__(self, lab: LabSpec, host: HostSpec, *, from_network: bool) -> None:
+    def __init__(self, lab: LabSpec, host: HostSpec, *, from_network: bool, from_cd: bool = False) -> None:
         self._folder = host.machine_directory
         self._log = self._folder / "qemu.log"
         with self._log.open("wb") as output:
             self.process = subprocess.Popen(
-                _command(lab, host, from_network=from_network),
+                _command(lab, host, from_network=from_network, from_cd=from_cd),
                 cwd=self._folder,
                 stdin=subprocess.PIPE,
                 stdout=output,
@@ -89,10 +92,11 @@ class Emulator:
             self.process.stdin.flush()
 
 
-def _command(lab: LabSpec, host: HostSpec, *, from_network: bool) -> list[str]:
+def _command(lab: LabSpec, host: HostSpec, *, from_network: bool, from_cd: bool) -> list[str]:
     known = identity_of(host)
+    uefi = host.firmware is Firmware.UEFI
     # Secure Boot needs the system management mode, which protects the firmware's keys.
-    secure = host.redundant and host.firmware is Firmware.UEFI
+    secure = host.redundant and uefi
     cpu = "qemu64,-hypervisor" if has_trait(host, Trait.BARE_CPU) else "qemu64"
     return [
         "qemu-system-x86_64",
@@ -101,9 +105,10 @@ def _command(lab: LabSpec, host: HostSpec, *, from_network: bool) -> list[str]:
         *("-accel", "tcg", "-cpu", cpu, "-smp", "1", "-m", "1536" if host.redundant else "1024"),
         *("-nodefaults", "-no-user-config", "-display", "none", "-no-reboot", "-qmp", "stdio"),
         *("-qmp", f"unix:{MONITOR},server=on,wait=off"),
-        *(uefi_options(host, secure=secure, from_network=from_network) if host.firmware is Firmware.UEFI else ()),
+        *(uefi_options(host, secure=secure, from_network=from_network, from_cd=from_cd) if uefi else ()),
         *_cards(lab, host, first=1 if from_network else 3),
         *_disks(host, first=3 if from_network else 1),
+        *_virtual_cd(host),
         *("-device", "virtio-rng-pci"),
         *("-smbios", f"type=1,manufacturer=Metalswarm Lab,serial={known['serial']},uuid={known['uuid']}"),
         # The system interface of the same BMC that answers over the network.
@@ -111,6 +116,14 @@ def _command(lab: LabSpec, host: HostSpec, *, from_network: bool) -> list[str]:
         *("-device", "ipmi-bmc-extern,id=bmc0,chardev=bmc", "-device", "isa-ipmi-kcs,bmc=bmc0"),
         *_serial_port(host),
     ]
+
+
+def _virtual_cd(host: HostSpec) -> list[str]:
+    file = host.machine_directory / VIRTUAL_CD
+    if not file.exists():
+        return []
+    drive = f"if=none,id=cd,file={file},format=raw,media=cdrom"
+    return ["-drive", drive, "-device", "qemu-xhci,addr=7", "-device", "usb-storage,drive=cd,removable=on"]
 
 
 def _serial_port(host: HostSpec) -> list[str]:

@@ -93,7 +93,8 @@ class _Mainboard:
             self._report("hangs")
             return self._hang()
         if self._host.firmware:
-            return self._emulate(from_network=decision in (Boot.INSTALL, Boot.REFUSED))
+            from_cd = obeyed.valid(boot_clock()) and obeyed.device == "cdrom"
+            return self._emulate(from_network=decision in (Boot.INSTALL, Boot.REFUSED), from_cd=from_cd)
         self._report(decision)
         if decision in (Boot.NO_SYSTEM, Boot.REFUSED):
             return self._hang()
@@ -113,10 +114,10 @@ class _Mainboard:
         soft = partial(os.kill, system.pid, signal.SIGTERM)
         return self._watch(system, soft=soft, restarts=REBOOT_STATUS.__eq__)
 
-    def _emulate(self, *, from_network: bool) -> _End:
+    def _emulate(self, *, from_network: bool, from_cd: bool) -> _End:
         """Run an emulated machine, whose own firmware finds a system."""
-        self._report("network boot" if from_network else "boot from disk")
-        emulator = Emulator(self._lab, self._host, from_network=from_network)
+        self._report("network boot" if from_network else "boot from CD" if from_cd else "boot from disk")
+        emulator = Emulator(self._lab, self._host, from_network=from_network, from_cd=from_cd)
         return self._watch(emulator.process, soft=emulator.shut_down, restarts=lambda status: emulator.restarts())
 
     def _hang(self) -> _End:

@@ -17,6 +17,8 @@ class Trait(StrEnum):
     """The CPU reports no hypervisor, so it needs microcode."""
     RAID_CONTROLLER = "raid-controller"
     """One more disk, behind a controller of a real server."""
+    NO_LACP_FALLBACK = "no-lacp-fallback"
+    """The switch forwards nothing for a redundant machine that does not speak LACP."""
 
 
 def add_trait(host: HostSpec, trait: Trait) -> None:

@@ -152,7 +152,7 @@ class Server:
                 self.wfile.write(content[: len(content) // 2] if reply.cut else content)
                 self.close_connection = self.close_connection or reply.cut
 
-            do_GET = do_POST = do_PATCH = do_DELETE = _handle
+            do_GET = do_POST = do_PUT = do_PATCH = do_DELETE = _handle
 
         class Listener(ThreadingHTTPServer):
             daemon_threads = True

@@ -22,6 +22,7 @@ from lab.redfish.behaviour import Action, Behaviour, Etag, Mode, Rules
 from lab.redfish.bios import bios_documents, change_bios
 from lab.redfish.hardware import hardware_documents
 from lab.redfish.http import Certificate, Reply, Request, Server, refusal
+from lab.redfish.media import VirtualMedia
 from lab.redfish.resources import (
     POLICIES,
     RedfishMachine,
@@ -80,6 +81,7 @@ class Responder:
     :ivar certificate: certificate for HTTPS; None for HTTP.
     :ivar faults: faults of the first system's hardware; None to show no hardware besides `tree`.
     :ivar bios: BIOS settings of the first system; None for none.
+    :ivar media: virtual drives; None for none.
     :ivar log: all requests, as (method, path, authentication: "", "basic" or "session").
     :ivar logins: number of sessions so far.
     :ivar changes: number of stored passwords.
@@ -96,6 +98,7 @@ class Responder:
     rules: Rules = field(default_factory=Rules)
     faults: ActiveFaults | None = None
     bios: Bios | None = None
+    media: VirtualMedia | None = None
     log: list[tuple[str, str, str]] = field(default_factory=list)
     logins: int = 0
     most_open: int = 0
@@ -112,6 +115,8 @@ class Responder:
             if re.search(r"/Systems/[^/]+$", path) and path not in self.machines:
                 self.machines[path] = _in_memory(document)
         self.tree |= accounts(_ACCOUNTS)
+        if self.media:
+            self.media.add_to(self.tree)
         self._server = Server(self._answer, self.address, self.port, self.certificate)
         self.port = self._server.port
 
@@ -200,6 +205,11 @@ class Responder:
             return self._log_out(match["id"] or "")
         if request.method == "POST" and (reset := _RESET.match(path)):
             return self._reset(reset["system"], request.body)
+        return self._resource(path, request)
+
+    def _resource(self, path: str, request: Request) -> Reply:
+        if self.media and (reply := self.media.answer(path, request)):
+            return reply
         if path not in self.tree and path not in self._hardware():
             return refusal(404, "Base.1.8.ResourceMissingAtURI")
         if self.behaviour.must_change and path != _ACCOUNT:

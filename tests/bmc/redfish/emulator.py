@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import socket
 import subprocess
 import sys
@@ -21,12 +22,16 @@ MACS = {"blade1": "00:5c:52:31:3a:9c", "blade2": "00:5c:52:31:3a:9d"}
 
 @dataclass
 class Emulator:
-    """Its fake driver needs no hypervisor; two systems, both off."""
+    """Its fake driver needs no hypervisor; two systems, both off.
+
+    :ivar listener: URL that gets each change of a system by PUT.
+    """
 
     folder: Path
     user: str
     password: str
     port: int = 0
+    listener: str = ""
 
     def start(self) -> None:
         with socket.socket() as sock:
@@ -40,7 +45,7 @@ class Emulator:
                 "uuid": uuid,
                 "name": name,
                 "power_state": "Off",
-                "external_notifier": False,
+                "external_notifier": bool(self.listener),
                 "nics": [{"mac": MACS[name]}],
             }
             for name, uuid in SYSTEMS.items()
@@ -56,10 +61,11 @@ class Emulator:
             "STATE_DIR": str(self.folder),
         }
         text = "".join(f"SUSHY_EMULATOR_{key} = {value!r}\n" for key, value in said.items())
-        (self.folder / "emulator.conf").write_text(text)
+        (self.folder / "emulator.conf").write_text(f"{text}EXTERNAL_NOTIFICATION_URL = {self.listener!r}\n")
         with (self.folder / "emulator.log").open("ab") as log:
             self._process = subprocess.Popen(
                 [Path(sys.executable).with_name("sushy-emulator"), "--config", self.folder / "emulator.conf"],
+                env=os.environ | {"TMPDIR": str(self.folder), "no_proxy": "*"},
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
