@@ -15,6 +15,7 @@ __all__ = [
     "AGAIN",
     "MAY_INSTALL",
     "NO_PROTOCOL",
+    "OTHER_METHOD",
     "RESTART",
     "SET_BY_HAND",
     "LastingOnly",
@@ -43,6 +44,8 @@ AGAIN = "run the same command again"
 RESTART = "restart the BMC on its web page {page}, or unplug the server for a minute"
 
 MAY_INSTALL = "A network boot may still be set: remove it on the BMC's web page {page} before the server starts"
+
+OTHER_METHOD = "To install without virtual media, set `boot.method` to `pxe` or `ssh` in the stack file"
 
 SET_BY_HAND = (
     "set the password on the BMC's web page {page}, then name its profile as `hosts.{host}.bmc.credentials` in the "

@@ -22,11 +22,13 @@ __all__ = [
     "BmcIdentity",
     "BootDevice",
     "BootTarget",
+    "CdBoot",
     "Event",
     "HasBios",
     "HasBootFlags",
     "HasIdentifiers",
     "HasMailbox",
+    "HasVirtualMedia",
     "Health",
     "Identifiers",
     "Part",
@@ -35,6 +37,7 @@ __all__ = [
     "Power",
     "RestoresPower",
     "Versions",
+    "VirtualMedia",
     "printable",
     "restoring",
     "worst",
@@ -288,6 +291,44 @@ class HasBios(Protocol):
 
     def bios(self) -> Bios | None:
         """Return the settings. None if this BMC has none."""
+
+
+class VirtualMedia(Protocol):
+    """Virtual CD drives of a server. Valid within one session."""
+
+    def check(self) -> None:
+        """Raise a BmcError if the BMC shows no such drive."""
+
+    def insert(self, url: str) -> None:
+        """Make this the only medium, and read it back. No message shows its file name."""
+
+    def eject(self, name: str) -> None:
+        """Eject the media whose names contain this text, and read that back."""
+
+
+class CdBoot(Protocol):
+    """UEFI boot from the virtual CD. Valid within one session."""
+
+    def check(self) -> None:
+        """Raise a BmcError if the BMC does not offer it."""
+
+    def is_legacy(self) -> bool:
+        """Return True if the BMC shows legacy BIOS as the boot mode."""
+
+    def request(self) -> None:
+        """Set it for the next boot, or for all boots if the BMC cannot do that."""
+
+    def withdraw(self) -> None:
+        """Remove it, if it is set."""
+
+
+@runtime_checkable
+class HasVirtualMedia(Protocol):
+    """Optional part of :class:`Bmc`: a CD that the BMC reads from a web server."""
+
+    def virtual_media(self) -> VirtualMedia: ...
+
+    def cd_boot(self) -> CdBoot: ...
 
 
 def restoring(bmc: object, address: BmcAddress) -> RestoresPower:

@@ -42,6 +42,8 @@ class Treatment:
     :ivar serial: Redfish: the property with the serial number shown by the system's firmware.
     :ivar bios_pending: Redfish: message keys that mean "other BIOS changes are pending".
     :ivar bios_settings: Redfish: the resource below `Bios` that takes changes, if `Bios` links to none.
+    :ivar cd_versions: Redfish: the only major firmware versions whose boot override reaches the virtual CD.
+    :ivar first_drive_only: Redfish: other virtual drives take a medium, but do not boot it.
     """
 
     efi_disk: int = 0
@@ -53,6 +55,8 @@ class Treatment:
     serial: str = "SerialNumber"
     bios_pending: tuple[str, ...] = ()
     bios_settings: str = ""
+    cd_versions: tuple[str, ...] = ()
+    first_drive_only: bool = False
 
 
 BOOK = Treatment()
@@ -213,6 +217,14 @@ QUIRKS: tuple[Quirk, ...] = (
         treat=(("bios_pending", ("SYS011",)),),
         source="dell/iDRAC-Redfish-Scripting#249, quadsproject/quads#726: a BIOS change is refused until the job of "
         "an earlier one has run or is deleted",
+        recorded="redfish/dell-idrac9.json",
+    ),
+    Quirk(
+        family="Dell iDRAC, Redfish",
+        makers=("dell",),
+        treat=(("cd_versions", ("6", "7")), ("first_drive_only", True)),
+        source="dell/iDRAC-Redfish-Scripting#90, #324: in other firmware, Cd is the physical driv"
+        "e; iDRAC10 boots only drive 1",
         recorded="redfish/dell-idrac9.json",
     ),
     Quirk(

@@ -194,7 +194,8 @@ def _store(
 
 
 def _became_lasting(seen: BootDevice, wanted: BootDevice) -> bool:
-    return wanted.installs and fits(seen, replace(wanted, once=False))
+    may_install = wanted.once and wanted.target in (BootTarget.PXE, BootTarget.OPTICAL)
+    return may_install and fits(seen, replace(wanted, once=False))
 
 
 def _restore(bmc: _Boot, connection: RedfishConnection, original: dict[str, Any], treatment: Treatment) -> bool:

@@ -11,6 +11,7 @@ from metalswarm.bmc.interface import (
     BmcIdentity,
     BootDevice,
     BootTarget,
+    CdBoot,
     Event,
     Health,
     Identifiers,
@@ -33,12 +34,14 @@ from metalswarm.bmc.quirks import BOOK, Treatment, asks_firmware, treatment_of
 from metalswarm.bmc.redfish.auth import describe
 from metalswarm.bmc.redfish.bios import RedfishBios
 from metalswarm.bmc.redfish.boot import decode_override, set_override
+from metalswarm.bmc.redfish.cd_boot import AttributeBoot, OverrideBoot
 from metalswarm.bmc.redfish.changes import etag_of
 from metalswarm.bmc.redfish.connection import ROOT, RedfishConnection
 from metalswarm.bmc.redfish.health import decode_health, failing_parts, read_events
 from metalswarm.bmc.redfish.http import is_path
 from metalswarm.bmc.redfish.identifiers import host_macs, read_cards, text_of, uuid_of
 from metalswarm.bmc.redfish.identify import set_identify
+from metalswarm.bmc.redfish.media import RedfishMedia
 from metalswarm.bmc.redfish.power_restore import POLICY, read_restore, set_restore
 from metalswarm.bmc.redfish.systems import device_of, find_system, link_to, member_paths, systems_of
 from metalswarm.errors import BmcError, BmcFault
@@ -298,6 +301,15 @@ class RedfishBmc:
     def bios(self) -> RedfishBios | None:
         path = link_to(self._system, "Bios")
         return RedfishBios(self._connection, path, self._treatment) if path else None
+
+    def virtual_media(self) -> RedfishMedia:
+        return RedfishMedia(self._connection, self._system, self._treatment)
+
+    def cd_boot(self) -> CdBoot:
+        versions = self._treatment.cd_versions
+        if versions and self._firmware_version().partition(".")[0] not in versions:
+            return AttributeBoot(self, self._connection, link_to(self._system, "Links", "ManagedBy"))
+        return OverrideBoot(self, self._connection, self._treatment)
 
     def _now(self) -> float:
         return self._connection.deadline.run.clock()

@@ -70,7 +70,7 @@ class RedfishConnection:
         self._timeout = timeout
         self._pace = pace
         self._login = Authorization(address, login, http, deadline.run, sessions=lambda: self.sessions)
-        self._secrets = (login.password,)
+        self._secrets: tuple[str, ...] = (login.password,)
         self._busy: frozenset[str] = frozenset()
         self._reached = False
 
@@ -87,6 +87,14 @@ class RedfishConnection:
         """Add message keys by which this BMC reports "busy" and "no free session"."""
         self._busy |= frozenset(busy)
         self._login.learn(full)
+
+    def conceal(self, secret: str) -> None:
+        """Keep a text out of messages, like the password, because some BMCs repeat a request in their answer."""
+        self._secrets += (secret,)
+
+    def describe(self, answer: Answer) -> str:
+        """Format an answer without secrets."""
+        return describe(answer, self._secrets)
 
     def get(self, path: str, *, public: bool = False) -> Answer:
         """Read a resource.
@@ -199,7 +207,7 @@ class RedfishConnection:
         pause = self.retry_after(answer)
         if pause is None or pause >= self.deadline.remaining:
             return False
-        reason = describe(answer, self._secrets)
+        reason = self.describe(answer)
         attempts.tried.append(f"{attempts.what}: {reason}")
         attempts.busy = answer.status if answer.status in BUSY_CODES else None
         attempts.progress.waiting(reason)

@@ -74,7 +74,7 @@ def test_docs_show_the_table_as_it_is():
 def shown(value: object) -> str:
     if isinstance(value, tuple):
         return ", ".join(f"`{item}`" for item in value)
-    return f"{value:#04x}" if isinstance(value, int) else str(value)
+    return f"{value:#04x}" if type(value) is int else str(value)
 
 
 ROWS = (
