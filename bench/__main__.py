@@ -29,12 +29,10 @@ SPEC = LabSpec(
 
 TEXT = """## First update and preview
 
-Measured with `make bench`, on {cores} cores with {memory} GiB of memory. Medians of {births} first updates and
-{previews} previews:
+`make bench` ({cores} cores, {memory} GiB, {births} updates, {previews} previews). Hosts start powered off, with empty
+disks. The empty program only imports Pulumi's SDK.
 
-{table}
-Every host starts powered off, with an empty disk. The empty program only imports the Pulumi SDK.
-"""
+{table}"""
 
 
 def main() -> int:

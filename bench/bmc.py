@@ -28,6 +28,7 @@ from typing import Any
 from bench.ansible.install import CORE, DISTRIBUTION, Ansible, AnsibleMissing, ensure_ansible
 from bench.figures import (
     AnsibleFigures,
+    Headline,
     Measured,
     PowerOn,
     Sweep,
@@ -73,7 +74,9 @@ def main() -> int:
     run = Measured(os.cpu_count() or 1, memory_gib(), load, ours, whole, parallel, sequence, ansible, power)
     subnets = len({target.address.rpartition(".")[0] for target in bmcs})
     text = report(run, subnets=subnets, plot=PLOT)
-    put_section(ROOT / "docs" / "benchmarks.md", "make bench-bmc", text)
+    baseline = f"{parallel.client}: {parallel.median:.2f} s"
+    headline = Headline(f"power state of {len(bmcs)} BMCs", f"{whole.median:.2f} s", baseline)
+    put_section(ROOT / "docs" / "benchmarks.md", "make bench-bmc", text, [headline])
     (ROOT / "docs" / PLOT).write_text(plot(run), encoding="utf-8")
     sys.stdout.write(f"{text}\n{verdicts(run)}")
     return 0 if all(rule.met for rule in rules(run)) else 1
@@ -309,7 +312,7 @@ def _ansible(rack: Rack, bmcs: Sequence[Target]) -> AnsibleFigures:
     return AnsibleFigures(
         title,
         (
-            Sweep("Metalswarm, in the same run as Ansible", len(asked), at_once, *mine),
+            Sweep("Metalswarm beside Ansible", len(asked), at_once, *mine),
             Sweep(f"Ansible ({title})", len(asked), at_once, *others),
         ),
     )

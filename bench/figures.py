@@ -22,10 +22,10 @@ __all__ = [
     "Sweep",
     "goal_table",
     "markdown",
+    "median_and_range",
     "memory_gib",
     "plot",
     "put_section",
-    "range_of",
     "report",
     "rules",
     "say",
@@ -95,9 +95,9 @@ def markdown(figures: Sequence[Figure], *, goals: bool = True) -> str:
 
     :param goals: add each figure's limit and whether it was met, which the manual leaves out.
     """
-    rows = [["measurement", "median", "range", "baseline", "range", "ratio", "rule", "met"]]
+    rows = [["measurement", "time", "baseline", "ratio", "rule", "met"]]
     for figure in figures:
-        times = [cell(seconds) for seconds in (figure.measured, figure.against) for cell in (_median, range_of)]
+        times = map(median_and_range, (figure.measured, figure.against))
         rows.append([figure.title, *times, f"{figure.ratio:.2f}", figure.rule(), "yes" if figure.met else "**no**"])
     return goal_table(rows, goals=goals)
 
@@ -117,9 +117,10 @@ def _median(seconds: Sequence[float]) -> str:
     return f"{statistics.median(seconds):.1f} s"
 
 
-def range_of(seconds: Sequence[float], digits: int = 1) -> str:
-    """Return the shortest and the longest time. A single round has no range."""
-    return f"{min(seconds):.{digits}f}-{max(seconds):.{digits}f} s" if len(seconds) > 1 else "-"
+def median_and_range(seconds: Sequence[float], digits: int = 1) -> str:
+    """Return the median with the shortest and the longest time. A single round has no range."""
+    spread = f" ({min(seconds):.{digits}f}-{max(seconds):.{digits}f})" if len(seconds) > 1 else ""
+    return f"{statistics.median(seconds):.{digits}f} s{spread}"
 
 
 def put_section(path: Path, command: str, text: str, headlines: Sequence[Headline] = ()) -> None:
@@ -280,28 +281,24 @@ def _faster(ours: Sweep, other: Sweep, factor: int) -> Rule:
 
 _TEXT = """## {bmcs} BMCs
 
-Measured with `make bench-bmc`, on {cores} cores with {memory} GiB of memory and a load of {load:.1f}. `ipmi_sim`
-simulates {bmcs} BMCs in {subnets} subnets on the same machine. Metalswarm has its default limits.
+`make bench-bmc` ({cores} cores, {memory} GiB, a load of {load:.1f}), with Metalswarm's default limits. `ipmi_sim`
+simulates the BMCs in {subnets} subnets on the same machine.
 
 ![status sweeps and power-on]({plot})
 
-**Reading the power state of all BMCs**
-
-| client | BMCs | in parallel | rounds | median | range | relative to Metalswarm | CPU time |
-|---|---|---|---|---|---|---|---|
+| reading the power state | BMCs | in parallel | rounds | time | ratio | CPU |
+|---|---|---|---|---|---|---|
 {sweeps}
 
-*With start* includes the start of the Python process.
-
-**Powering on all {bmcs} servers**
+*With start* includes Python's start. Powering on all servers, while *dead* BMCs are unreachable or fall silent
+after the login:
 
 | dead | total | slowest healthy | timeout | memory | threads | hung | commands | failed |
 |---|---|---|---|---|---|---|---|---|
 {power}
 
-*Dead* BMCs are unreachable, or stop responding after the login. *Commands* is the number of power commands that each
-healthy BMC executed. *Failed* is the number of servers with a healthy BMC that stayed off. *Hung* is the number of
-operations that still ran well after their timeout.
+*Hung* operations outlived their timeout. *Commands* counts each healthy BMC's power commands, and *failed* the healthy
+BMCs whose server stayed off.
 """
 
 
@@ -310,7 +307,7 @@ def report(run: Measured, *, subnets: int, plot: str) -> str:
     sweeps = [_sweep(run.ours, run.ours), _sweep(run.whole, run.ours)]
     sweeps += [_sweep(other, run.ours) for other in (run.parallel, run.sequence)]
     if run.ansible.missing:
-        sweeps.append(f"| {run.ansible.title} | - | - | - | not measured: {run.ansible.missing} | - | - | - |")
+        sweeps.append(f"| {run.ansible.title} | - | - | - | not measured: {run.ansible.missing} | - | - |")
     else:
         ours = run.ansible.sweeps[0]
         sweeps += [_sweep(one, ours) for one in run.ansible.sweeps]
@@ -333,10 +330,10 @@ def verdicts(run: Measured) -> str:
 
 
 def _sweep(sweep: Sweep, ours: Sweep) -> str:
-    spread = range_of(sweep.seconds, 2)
+    seconds = median_and_range(sweep.seconds, 2)
     ratio = "1" if sweep is ours else f"{sweep.median / ours.median:.1f} x"
     return (
-        f"| {sweep.client} | {sweep.bmcs} | {sweep.at_once} | {len(sweep.seconds)} | {sweep.median:.2f} s | {spread} "
+        f"| {sweep.client} | {sweep.bmcs} | {sweep.at_once} | {len(sweep.seconds)} | {seconds} "
         f"| {ratio} | {statistics.median(sweep.cpu):.2f} s |"
     )
 

@@ -10,7 +10,7 @@ import time
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 
-from bench.figures import memory_gib, put_section, say
+from bench.figures import Headline, memory_gib, put_section, say
 from lab.api import Lab
 from lab.bmc.client import PowerAct
 from lab.spec import LabSpec
@@ -34,9 +34,8 @@ SPEC = LabSpec(
 
 TEXT = """## Floating address
 
-Measured with `{command}`, on {cores} cores with {memory} GiB of memory. One of three managers holds the address and
-loses its power. In {turns} runs, a port in host mode answered again after a median of {median:.1f} s, and after
-{longest:.1f} s at most.
+`{command}` ({cores} cores, {memory} GiB, {turns} rounds). Of three managers, the holder of the address loses
+power. A port in host mode answered again after {median:.1f} s, at worst {longest:.1f} s.
 """
 
 
@@ -58,7 +57,8 @@ def main() -> int:
             lab.down()
     times = {"median": statistics.median(gaps), "longest": max(gaps)}
     text = TEXT.format(command=COMMAND, cores=os.cpu_count(), memory=memory_gib(), turns=TURNS, **times)
-    put_section(CHECKOUT / "docs" / "benchmarks.md", COMMAND, text)
+    headline = Headline("failover of a floating address", f"{statistics.median(gaps):.1f} s")
+    put_section(CHECKOUT / "docs" / "benchmarks.md", COMMAND, text, [headline])
     sys.stdout.write(text)
     return 0 if max(gaps) <= GOAL else 1
 

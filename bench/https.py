@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
-from bench.figures import memory_gib, put_section, say
+from bench.figures import Headline, memory_gib, put_section, say
 from lab.bmc.client import PowerAct
 from lab.install import docker_compose
 from lab.spec import LabSpec
@@ -28,12 +28,10 @@ PAUSE, WINDOW, PATIENCE = 0.2, 40, 10
 
 TEXT = """## HTTPS site
 
-Measured with `{command}`, on {cores} cores with {memory} GiB of memory. In the [tutorial](tutorial.md)'s cluster, the
-holder of the address loses its power while it runs one of the two replicas. In every other run, it is also Swarm's
-leader. For {window} s, a client starts a request every {pause} s. The downtime lasts
-until the first answer, or until the start of the last failed request if that is
-later. In {turns} runs, its median was {median:.1f} s and its maximum {longest:.1f} s (goal: {goal:.0f} s). {failed} of
-{sent} requests failed. Until Swarm drops the dead replica, requests that try it first are slower: the slowest took
+`{command}` ({cores} cores, {memory} GiB, {turns} rounds). In the [tutorial](tutorial.md)'s cluster, the holder of the
+address loses power. It runs one of two replicas, and leads the swarm in every other round. A request starts every
+{pause} s for {window} s. Downtime, until the first answer or the start of a later failed request, was {median:.1f} s,
+at worst {longest:.1f} s. {failed} of {sent} requests failed. Requests that tried the dead replica first took up to
 {slowest:.1f} s.
 """
 
@@ -60,14 +58,14 @@ def main() -> int:
         window=WINDOW,
         pause=PAUSE,
         turns=TURNS,
-        goal=GOAL,
         median=statistics.median(downtimes),
         longest=max(downtimes),
         sent=len(requests),
         failed=sum(bool(request.error) for request in requests),
         slowest=max(request.ended - request.began for request in requests if not request.error),
     )
-    put_section(CHECKOUT / "docs" / "benchmarks.md", COMMAND, text)
+    headline = Headline("failover of an HTTPS site", f"{statistics.median(downtimes):.1f} s")
+    put_section(CHECKOUT / "docs" / "benchmarks.md", COMMAND, text, [headline])
     sys.stdout.write(text)
     return 0 if max(downtimes) <= GOAL else 1
 

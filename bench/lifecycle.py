@@ -31,13 +31,11 @@ SPEC = LabSpec(
 
 TEXT = """## Changes to a cluster
 
-Measured with `make bench-lifecycle`, on {cores} cores with {memory} GiB of memory. Medians of {turns} updates:
+`make bench-lifecycle` ({cores} cores, {memory} GiB, {turns} rounds):
 
 {table}
-- A *bare* worker is installed first. A *spare* is already installed, and powered off.
-- The cluster has {large} or {small} nodes before the worker joins. All but one are on hold, so the times include
-  the work of Pulumi and Metalswarm, but not that of Swarm or Consul.
-- A *moved* host goes to another cluster of the same stack.
+A *bare* worker is installed first; a *spare* is installed and off. All earlier nodes but one are on hold, so their work
+in Swarm and Consul is missing. A *moved* host joins another cluster of the stack.
 """
 
 
@@ -95,8 +93,6 @@ def main() -> int:
         cores=os.cpu_count(),
         memory=memory_gib(),
         turns=TURNS,
-        small=SMALL,
-        large=LARGE,
         table=markdown(figures, goals=False),
     )
     put_section(CHECKOUT / "docs" / "benchmarks.md", "make bench-lifecycle", text)
@@ -117,7 +113,7 @@ def growing(lab: Lab, engine: Path, folder: Path, turns: int = TURNS) -> list[Fi
                 say(f"turn {turn + 1} of {turns}: {'bare' if bare else 'spare'} into {cluster.name}: {took:.1f} s")
     return [
         Figure(
-            f"adding a {word} worker to {LARGE} nodes, against adding one to {SMALL}",
+            f"adding a {word} worker to {LARGE} nodes, against {SMALL}",
             seconds["large", bare],
             seconds["small", bare],
             1.2,

@@ -29,21 +29,18 @@ MANY = 20
 
 TEXT = """## Installation over the network
 
-Measured with `make bench-netboot`, on {cores} cores with {memory} GiB of memory. The servers are emulated without KVM;
-a real server spends most of its time in firmware. Medians of {turns} installations of Debian 13, in seconds after
-power-on:
+`make bench-netboot` ({cores} cores, {memory} GiB, {turns} rounds), with Debian 13 on servers emulated without
+KVM. Real servers spend most of their time in firmware. Seconds after power-on:
 
-| firmware | boot loader starts | ramdisk starts | disk is written | SSH is up |
+| firmware | boot loader | ramdisk | disk written | SSH |
 |---|---|---|---|---|
 {modes}
 
-Each server downloads {size} MB: {parts}.
+Each server downloads {size} MB: {parts}. The shared cores limit the rate.
 
-| servers in parallel | download time | rate per server |
+| servers | download | per server |
 |---|---|---|
 {clients}
-
-The servers and the boot service share the cores, so these rates are limited by the machine, not by a network card.
 """
 
 

@@ -57,23 +57,24 @@ class Part(Resource):
 
 TEXT = """## Large stacks
 
-Measured with `make bench-scale`, on {cores} cores with {memory} GiB of memory. Medians of {turns} updates:
+`make bench-scale` ({cores} cores, {memory} GiB, {turns} rounds). Each host has 6 resources and is on hold, so the
+times cover only Pulumi and Metalswarm.
 
 {table}
-- All hosts are on hold, so the times cover only Pulumi and Metalswarm. Each host has 6 resources.
-- The *plain program* uses only Pulumi's Python SDK to create the same number and kinds of resources and inputs.
-- *Pulumi's log* is the file that each command writes to `~/.pulumi/logs`.
-- *Checkpoints* are off by default (`PULUMI_SKIP_CHECKPOINTS=true`). With them, the time grows with the square of the
-  number of hosts.
+The *plain program* creates equivalent resources and inputs with Pulumi's SDK alone. *Pulumi's log* is in
+`~/.pulumi/logs`. *Checkpoints*, off by default, make the time quadratic in the number of hosts.
 """
 
 
 def main() -> int:
     engine = pulumi()
     with tempfile.TemporaryDirectory(prefix="metalswarm-bench-") as folder:
-        figures = [_created(engine, Path(folder)), *_unchanged(engine, Path(folder))]
+        created = _created(engine, Path(folder))
+        small, plain, quiet = _unchanged(engine, Path(folder))
+    figures = [created, small, plain, quiet]
     text = TEXT.format(cores=os.cpu_count(), memory=memory_gib(), turns=TURNS, table=markdown(figures, goals=False))
-    put_section(CHECKOUT / "docs" / "benchmarks.md", "make bench-scale", text)
+    headline = plain.headline(f"update of {LARGE} hosts on hold", "a plain Pulumi program")
+    put_section(CHECKOUT / "docs" / "benchmarks.md", "make bench-scale", text, [headline])
     sys.stdout.write(markdown(figures))
     return 0 if all(figure.met for figure in figures) else 1
 
@@ -156,7 +157,7 @@ def _unchanged(engine: Path, folder: Path) -> tuple[Figure, ...]:
             assert set(outcome.changes) == {"same"}
             seconds[name].append(outcome.seconds)
         say(f"turn {turn + 1} of {TURNS}: without changes: {seconds}")
-    title = f"update without changes of {LARGE} hosts"
+    title = f"{LARGE} unchanged hosts"
     return (
         Figure(f"{title}, against {SMALL}", seconds["large"], seconds["small"], LARGE / SMALL),
         Figure(f"{title}, against a plain program", seconds["large"], seconds["plain"], 1),

@@ -27,16 +27,15 @@ _CALLS = {
 
 TEXT = """## Many active hosts
 
-Counted with `make bench-simulated`, which runs the real providers on a simulated cluster with three managers:
+`make bench-simulated` runs the real providers on a simulated cluster with three managers. The rolling change upgrades
+a tenth of the workers at once, with reboots of 30 s.
 
 | command | hosts | calls | peak memory | virtual time |
 |---|---|---|---|---|
 {rows}
 
-- The rolling change is a package upgrade with a reboot of 30 s, on all workers, a tenth of them at once.
-- A *call* is a command or file operation over SSH, or a request to Docker, Consul or a BMC. Calls take no virtual time,
-  and the simulator skips polls while nothing changes. Its answers grow with the cluster, which this does not count.
-- The memory includes the simulator and the earlier commands, but not Pulumi's engine.
+*Calls* go to SSH, Docker, Consul or a BMC, and take no virtual time. The growing size of answers is not counted, nor
+are polls while nothing changes. Memory includes the simulator and earlier commands, but not Pulumi's engine.
 """
 
 

@@ -26,13 +26,11 @@ SPEC = LabSpec(
 
 TEXT = """## Move of a volume
 
-Measured with `{command}`, on {cores} cores with {memory} GiB of memory. Medians of {turns} runs:
-
-{table}
-The volume has 2 GiB of unchanging random data in 2,048 files. The service appends five rows a second to another file.
-Downtime is the gap between the old container's last row and the new one's first. A plain restart is
+`{command}` ({cores} cores, {memory} GiB, {turns} rounds). The volume has 2,048 unchanging random files. The service
+appends five rows a second to another, and downtime is the gap between two containers' rows. A restart is
 `docker service update --force`.
-"""
+
+{table}"""
 
 
 def main() -> int:
@@ -45,7 +43,8 @@ def main() -> int:
         lab.down()
     table = markdown([figure], goals=False)
     text = TEXT.format(command=COMMAND, cores=os.cpu_count(), memory=memory_gib(), turns=TURNS, table=table)
-    put_section(CHECKOUT / "docs" / "benchmarks.md", COMMAND, text)
+    headline = figure.headline("downtime of a volume move", "a restart")
+    put_section(CHECKOUT / "docs" / "benchmarks.md", COMMAND, text, [headline])
     sys.stdout.write(markdown([figure]))
     return 0 if figure.met else 1
 

@@ -13,9 +13,9 @@ from pathlib import Path
 
 from tools.cache import ROOT
 
-__all__ = ["CORE", "DISTRIBUTION", "Ansible", "AnsibleMissing", "ensure_ansible"]
+__all__ = ["CORE", "DISTRIBUTION", "MITOGEN", "Ansible", "AnsibleMissing", "ensure_ansible"]
 
-CORE, DISTRIBUTION = "ansible-core 2.18.19", "ansible 11.13.0"
+CORE, DISTRIBUTION, MITOGEN = "ansible-core 2.18.19", "ansible 11.13.0", "Mitogen 0.3.54"
 _COLLECTIONS = ("community/docker", "community/general", "community/library_inventory_filtering_v1")
 """Those that the benchmarks use, of the hundred in the distribution `ansible`."""
 
@@ -37,6 +37,11 @@ class Ansible:
     def python(self) -> Path:
         """Return its Python, which has the modules for IPMI too."""
         return self.folder / "venv" / "bin" / "python"
+
+    @property
+    def strategies(self) -> Path:
+        """Return the directory with Mitogen's strategy plugins."""
+        return next(self.folder.glob("venv/lib/*/site-packages/ansible_mitogen/plugins/strategy"))
 
     def play(
         self, playbook: Path, *options: str, variables: Mapping[str, str], timeout: float | None = None
@@ -70,15 +75,15 @@ def ensure_ansible() -> Ansible:
     """
     ansible = Ansible(ROOT / ".metalswarm" / "cache" / "bench-ansible")
     folder, ready = ansible.folder, ansible.folder / "ready"
-    core, distribution, pyghmi = (
-        name.replace(" ", "==") for name in (CORE, DISTRIBUTION, f"pyghmi {version('pyghmi')}")
+    core, distribution, mitogen, pyghmi = (
+        name.replace(" ", "==") for name in (CORE, DISTRIBUTION, MITOGEN, f"pyghmi {version('pyghmi')}")
     )
-    wanted = "\n".join((core, distribution, pyghmi, *_COLLECTIONS))
+    wanted = "\n".join((core, distribution, mitogen, pyghmi, *_COLLECTIONS))
     if ready.exists() and ready.read_text() == wanted:
         return ansible
     folder.mkdir(parents=True, exist_ok=True)
     venv.create(folder / "venv", with_pip=True, clear=True)
-    _pip(ansible, "install", core, pyghmi)
+    _pip(ansible, "install", core, mitogen, pyghmi)
     _pip(ansible, "download", "--no-deps", "--only-binary", ":all:", "--dest", str(folder), distribution)
     wheel = next(folder.glob("ansible-*.whl"))
     with zipfile.ZipFile(wheel) as archive:

@@ -22,6 +22,9 @@ class Used:
     hosts: float
     rest: float
 
+    def __str__(self) -> str:
+        return f"processor time {self.hosts:.1f} s on the hosts, {self.rest:.1f} s elsewhere"
+
     def __sub__(self, before: Used) -> Used:
         return Used(self.hosts - before.hosts, self.rest - before.rest)
 

@@ -6,10 +6,11 @@ import statistics
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from bench.ansible.install import CORE
+from bench.ansible.install import CORE, MITOGEN
 from bench.ansible.processor import Used
-from bench.ansible.steps import RACK_STEPS, STEPS, Step
-from bench.figures import Figure, goal_table, markdown, range_of, table_of
+from bench.ansible.programs import by_family
+from bench.ansible.steps import MAIN_STEPS, RACK_STEPS, STEPS, Step
+from bench.figures import Figure, Headline, goal_table, markdown, median_and_range, table_of
 
 __all__ = [
     "SUMMARY",
@@ -17,6 +18,8 @@ __all__ = [
     "destroy_report",
     "distance_table",
     "floor_table",
+    "headlines",
+    "program_table",
     "rack_report",
     "report",
     "summary",
@@ -35,6 +38,7 @@ class Measured:
     :ivar failed: those that nobody has answered.
     :ivar used: processor time of each step in each round.
     :ivar start: seconds of updates of an empty program.
+    :ivar programs: of each step in its first round: the hosts' processor seconds by program.
     """
 
     seconds: dict[str, list[float]] = field(default_factory=dict)
@@ -43,28 +47,31 @@ class Measured:
     round_trips: dict[str, list[int]] = field(default_factory=dict)
     used: dict[str, list[Used]] = field(default_factory=dict)
     start: list[float] = field(default_factory=list)
+    programs: dict[str, dict[str, float]] = field(default_factory=dict)
 
 
+_PEER = "Ansible with Mitogen"
 _TEXT = """## Comparison with Ansible
 
-Measured with `make bench-ansible`, on {cores} cores with {memory} GiB of memory. `pulumi up` and a
-playbook (`bench/ansible/playbook`) for {core}, with pipelining and 50 forks, take turns building
-the same swarm on the same six virtual servers. The three managers are also Consul servers. Medians of {rounds}:
+`make bench-ansible` ({cores} cores, {memory} GiB, {rounds}). `pulumi up` and `bench/ansible/playbook`
+({versions}, 50 forks) take turns on the same virtual servers. The three managers are also Consul servers.
 
 {table}
-- The hosts share the cores with the tool, which favours the tool that does less on the hosts.
-- *Bare* hosts have Debian, SSH and Python. Both tools install the same versions from a local mirror.
-- Both tools are cached in memory before the first step. Ansible's SSH connections stay open between steps.
-- The playbook gathers no facts. Each step runs the whole playbook, except the removal, which has its own.
-- Metalswarm also queries the BMCs and protects Consul with ACLs. The playbook does neither.
-- Docker restarts in batches: one manager and one host per pool with `pulumi up`, one manager and one worker with
-  Ansible. Meanwhile, a client polls a service with a replica in each of two pools. Failed requests: {ours} with
+- The hosts share the cores with the tool, which favours the tool that does less on them.
+- *Bare* hosts have Debian, SSH and Python. Both tools start cached in memory, log in anew for each step, and install
+  the same versions from a local mirror.
+- Each step runs the whole playbook, without gathering facts. A removal has its own playbook.
+- Only Metalswarm queries BMCs, protects Consul with ACLs, tries a change on one host first, starts test containers,
+  and [waits for an election](servers/updates.md#rolling-changes).
+- The *rolling change* edits daemon.json on six hosts. Metalswarm restarts one host per pool at once, Ansible one
+  manager and one worker. A client polls a service with replicas in two pools. Failed requests: {ours} with
   `pulumi up`, {theirs} with Ansible.
 
-The *floor* is the time that `pulumi up` would need if Metalswarm took no time and never waited: the hosts' processor
-time divided by the number of cores, plus {start:.1f} s for an update of an empty Pulumi program. So the last column is
-the best ratio for the same work on the hosts. That work includes what their services do meanwhile, so the floor of a
-short step is too high. Pulumi and Metalswarm use most of the other processor time.
+The hosts' processor seconds, `pulumi up`/Ansible, as `perf` sampled them in the first round:
+
+{programs}
+The *floor* of `pulumi up` is its processor time on hosts divided by the cores, plus {start:.1f} s for an empty Pulumi
+program. It includes the hosts' background work, so it is too high for short steps.
 
 {floor}"""
 
@@ -75,9 +82,10 @@ def report(ours: Measured, theirs: Measured, *, cores: int, memory: int) -> str:
         cores=cores,
         memory=memory,
         rounds=_rounds(ours.seconds["first"]),
-        core=CORE,
+        versions=f"{CORE}, {MITOGEN}",
         table=table(ours, theirs, goals=False),
         floor=floor_table(ours, theirs, cores=cores),
+        programs=program_table(ours, theirs),
         start=statistics.median(ours.start),
         ours=f"{ours.failed} of {ours.sent}",
         theirs=f"{theirs.failed} of {theirs.sent}",
@@ -89,20 +97,22 @@ def table(ours: Measured, theirs: Measured, steps: Mapping[str, Step] = STEPS, *
 
     :param goals: add each step's goal and whether it was met, which the manual leaves out.
     """
-    rows = [["step", "`pulumi up`", "range", "Ansible", "range", "Ansible / `pulumi up`", "goal", "met"]]
+    rows = [["step", "`pulumi up`", _PEER, "speed-up", "goal", "met"]]
     for name, step in steps.items():
         if name in ours.seconds:
             mine, others = ours.seconds[name], theirs.seconds[step.against or name]
             ratio = statistics.median(others) / statistics.median(mine)
-            met = "yes" if ratio >= step.goal else "**no**"
-            rows.append([step.title, *_times(mine), *_times(others), f"{ratio:.1f}", f"at least {step.goal:g}", met])
+            goal = (f"at least {step.goal:g}", "yes" if ratio >= step.goal else "**no**") if step.goal else ("-", "-")
+            rows.append([step.title, median_and_range(mine), median_and_range(others), f"{ratio:.1f}", *goal])
     return goal_table(rows, goals=goals)
 
 
 def floor_table(ours: Measured, theirs: Measured, steps: Mapping[str, Step] = STEPS, *, cores: int) -> str:
-    """Make a table of each step's processor time, and of the time that no faster program could save."""
-    rows = [["step of `pulumi up`", "processor time on hosts", "other processor time", "floor", "Ansible / floor"]]
+    """Make a table of the main steps' processor time, and of the time that no faster program could save."""
+    rows = [["step", "on hosts", "elsewhere", "floor", "best speed-up"]]
     for name, used in ours.used.items():
+        if name not in MAIN_STEPS:
+            continue
         hosts, rest = statistics.median(one.hosts for one in used), statistics.median(one.rest for one in used)
         floor = hosts / cores + statistics.median(ours.start)
         ratio = statistics.median(theirs.seconds[steps[name].against or name]) / floor
@@ -110,28 +120,38 @@ def floor_table(ours: Measured, theirs: Measured, steps: Mapping[str, Step] = ST
     return table_of(rows)
 
 
+def program_table(ours: Measured, theirs: Measured) -> str:
+    """Make a table of the hosts' processor seconds in the main steps, by family of programs."""
+    rows = [["step", *by_family({})]]
+    for name in (name for name in MAIN_STEPS if name in ours.programs):
+        mine, others = by_family(ours.programs[name]), by_family(theirs.programs[STEPS[name].against or name])
+        rows.append([STEPS[name].title, *(f"{mine[family]:.1f}/{others[family]:.1f}" for family in mine)])
+    return table_of(rows)
+
+
+def headlines(ours: Measured, theirs: Measured) -> list[Headline]:
+    """Return the main steps for the table at the top of the page."""
+    rows = []
+    for name in MAIN_STEPS:
+        mine, others = map(statistics.median, (ours.seconds[name], theirs.seconds[STEPS[name].against or name]))
+        rows.append(Headline(STEPS[name].title, f"{mine:.1f} s", f"{_PEER}: {others:.1f} s"))
+    return rows
+
+
 _RACK = """## A rack behind a VPN
 
-Measured with `make bench-ansible` as above, but with {hosts} hosts and a round trip of {delay} ms from the
-workstation. Results of {rounds}:
+`make bench-ansible` ({cores} cores, {rounds}), with {hosts} hosts. `wirefilter` adds {delay} ms to each round trip from
+the workstation to a host, but not to BMCs, between hosts, or to their mirror. The shared cores hide part of the delay.
 
 {ansible}
-The floor, as defined above:
-
-{floor}
-The same updates, against a round trip of 0 ms:
-
 {distance}
-- The program `wirefilter` delays all connections from the workstation to the hosts. There is no delay to the BMCs,
-  between the hosts, or to their mirror.
-- All hosts share the {cores} cores, so part of the delay is hidden while other hosts work.
-- A *round trip* is each time that Metalswarm waits for an answer over SSH, counted in the last round. A worker's round
-  trips follow one another, so each adds {delay} ms to its update. A manager answers for several hosts at once.
+A *round trip* is a wait for an answer over SSH, counted in the last round. A worker's follow one another, and a
+manager's overlap.
 """
 
 _DESTROY = """## Destroy with a host that is off
 
-Measured with `make bench-ansible`, with five hosts and no delay. One worker has lost its power. Medians of {rounds}:
+`make bench-ansible` ({rounds}), with five hosts:
 
 {table}"""
 
@@ -152,20 +172,19 @@ def rack_report(far: Measured, near: Measured, theirs: Measured, *, hosts: int, 
         cores=cores,
         rounds=_rounds(far.seconds["first"]),
         ansible=table(far, theirs, RACK_STEPS, goals=False),
-        floor=floor_table(far, theirs, RACK_STEPS, cores=cores),
         distance=distance_table(far, near, goals=False),
     )
 
 
 def distance_table(far: Measured, near: Measured, *, goals: bool = True) -> str:
-    """Make a table of each step's time with and without the delay, and its round trips."""
-    rows = [["step", "with delay", "without", "ratio", "round trips: median host", "busiest host", "goal", "met"]]
+    """Make a table of each step's time without the delay, the delay's cost, and the round trips."""
+    rows = [["step", "without delay", "ratio", "round trips: median host", "busiest host", "goal", "met"]]
     for name, seconds in far.seconds.items():
         figure, trips = Figure(RACK_STEPS[name].title, seconds, near.seconds[name], 1.25, 2), far.round_trips[name]
         rows.append(
             [
                 figure.title,
-                *(_times(each)[0] for each in (figure.measured, figure.against)),
+                f"{statistics.median(figure.against):.1f} s",
                 f"{figure.ratio:.2f}",
                 str(statistics.median_low(trips)),
                 str(max(trips)),
@@ -180,10 +199,6 @@ def _rounds(seconds: Sequence[float]) -> str:
     return f"{len(seconds)} rounds" if len(seconds) > 1 else "1 round"
 
 
-def _times(seconds: Sequence[float]) -> tuple[str, str]:
-    return f"{statistics.median(seconds):.1f} s", range_of(seconds)
-
-
 SUMMARY = "On five virtual servers that run Debian, `pulumi up` builds a swarm "
 """Beginning of the summary in the README."""
 
@@ -192,11 +207,12 @@ def summary(benchmarks: str) -> str:
     """Repeat two rows of docs/benchmarks.md as a paragraph of one line."""
     rows = [line.strip("| ").split(" | ") for line in benchmarks.splitlines()]
     # Reversed, because the rack's table follows with the same titles.
-    ratios = {row[0]: row[5] for row in reversed(rows) if len(row) == 6}
+    ratios = {row[0]: row[3] for row in reversed(rows) if len(row) == 4}
+    peer = next(row[2] for row in rows if row[0] == "step")
     # Without `--refresh`, an update contacts hardly a host, while the playbook checks all of them.
     first, refresh = (ratios[STEPS[name].title] for name in ("first", "refresh"))
     return (
-        f"{SUMMARY}{first} times as fast as an Ansible playbook. "
+        f"{SUMMARY}{first} times as fast as {peer}. "
         f"`pulumi up --refresh` checks all hosts {refresh} times as fast: [Benchmarks](docs/benchmarks.md)."
     )
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import tempfile
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager, nullcontext
+from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -13,6 +13,7 @@ from bench.ansible.hosts import SPEC, BareHosts, check
 from bench.ansible.install import Ansible
 from bench.ansible.ours import Ours, measure_start
 from bench.ansible.processor import read_used
+from bench.ansible.programs import read_samples, sampling
 from bench.ansible.report import Measured
 from bench.ansible.service import served
 from bench.ansible.steps import Cluster, Step
@@ -23,7 +24,7 @@ from lab.api import Lab
 __all__ = ["TRACES", "Player", "bare_hosts", "measure_destroy", "take_turns"]
 
 TRACES = SPEC.directory.with_name("bench-traces")
-"""Folder with the round trips of each step's last run, for finding where the time goes."""
+"""Folder with the round trips and perf's samples of each step, for finding where the time goes."""
 
 
 @dataclass(frozen=True)
@@ -44,6 +45,7 @@ def bare_hosts(members: int) -> Iterator[BareHosts]:
     """Start a lab for a cluster of that size, and one more host."""
     lab = Lab.from_spec(replace(SPEC, hosts=members + 1))
     lab.down()
+    TRACES.mkdir(parents=True, exist_ok=True)
     try:
         lab.up()
         yield BareHosts(lab)
@@ -65,8 +67,9 @@ def take_turns(
                     player.found.start += measure_start(folder.with_name("empty"))
                     _play(lab, Ours(lab, folder), steps, only, player)
                 else:
-                    with closing(Theirs(lab, folder, player.ansible)) as tool:
-                        _play(lab, tool, steps, {steps[name].against or name for name in only}, player)
+                    tool = Theirs(lab, folder, player.ansible)
+                    _play(lab, tool, steps, {steps[name].against or name for name in only}, player)
+                    tool.check_mitogen()
 
 
 def measure_destroy(hosts: BareHosts, rounds: int) -> Figure:
@@ -83,7 +86,7 @@ def measure_destroy(hosts: BareHosts, rounds: int) -> Figure:
             seconds[is_off].append(tool.destroy())
             _keep_trace(tool, "destroy-off" if is_off else "destroy")
         say(f"pulumi destroy, with {'one host' if is_off else 'no host'} off: {seconds[is_off][-1]:.1f} s")
-    return Figure("`pulumi destroy` with that worker, against all hosts running", seconds[True], seconds[False], 1.5)
+    return Figure("one worker off, against none", seconds[True], seconds[False], 1.5)
 
 
 @contextmanager
@@ -93,34 +96,50 @@ def _folder() -> Iterator[Path]:
 
 
 def _play(lab: Lab, tool: Ours | Theirs, steps: Mapping[str, Step], wanted: Collection[str], player: Player) -> None:
-    """Measure the wanted steps on bare hosts, one after the other. Changes of other steps are applied before."""
+    """Measure the wanted steps on bare hosts, one after the other. Other steps are applied if they add a host."""
     cluster, applied, found = Cluster.of(len(lab.hosts) - 1), None, player.found
     where = "" if player.delay is None else f" at {player.delay} ms"
     tool.load(cluster)
     for name, step in steps.items():
         before, cluster = cluster, step.change(cluster)
         if name not in wanted:
+            cluster = before if cluster.hosts == before.hosts else cluster
             continue
         if name != "first" and applied != before:
             tool.apply(before)
-        with served(lab, before) if step.served else nullcontext() as requests:
+        with served(lab, before) if step.served else nullcontext() as requests, _profiled(lab, name, player):
             used = read_used(lab.spec)
             seconds = tool.apply(cluster, step)
             found.used.setdefault(name, []).append(read_used(lab.spec) - used)
         applied = cluster
         check(lab, cluster, tool)
         found.seconds.setdefault(name, []).append(seconds)
-        say(f"{tool.name}{where}: {step.title}: {seconds:.1f} s")
+        say(f"{tool.name}{where}: {step.title}: {seconds:.1f} s; {found.used[name][-1]}")
         if isinstance(tool, Ours):
             trips = tool.round_trips()
             found.round_trips[name] = [trips[host] for host in cluster.hosts]
-            _keep_trace(tool, f"{name}-{len(lab.hosts) - 1}-hosts-{player.delay or 0}-ms")
+            _keep_trace(tool, _trace_name(lab, name, player))
         if requests:
             found.sent += requests.sent
             found.failed += requests.failed
             say(f"{tool.name}: {requests.failed} of {requests.sent} requests failed")
 
 
+@contextmanager
+def _profiled(lab: Lab, step: str, player: Player) -> Iterator[None]:
+    """Find the hosts' processor time by program, in the first round."""
+    if step in player.found.programs:
+        yield
+        return
+    samples = TRACES / f"{_trace_name(lab, step, player)}.perf"
+    with sampling(lab.spec, samples):
+        yield
+    player.found.programs[step] = read_samples(samples)
+
+
+def _trace_name(lab: Lab, step: str, player: Player) -> str:
+    return f"{step}-{len(lab.hosts) - 1}-hosts-{player.delay or 0}-ms{'-ansible' if player.ansible else ''}"
+
+
 def _keep_trace(tool: Ours, name: str) -> None:
-    TRACES.mkdir(exist_ok=True)
     (TRACES / f"{name}.tsv").write_text(tool.trace())

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 
-__all__ = ["MANAGERS", "RACK_STEPS", "STEPS", "Cluster", "Step"]
+__all__ = ["MAIN_STEPS", "MANAGERS", "RACK_STEPS", "STEPS", "Cluster", "Step"]
 
 MANAGERS = ("n1", "n2", "n3")
 
@@ -58,7 +58,7 @@ class Step:
     """
 
     title: str
-    goal: float
+    goal: float | None
     change: Callable[[Cluster], Cluster] = lambda cluster: cluster
     options: tuple[str, ...] = ()
     against: str = ""
@@ -66,21 +66,18 @@ class Step:
 
 
 STEPS = {
-    "first": Step("five bare hosts to a swarm", 2),
-    "none": Step("no change: `up`", 15),
-    "refresh": Step("no change: `up --refresh`", 8, options=("--refresh",), against="none"),
-    "worker": Step("one more worker", 4, Cluster.grown),
-    "label": Step("one label", 15, lambda cluster: replace(cluster, labels={"n4": {"disk": "ssd"}})),
-    "daemon": Step(
-        "one setting in daemon.json, 6 hosts in batches",
-        2.5,
-        lambda cluster: replace(cluster, log_size="20m"),
-        served=True,
-    ),
-    "remove": Step("a worker removed", 3, lambda cluster: replace(cluster, pools={**cluster.pools, "app": ()})),
+    "first": Step("five bare hosts to a swarm", 1.5),
+    "none": Step("no change", None),
+    "refresh": Step("`up --refresh`", 3.5, options=("--refresh",), against="none"),
+    "worker": Step("one more worker", 2.2, Cluster.grown),
+    "label": Step("one label", None, lambda cluster: replace(cluster, labels={"n4": {"disk": "ssd"}})),
+    "daemon": Step("a rolling change", 1.6, lambda cluster: replace(cluster, log_size="20m"), served=True),
+    "remove": Step("a worker removed", None, lambda cluster: replace(cluster, pools={**cluster.pools, "app": ()})),
 }
+
+MAIN_STEPS = tuple(name for name, step in STEPS.items() if step.goal)
 
 RACK_STEPS = {
     **{name: STEPS[name] for name in ("first", "none", "refresh", "worker", "label")},
-    "first": Step("bare hosts to a swarm", 2),
+    "first": Step("bare hosts to a swarm", 1.5),
 }

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import ssl
-import subprocess
 import time
 from pathlib import Path
 from typing import Any
@@ -53,6 +52,10 @@ class Theirs:
         self._applied = cluster.hosts
         return seconds
 
+    def check_mitogen(self) -> None:
+        """Fail unless a host runs the modules through Mitogen."""
+        self._play("mitogen.yml")
+
     def nodes(self, manager: str) -> list[dict[str, Any]]:
         """Ask a manager for the swarm's nodes, through its TLS port."""
         tls = ssl.create_default_context(cafile=self._folder / "tls" / "ca.pem")
@@ -69,15 +72,10 @@ class Theirs:
         members: list[dict[str, Any]] = json.loads(answer)
         return members
 
-    def close(self) -> None:
-        """End the SSH connections, which Ansible keeps for its next run."""
-        for socket in (self._folder / "ssh").glob("*"):
-            subprocess.run(["ssh", "-o", f"ControlPath={socket}", "-O", "exit", "-q", "any"], check=False, timeout=10)
-
     def _play(self, playbook: str, *options: str) -> float:
         variables = {
             "ANSIBLE_CONFIG": str(_PLAYBOOK / "ansible.cfg"),
-            "ANSIBLE_SSH_CONTROL_PATH_DIR": str(self._folder / "ssh"),
+            "ANSIBLE_STRATEGY_PLUGINS": str(self._ansible.strategies),
         }
         inventory = str(self._folder / "inventory.yml")
         began = time.monotonic()

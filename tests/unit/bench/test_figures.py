@@ -33,7 +33,7 @@ def test_a_figure_is_judged_by_medians_against_factor_and_allowance():
 
 def test_a_missed_figure_is_shown_as_missed():
     text = markdown([Figure("a", [1.0], [1.0], 1.5), Figure("b", [2.0], [1.0], 1.5, 0.25)])
-    assert "| a | 1.0 s | - | 1.0 s | - | 1.00 | at most 1.5 x | yes |" in text
+    assert "| a | 1.0 s | 1.0 s | 1.00 | at most 1.5 x | yes |" in text
     assert "| 2.00 | at most 1.5 x + 0.25 s | **no** |" in text
 
 
@@ -100,11 +100,11 @@ def test_each_goal_that_is_missed_is_told(number, changes):
 def test_the_tables():
     text = report(RUN, subnets=10, plot="x.svg")
     assert "| status sweep: at least 8 x faster than ipmitool in parallel | 10.0 x | yes |" in verdicts(RUN)
-    assert "| ours | 300 | 64 | 3 | 0.60 s | 0.50-9.00 s | 1 | 0.80 s |" in text
-    assert "| ours, whole process | 300 | 64 | 3 | 1.00 s | 0.90-9.40 s | 1.7 x | 0.80 s |" in text
-    assert "| ipmitool in sequence | 300 | 1 | 3 | 12.60 s | 12.00-13.00 s | 21.0 x | 0.80 s |" in text
+    assert "| ours | 300 | 64 | 3 | 0.60 s (0.50-9.00) | 1 | 0.80 s |" in text
+    assert "| ours, whole process | 300 | 64 | 3 | 1.00 s (0.90-9.40) | 1.7 x | 0.80 s |" in text
+    assert "| ipmitool in sequence | 300 | 1 | 3 | 12.60 s (12.00-13.00) | 21.0 x | 0.80 s |" in text
     assert (
-        "| Ansible (x) | 20 | 64 | 3 | 10.00 s | 9.00-11.00 s | 100.0 x | 0.80 s |" in text
+        "| Ansible (x) | 20 | 64 | 3 | 10.00 s (9.00-11.00) | 100.0 x | 0.80 s |" in text
     )  # against ours on the same 20
     assert "| 15 (5 %) | 20.10 s | 2.00 s | 20 s | 40 MB | 301 | 0 | 1 |" in text
     assert "a load of 0.4" in text
@@ -112,13 +112,13 @@ def test_the_tables():
 
 def test_the_manual_gets_measurements_without_goals():
     figure = Figure("a", [2.0], [1.0], 1.5)
-    assert markdown([figure], goals=False).endswith("| a | 2.0 s | - | 1.0 s | - | 2.00 |\n")
+    assert markdown([figure], goals=False).endswith("| a | 2.0 s | 1.0 s | 2.00 |\n")
     assert "| met |" not in report(RUN, subnets=10, plot="x.svg")
 
 
 def test_what_was_not_measured_is_not_made_up():
     text = report(replace(RUN, ansible=AnsibleFigures("Ansible", missing="no such package")), subnets=10, plot="x.svg")
-    assert "| Ansible | - | - | - | not measured: no such package | - | - | - |" in text
+    assert "| Ansible | - | - | - | not measured: no such package | - | - |" in text
 
 
 def test_the_plot_has_bars_in_proportion_and_a_curve_of_every_healthy_bmc():
