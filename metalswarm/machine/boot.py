@@ -185,10 +185,9 @@ def boot_again(ctx: Context, spec: MachineSpec, records: HostRecords) -> bool:
     decision = decide_again(state)
     if (
         isinstance(decision, Keep)
-        and spec.install
         and state.armed
         and isinstance(state.marker, MissingMarker)
-        and not is_installed(ctx, spec)
+        and _lacks_new_system(ctx, spec, records)
     ):
         # Some other system answers, such as the old one or that of an installer.
         decision = Install("was not installed by the last update", cycle=state.power_on)
@@ -199,6 +198,14 @@ def boot_again(ctx: Context, spec: MachineSpec, records: HostRecords) -> bool:
         _refuse_lower_generation(ctx, spec, records)
     _set_device(ctx, spec, records, state, decision)
     return True
+
+
+def _lacks_new_system(ctx: Context, spec: MachineSpec, records: HostRecords) -> bool:
+    """Return True if an armed installation is known not to have finished."""
+    if spec.install:
+        return not is_installed(ctx, spec)
+    record = records.read(spec.host)
+    return record is not None and record.withdrawn
 
 
 def _refuse_lower_generation(ctx: Context, spec: MachineSpec, records: HostRecords) -> None:

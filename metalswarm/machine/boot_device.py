@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 
 from metalswarm.bmc.errors import MAY_INSTALL, LastingOnly, advice
@@ -64,14 +65,19 @@ def boots_installer(device: BootDevice, spec: MachineSpec) -> bool:
     return device.installs or (device.always_network and spec.install is not None)
 
 
-def remove_network_boot(ctx: Context, spec: MachineSpec, *, lasting_only: bool = False) -> bool:
-    """Replace a network boot by the usual boot device, also after Ctrl-C. Warn and return False if that fails."""
+def remove_network_boot(
+    ctx: Context, spec: MachineSpec, *, lasting_only: bool = False, confirm: Callable[[Bmc], bool] = lambda _: True
+) -> bool:
+    """Replace a network boot by the usual boot device, also after Ctrl-C. Warn and return False if that fails.
+
+    :param confirm: called first if the BMC has one, which stays if this returns False.
+    """
     assert spec.bmc is not None
     ctx = replace(ctx, run=Run(progress=ctx.run.progress, clock=ctx.run.clock))
     try:
         with ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(ctx.fleet.deadlines.bmc)) as bmc:
             device = bmc.boot_device()
-            if device.always_network or (device.installs and not lasting_only):
+            if (device.always_network or (device.installs and not lasting_only)) and confirm(bmc):
                 request_boot(ctx, bmc, spec, BootTarget(spec.boot_device.value), once=False)
     except BmcError as error:
         ctx.run.progress(f"{spec.host}: {error.what}. {advice(MAY_INSTALL, spec.bmc)}")

@@ -112,9 +112,8 @@ def reach_power(ctx: Context, spec: MachineSpec, records: HostRecords) -> str:
             is_own_bmc = True
             armed = _switch_for_first_boot(ctx, spec, bmc, records, begun)
     except BmcError:
-        if is_own_bmc and spec.install and begun and begun.prepared:
-            records.note_missed(spec.host, spec.incarnation)  # The next run arms it again.
-            remove_network_boot(ctx, spec)
+        if is_own_bmc and begun and begun.prepared:
+            _withdraw_installation(ctx, spec, records)
         raise
     if begun:
         records.note_on(spec.host)
@@ -129,6 +128,23 @@ def reach_power(ctx: Context, spec: MachineSpec, records: HostRecords) -> str:
             switch_off(ctx, spec.host, bmc)
         records.write(spec.host, Entry(spec.generation))
     return spec.power.value
+
+
+def _withdraw_installation(ctx: Context, spec: MachineSpec, records: HostRecords) -> None:
+    """Remove the network boot after a failed power command, so that a later start does not erase the host."""
+
+    def note_if_unused(bmc: Bmc) -> bool:
+        record = records.read(spec.host)
+        if record and record.started and bmc.power() is Power.ON:
+            return False  # Only the answer was lost, and the installation is under way.
+        records.note_withdrawn(spec.host, spec.incarnation)
+        return True
+
+    if spec.install:
+        records.note_missed(spec.host, spec.incarnation)  # The next run asks the boot service how far it came.
+        remove_network_boot(ctx, spec)
+    else:
+        remove_network_boot(ctx, spec, confirm=note_if_unused)
 
 
 def _switch_for_first_boot(
@@ -203,8 +219,7 @@ def _reinstall(ctx: Context, spec: MachineSpec, address: BmcAddress) -> None:
             else:
                 switch_on(ctx, spec.host, bmc)
     except BmcError:
-        if spec.install:
-            remove_network_boot(ctx, spec)
+        remove_network_boot(ctx, spec)
         raise
     _await_fresh_system(ctx, spec)
 

@@ -32,6 +32,7 @@ class Entry:
         `prepared` is set too.
     :ivar former: SSH host keys of its earlier systems. The stack's state has one of them if a later run was killed.
     :ivar hardware: as its last ready system reported it; see :func:`metalswarm.host.plan.hardware`.
+    :ivar withdrawn: its network boot was removed unused, so a system that answers is the old one.
     """
 
     installed: int
@@ -45,6 +46,7 @@ class Entry:
     started: bool = False
     former: tuple[str, ...] = ()
     hardware: Mapping[str, Any] = field(default_factory=dict)
+    withdrawn: bool = False
 
     def after(self, before: Entry | None) -> Entry:
         """Return this record with what stays known of the systems before."""
@@ -149,6 +151,7 @@ class HostRecords:
                 started=bool(data.get("started", False)),
                 former=tuple(map(str, data.get("former", ()))),
                 hardware=dict(data.get("hardware", {})),
+                withdrawn=bool(data.get("withdrawn", False)),
             )
         except (ValueError, KeyError, TypeError):
             raise HostError(
@@ -180,12 +183,12 @@ class HostRecords:
 
     def note_boot(self, host: str, incarnation: str, *, installing: bool) -> None:
         """Record the decision on an incarnation's first boot. Writes no file if nothing else is known."""
-        unprepared = {} if installing else {"prepared": False, "started": False}
+        unprepared = {} if installing else {"prepared": False, "started": False, "withdrawn": False}
         self._change(host, probing=False, armed=incarnation if installing else "", missed="", **unprepared)
 
     def note_prepared(self, host: str) -> None:
         """Record that a network boot was set in the BMC."""
-        self._change(host, prepared=True, started=False)
+        self._change(host, prepared=True, started=False, withdrawn=False)
 
     def note_start(self, host: str) -> None:
         """Record that the host is off and gets the command to switch on. Call this right before the command."""
@@ -198,6 +201,10 @@ class HostRecords:
     def note_missed(self, host: str, incarnation: str) -> None:
         """Record that this incarnation's system did not answer. The next run then repeats its boot."""
         self._change(host, missed=incarnation, prepared=False)
+
+    def note_withdrawn(self, host: str, incarnation: str) -> None:
+        """Record that an unused network boot is about to be removed. The next run sets it again."""
+        self._change(host, missed=incarnation, prepared=False, started=False, withdrawn=True)
 
     def note_installed(self, host: str, generation: int) -> None:
         """Record the generation of an ending incarnation if it is higher than the known one.

@@ -20,6 +20,7 @@ from metalswarm.errors import BmcError, BmcFault, Cancelled, HostError
 from metalswarm.machine import install
 from metalswarm.machine.boot import arm_boot, disarm_boot, power_first
 from metalswarm.machine.install import await_install, boot_installer
+from metalswarm.machine.plan import MissingMarker
 from metalswarm.machine.power import release_power
 from metalswarm.machine.records import HostRecords
 from metalswarm.netboot import boot_host
@@ -42,6 +43,7 @@ from tests.waiting import hurried
 
 SERVICE = BootSpec("eno2", Access("bastion1", "10.0.0.9"))
 DEBIAN = InstallSpec("debian-13")
+BY_EITHER_INSTALLER = pytest.mark.parametrize("system", [DEBIAN, None], ids=["boot service", "own installer"])
 MAC = "52:54:00:00:00:01"
 ENABLED, TARGET, MODE = (f"BootSourceOverride{name}" for name in ("Enabled", "Target", "Mode"))
 NO_POWER = {"match": {"path": "Reset", "method": "POST"}, "action": "answer", "status": 403, "count": 1}
@@ -119,9 +121,10 @@ def test_the_network_boot_is_removed_if_the_boot_host_does_not_take_the_task(ctx
     assert (responder.asked("PATCH"), responder.machine.override[ENABLED]) == (2, "Disabled")
 
 
-def test_a_failed_power_command_leaves_no_network_boot_and_the_next_run_installs(ctx, service, redfish, at):
+@BY_EITHER_INSTALLER
+def test_a_failed_power_command_leaves_no_network_boot_and_the_next_run_installs(ctx, service, redfish, at, system):
     responder, records = redfish(), HostRecords(service / "records")
-    wanted = spec(bmc=at(responder), install=DEBIAN, macs=(MAC,), blank=True)
+    wanted = spec(bmc=at(responder), install=system, macs=(MAC,), blank=True)
     arm_boot(ctx, wanted, records)
     responder.fault(NO_POWER)
     with pytest.raises(BmcError):
@@ -133,11 +136,25 @@ def test_a_failed_power_command_leaves_no_network_boot_and_the_next_run_installs
     assert targets == ["Pxe"]
 
 
-def test_a_leaver_whose_power_command_fails_keeps_no_network_boot(ctx, service, redfish, at):
+def test_the_system_after_a_withdrawn_network_boot_is_not_the_new_one(ctx, redfish, at, tmp_path, monkeypatch):
+    responder, records = redfish(), HostRecords(tmp_path / "records")
+    wanted = spec(bmc=at(responder), blank=True)
+    arm_boot(ctx, wanted, records)
+    responder.fault(NO_POWER)
+    with pytest.raises(BmcError):
+        power_first(ctx, wanted, records)
+    responder.machine.state = "On"
+    monkeypatch.setattr("metalswarm.machine.boot.observe_marker", lambda *_: MissingMarker.ABSENT)
+    power_first(ctx, wanted, records)
+    assert responder.machine.executed == ["ForceOff", "On"]
+
+
+@BY_EITHER_INSTALLER
+def test_a_leaver_whose_power_command_fails_keeps_no_network_boot(ctx, service, redfish, at, system):
     responder = redfish()
     responder.fault(NO_POWER)
     with pytest.raises(BmcError):
-        release_power(ctx, spec(bmc=at(responder), install=DEBIAN, macs=(MAC,)), OnLeave.REINSTALL)
+        release_power(ctx, spec(bmc=at(responder), install=system, macs=(MAC,)), OnLeave.REINSTALL)
     assert (responder.asked("PATCH"), responder.machine.override[ENABLED]) == (2, "Disabled")
 
 
