@@ -139,6 +139,7 @@ def bmc_findings(machine: Machine, seen: BmcStatus | None) -> Iterator[Finding]:
     yield from _session_findings(seen)
     yield from _channel_findings(machine, seen)
     yield from _answer_findings(seen)
+    yield from _mailbox_findings(machine, seen)
 
 
 def _session_findings(seen: BmcStatus) -> Iterator[Finding]:
@@ -236,6 +237,19 @@ def _answer_findings(seen: BmcStatus) -> Iterator[Finding]:
     for check, trouble in answers.items():
         if trouble is not None:
             yield Finding(check, f"no-{check}", trouble.what, trouble.next_step)
+
+
+def _mailbox_findings(machine: Machine, seen: BmcStatus) -> Iterator[Finding]:
+    if seen.mailbox and seen.protocol != _IPMI and machine.has_macs:
+        yield Finding(
+            "boot",
+            "mailbox-optional",
+            "with `protocol: auto` and `macs`, an installation also accepts a machine that has this server's MAC, "
+            "serial number and UUID, but not the secret in its BMC",
+            f"remove `hosts.{machine.host}.macs` from the inventory, which makes the secret required. If nobody else "
+            "can reach the provisioning network, run `metalswarm doctor --ignore mailbox-optional`",
+            warning=True,
+        )
     if seen.mailbox is False:
         yield Finding(
             "boot",

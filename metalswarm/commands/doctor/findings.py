@@ -54,6 +54,7 @@ CODES = frozenset(
         "hardware-warning",
         "ip-forwarding",
         "login-slow",
+        "mailbox-optional",
         "no-authentication",
         "no-boot",
         "no-firmware",
