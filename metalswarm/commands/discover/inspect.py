@@ -8,6 +8,7 @@ from collections import Counter
 from contextlib import suppress
 from dataclasses import replace
 
+from metalswarm.bmc.errors import LastingOnly
 from metalswarm.bmc.interface import BootTarget, Power
 from metalswarm.bmc.mailbox import Mailbox
 from metalswarm.commands.discover.match import Found, Machine, Match, Verdict
@@ -74,6 +75,10 @@ def _inspect(ctx: Context, boot: BootSpec, address: BmcAddress, found: Found) ->
         text = _boot_once(ctx, boot, address, name, found.machine.macs)
     except Cancelled:
         raise
+    except LastingOnly:
+        # An update may use such an override, because it is allowed to erase the server, and its next run removes it.
+        why = "its Redfish has only a lasting network boot, which would stay if this command were killed"
+        return replace(found, unread=why + ("; `--redfish-port 0` boots it over IPMI" if found.ipmi else ""))
     except (BmcError, HostError) as error:
         return replace(found, unread=f"{error.what}{f' ({error.seen})' if error.seen else ''}")
     finally:
@@ -114,6 +119,19 @@ def _boot_once(ctx: Context, boot: BootSpec, address: BmcAddress, name: str, mac
     except BaseException:
         _switch_off(ctx, address)
         raise
+    finally:
+        if secret:
+            _remove_secret(ctx, address)
+
+
+def _remove_secret(ctx: Context, address: BmcAddress) -> None:
+    """Clear the mailbox, also after Ctrl-C. A server with an old secret refuses an installation over Redfish alone."""
+    run = Run(progress=ctx.run.progress)
+    try:
+        with ctx.bmcs.open(address, deadline=run.deadline(ctx.fleet.deadlines.bmc)) as bmc:
+            Mailbox(ctx.bmcs, address, bmc, run).clear()
+    except BmcError as error:
+        run.progress(f"{address.host}: the mailbox of its BMC was not cleared ({error.what})")
 
 
 def hardware_of(machine: Machine, text: str) -> Machine:

@@ -32,7 +32,7 @@ from metalswarm.wait import Run
 from tests.bmc.ipmi.conftest import PASSWORD, USER, address_of
 from tests.bmc.redfish.test_auto import auto, dead
 from tests.bmc.redfish.test_auto import ipmi as ipmi  # the fixtures
-from tests.bmc.redfish.test_first_contact import NO_LICENSE, SERVICE
+from tests.bmc.redfish.test_first_contact import ENABLED, NO_LICENSE, SERVICE, always_lasting
 from tests.bmc.redfish.test_first_contact import ctx as ctx
 from tests.bmc.redfish.test_first_contact import service as service
 from tests.bmc.test_identify import FIRST, look
@@ -58,11 +58,23 @@ def test_discover_writes_auto_for_a_trusted_bmc_with_both_protocols(
     assert replace(host.bmc, host="n1", serial="", uuid="") == expected
 
 
-@pytest.mark.parametrize("has_ipmi", [True, False])
-def test_discover_boots_a_server_whose_bmc_lists_macs(ctx, service, redfish, ipmi, monkeypatch, has_ipmi):
+@pytest.fixture
+def serving(service, monkeypatch):
     monkeypatch.setattr(boot_host, "_folder", lambda *_: str(service))
     for step in ("ensure_service", "remove_service"):
         monkeypatch.setattr(inspect, step, lambda *_: None)
+
+
+def test_discover_does_not_boot_a_server_with_a_lasting_override(serving, redfish, ipmi):
+    responder = always_lasting(redfish(tree=documents([FIRST])))
+    discovery = look(responder, ipmi=ipmi, trust_shown=True)
+    (match,) = inspect.inspect_machines(discovery, SERVICE, "rack", CREDENTIALS, Run()).matches
+    assert "`--redfish-port 0` boots it over IPMI" in match.found.unread
+    assert (responder.machine.executed, responder.machine.override[ENABLED]) == ([], "Disabled")
+
+
+@pytest.mark.parametrize("has_ipmi", [True, False])
+def test_discover_boots_a_server_whose_bmc_lists_macs(ctx, service, serving, redfish, ipmi, has_ipmi):
     responder, tasks = redfish(tree=documents([FIRST])), []
 
     def boot(_: str) -> None:
@@ -76,6 +88,8 @@ def test_discover_boots_a_server_whose_bmc_lists_macs(ctx, service, redfish, ipm
     assert "2 x nvme" in match.found.machine.hardware
     (task,) = tasks
     assert (bool(task.get("secret")), task.get("macs", [])) == ((True, []) if has_ipmi else (False, FIRST.macs))
+    with ctx.bmcs.open(address_of(ipmi), deadline=ctx.run.deadline(60)) as bmc:
+        assert not any(bmc.mailbox() or b"")
 
 
 def test_the_bmc_of_pyghmi_is_found_although_it_ignores_the_ping():
