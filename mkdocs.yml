@@ -24,7 +24,6 @@ nav:
       - applications/releases.md
       - applications/scheduled-jobs.md
       - applications/logs.md
-      - applications/services.md
       - applications/compose.md
       - applications/push-images.md
       - applications/https.md
@@ -38,15 +37,10 @@ nav:
       - data/repositories.md
       - data/back-up-volume.md
       - data/copies.md
-      - data/give-up-data.md
   - Servers:
       - servers/requirements.md
-      - servers/import-servers.md
       - servers/adopt-swarm.md
-      - servers/add-worker.md
-      - servers/remove-worker.md
-      - servers/change-managers.md
-      - servers/rename.md
+      - servers/hosts.md
       - servers/patch-pool.md
       - servers/upgrade-docker.md
       - servers/docker-networks.md
@@ -54,7 +48,6 @@ nav:
       - servers/tune-pool.md
       - servers/delete-cluster.md
       - servers/updates.md
-      - servers/refused-changes.md
   - Bare metal:
       - bare-metal/installation.md
       - bare-metal/boot-network.md
@@ -71,10 +64,8 @@ nav:
       - bare-metal/quirks.md
   - Operations:
       - operations/daily.md
-      - operations/status.md
       - operations/notifications.md
       - operations/alerts.md
-      - operations/access.md
       - operations/pull-requests.md
       - operations/programs.md
       - operations/own-resources.md
@@ -85,13 +76,11 @@ nav:
       - failures/replace-dead-host.md
       - failures/repair-server.md
       - failures/lost-cluster.md
-      - failures/dead-hosts.md
   - Security:
       - security/credentials.md
       - security/firewall.md
       - security/ssh-keys.md
       - security/rotate-secrets.md
-      - security/change-bmc-passwords.md
       - security/someone-left.md
   - Reference:
       - reference/inventory.md

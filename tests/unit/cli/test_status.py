@@ -88,7 +88,7 @@ def lines(output: str) -> list[str]:
 
 
 def test_docker_stacks_are_shown_as_in_the_manual(asked) -> None:
-    page = Document(CHECKOUT / "docs/operations/status.md", (CHECKOUT / "docs/operations/status.md").read_text())
+    page = Document(CHECKOUT / "docs/operations/daily.md", (CHECKOUT / "docs/operations/daily.md").read_text())
     (sample,) = [block.text for block in page.blocks if block.text.startswith("stack ")]
     error = "No such image: shop:2"
     web = ServiceStatus("shop_web", 2, 3, f"2 of 3 tasks run: {error}", advise(SwarmServices(), "shop_web", error))

@@ -19,7 +19,7 @@ _GUIDES = {
     "BmcModel": "[BMC protocols and quirks](../bare-metal/quirks.md)",
     "BootModel": "[Install operating systems](../bare-metal/installation.md)",
     "DockerSpec": "[Upgrade or configure Docker and Consul](../servers/upgrade-docker.md)",
-    "DockerStackSpec": "[Services](../applications/services.md)",
+    "DockerStackSpec": "[Deploy a service](../applications/deploy-service.md)",
     "FirewallModel": "[Firewall](../security/firewall.md)",
     "FloatingModel": "[Floating address](../applications/floating-address.md)",
     "HookModel": "[Run your own commands](../servers/run-commands.md)",
