@@ -48,6 +48,7 @@ nav:
       - servers/tune-pool.md
       - servers/delete-cluster.md
       - servers/updates.md
+      - servers/refused-changes.md
   - Bare metal:
       - bare-metal/installation.md
       - bare-metal/boot-network.md
@@ -73,6 +74,7 @@ nav:
       - operations/earlier-releases.md
   - Failures:
       - failures/recovery.md
+      - failures/lost-state.md
       - failures/replace-dead-host.md
       - failures/repair-server.md
       - failures/lost-cluster.md

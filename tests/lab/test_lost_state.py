@@ -55,7 +55,7 @@ def test_a_cluster_of_ours_comes_back_and_nothing_restarts(
 
     untouched = running()
 
-    # The state alone is lost: the commands of docs/failures/recovery.md.
+    # The state alone is lost: the commands of docs/failures/lost-state.md.
     shutil.rmtree(before.project.state / ".pulumi")
     before.project.run("stack", "init", "dev").expect()
     assert set(before.preview().expect().changes) == {"create"}
