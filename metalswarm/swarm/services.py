@@ -108,6 +108,7 @@ class _Watch:
     :ivar excused: tasks that ended while other services were still starting.
     :ivar busy_at: when a job last had an unfinished task, in seconds of this run; None for other services.
     :ivar awaits_node: it is global and fits no node yet, so no task has shown that it works.
+    :ivar serving, serving_since: the IDs of its running tasks if none is missing, and when they were first seen.
     """
 
     name: str
@@ -120,6 +121,8 @@ class _Watch:
     excused: frozenset[Task] | None = None
     busy_at: float | None = None
     awaits_node: bool = False
+    serving: frozenset[str] = frozenset()
+    serving_since: float = 0.0
     is_placed_again: bool = False
     is_done: bool = False
     tasks: Sequence[Task] = field(default=(), repr=False)
@@ -127,6 +130,15 @@ class _Watch:
     @property
     def exits(self) -> frozenset[Task]:
         return frozenset(task for task in self.tasks if task.created >= self.since and has_exited(task))
+
+    def note_phase(self, state: ServiceState, now: float) -> None:
+        """Swarm ends an update only after it has monitored the new tasks. That time counts, if the same ones run."""
+        running = frozenset(task.id for task in self.tasks if task.state == task.wanted == "running")
+        serving = running if state.running == state.wanted else frozenset()
+        if not serving or serving != self.serving:
+            self.serving, self.serving_since = serving, now
+        if self.phase_since < 0 or state.phase is not self.state.phase:
+            self.phase_since = self.serving_since if state.phase is Phase.RUNS else now
 
     def give_up(self) -> None:
         self.state = replace(self.state, phase=Phase.FAILS)
@@ -202,8 +214,7 @@ class _Watches:
                 watch.phase_since = now
 
     def _note(self, watch: _Watch, state: ServiceState, now: float) -> None:
-        if watch.phase_since < 0 or state.phase is not watch.state.phase:
-            watch.phase_since = now
+        watch.note_phase(state, now)
         # In a rolling update, a new task waits for the port of the old one.
         is_brief = state.phase is Phase.WAITS and now - watch.phase_since < _REPLACE_SECONDS
         if state.problem and not is_brief and str(state) != watch.shown:

@@ -98,12 +98,14 @@ class Swarm:
     def __init__(self, *services: str) -> None:
         self.tasks: dict[str, list[dict[str, Any]]] = {name: [] for name in services}
         self.forced: list[str] = []
+        self.update = ""
 
     def services(self) -> list[dict[str, Any]]:
         return [
             {
                 "ID": name,
                 "Version": {"Index": 1},
+                "UpdateStatus": {"State": self.update},
                 "CreatedAt": "2026-01-01T00:00:00Z",
                 "Spec": {"Name": name, "Mode": {"Replicated": {"Replicas": 1}}, "TaskTemplate": {}},
             }
@@ -201,6 +203,32 @@ def test_tasks_must_go_on_running() -> None:
         assert look(watches, swarm, clock, 3) == ["web"]
         assert look(watches, swarm, clock, 3) == []
         assert watches.failures() == {}
+
+
+@pytest.mark.parametrize(
+    ("update", "seconds", "restarts", "left", "failed"),
+    [
+        pytest.param("completed", 5, False, [], [], id="monitored by Swarm"),
+        pytest.param("completed", 1, False, ["web"], [], id="ended early by a new leader"),
+        pytest.param("completed", 5, True, ["web"], [], id="crashed with failure_action continue"),
+        pytest.param("updating", 9, False, ["web"], ["web"], id="may still be rolled back"),
+        pytest.param("rollback_completed", 9, False, [], ["web"], id="rolled back"),
+    ],
+)
+def test_a_new_task_is_monitored_once(
+    update: str, seconds: int, restarts: bool, left: list[str], failed: list[str]
+) -> None:
+    swarm, clock = Swarm("web"), Clock()
+    with watching(swarm, clock) as watches:
+        swarm.update = "updating"
+        for _ in ("old task", "new task"):
+            swarm.add("web", "running")
+            assert look(watches, swarm, clock, 30) == ["web"]
+        if restarts:
+            swarm.add("web", "running")
+        swarm.update = update
+        assert look(watches, swarm, clock, seconds) == left
+        assert [*watches.failures()] == failed
 
 
 def test_errors_from_before_a_change_do_not_count() -> None:
