@@ -145,6 +145,13 @@ class Credentials:
             steps = dict.fromkeys(error.next_step for error in found)
             raise SettingsError([line for error in found for line in error.problems], next_step=",\n    ".join(steps))
 
+    def absent(self, names: Iterable[str]) -> list[str]:
+        """Return the configuration keys of the secrets that are not set, without reading any.
+
+        :param names: as in :func:`secret_names`.
+        """
+        return [f"{_PROJECT}:{name}" for name in names if not self._has(name, None)]
+
     def bmc(self, profile: str) -> BmcLogin:
         """Return user and password of a BMC profile.
 

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from metalswarm.errors import InputError, SettingsError
+from metalswarm.settings.credentials import Credentials, correction, secret_names
 from metalswarm.settings.identifiers import serial_key, uuid_key
 from metalswarm.settings.in_code import gives_hosts
 from metalswarm.settings.inventory import read_inventory
@@ -162,6 +163,7 @@ def _check(path: Path, root: Path) -> Checked:
             owner = f"{root.resolve().name}/{path.stem.removeprefix('Pulumi.')}"
             warnings: list[str] = []
             fleet = load_stack(data, path.name, root=root, owner=owner, warnings=warnings)
+            warnings += _absent_secrets(fleet, data["config"])
             return Checked(path, root, "\n  warning: ".join([_of_stack(fleet), *warnings]), fleet=fleet)
         if kind is FileKind.INCLUDE:
             merged = with_includes({"include": [path.name]}, path.parent, problems)
@@ -173,6 +175,16 @@ def _check(path: Path, root: Path) -> Checked:
     except SettingsError as error:
         return Checked(path, root, error=error)
     return Checked(path, root, f"valid: an inventory of {len(inventory.facts)} hosts")
+
+
+def _absent_secrets(fleet: Fleet, config: Mapping[str, Any]) -> Iterator[str]:
+    """Warn of the missing secrets of services, backups, notifications and registries.
+
+    They are no errors, because the environment of the update may have them.
+    """
+    named = (name for name in secret_names(fleet) if name.startswith(("secret-", "registry-")))
+    for key in Credentials(config, os.environ).absent(named):
+        yield f"{key} is neither in the stack file nor in the environment; set it with {correction(key)}"
 
 
 def _leaves_hosts_to_program(data: Mapping[str, Any], root: Path) -> bool:

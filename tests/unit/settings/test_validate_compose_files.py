@@ -13,6 +13,7 @@ from metalswarm.compose.normal_form import has_docker
 
 SETTINGS = """
 config:
+  metalswarm:secret-db: {secure: "v1:AAAA"}
   metalswarm:fleet:
     inventory: [inventory.yaml]
     consul: {version: 1.22.7, url: "https://mirror.example.net/consul", sha256: "%s"}
@@ -84,3 +85,17 @@ def test_a_variable_that_pulumi_would_change_needs_quotes(project):
     for value in ('"2026-12-01"', "1.27-alpine", "0a1b2c3", "123"):
         (project / "Pulumi.prod.yaml").write_text(SETTINGS.replace("geheim", value))
         assert validate(project, service)[0] == 0, value
+
+
+def test_absent_secrets_are_named_without_reading_any(project, monkeypatch):
+    settings = SETTINGS.replace("secret-db", "secret-pulse") + "        notify: {webhook: on-call, heartbeat: pulse}\n"
+    (project / "Pulumi.prod.yaml").write_text(settings)
+
+    def absent() -> list[str]:
+        code, told = validate(project, "services: {web: {image: nginx, environment: [PASSWORD]}}")
+        assert code == 0, told
+        return re.findall(r"warning: .*`pulumi config set --secret metalswarm:(\S+)`", told)
+
+    assert absent() == ["secret-db", "secret-on-call"]
+    monkeypatch.setenv("METALSWARM_SECRET_ON_CALL_FILE", "unread")
+    assert absent() == ["secret-db"]
