@@ -14,6 +14,7 @@ from functools import cache
 from typing import TYPE_CHECKING, Any, TypeVar, get_origin, get_type_hints
 
 from metalswarm.errors import HostError, HostFault
+from metalswarm.escape_codes import strip_escape_codes
 from metalswarm.script_files import read_script
 
 if TYPE_CHECKING:
@@ -25,7 +26,6 @@ Result = TypeVar("Result")
 _NOT_FOUND = 127
 _ERROR_LINES = 4
 _LOGIN_IN_URL = re.compile(r"(?<=//)[^/@ ]*:[^/@ ]*@")
-_ESCAPE_CODE = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]")
 _REINSTALL = "run `pulumi up --refresh`, which installs the scripts of this release and their programs"
 
 
@@ -146,5 +146,5 @@ def _convert(name: str, kind: Any, texts: Sequence[str]) -> Any:
 
 
 def _last_lines(stderr: str) -> str:
-    text = _LOGIN_IN_URL.sub("", _ESCAPE_CODE.sub("", stderr))
+    text = _LOGIN_IN_URL.sub("", strip_escape_codes(stderr))
     return "; ".join(text.strip().splitlines()[-_ERROR_LINES:])

@@ -12,6 +12,7 @@ from contextlib import contextmanager, suppress
 
 from metalswarm.context import Context
 from metalswarm.errors import SILENT, HostError, MetalError
+from metalswarm.escape_codes import strip_escape_codes
 from metalswarm.settings.access import BmcAddress, BmcProtocol
 from metalswarm.wait import Run
 
@@ -24,12 +25,11 @@ _KEPT_BYTES = 16384
 _LINES, _WIDTH = 10, 160
 # Firmware places the cursor instead of ending a line.
 _NEW_LINE = re.compile(r"\x1b\[[0-9;]*[Hf]|[\r\n]")
-_ESCAPE = re.compile(r"\x1b(\[[0-?]*[ -/]*[@-~]|[ -/]*[0-~])")
 
 
 def last_lines(output: bytes) -> list[str]:
     """Return the last lines that have text, without control characters."""
-    lines = (_ESCAPE.sub("", line).expandtabs() for line in _NEW_LINE.split(output.decode(errors="replace")))
+    lines = (strip_escape_codes(line).expandtabs() for line in _NEW_LINE.split(output.decode(errors="replace")))
     texts = ("".join(filter(str.isprintable, line)).strip()[:_WIDTH] for line in lines)
     return [text for text in texts if text][-_LINES:]
 

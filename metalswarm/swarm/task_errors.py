@@ -9,6 +9,7 @@ from dataclasses import replace
 from metalswarm.compose.source import Source
 from metalswarm.context import Context
 from metalswarm.errors import Cancelled, MetalError, SettingsError
+from metalswarm.escape_codes import strip_escape_codes
 from metalswarm.host.script import HostScript
 from metalswarm.swarm.placement import NodeCandidate, Task, cause_of
 
@@ -20,9 +21,6 @@ _LONGEST = 200
 _LONGEST_PULL = 500
 
 _OUTPUT_LINES = 10
-# Colours and other escape sequences, window titles, and control characters except tab and line ends.
-_CONTROLS = re.compile(r"\x1b\[[0-?]*[ -/]*[@-~]|\x1b\][^\x07\x1b\n]*(?:\x07|\x1b\\)|[\x00-\x08\x0b\x0c\x0e-\x1f\x7f]")
-
 _SCRIPT = HostScript.load(__package__, "task_errors.sh")
 _KINDS = (
     ("image", r"^No such image: [^\s()]+$"),
@@ -118,7 +116,7 @@ class TaskErrors:
 
 
 def plain_lines(output: str) -> list[str]:
-    return [line.rstrip() for line in _CONTROLS.sub("", output).splitlines() if line.strip()]
+    return [line.rstrip() for line in strip_escape_codes(output).splitlines() if line.strip()]
 
 
 def _detail(output: str, kind: str, host: str) -> str:
