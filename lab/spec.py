@@ -13,6 +13,7 @@ from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 
 from metalswarm.errors import InputError, MetalError
+from metalswarm.workstation import user_cache
 
 __all__ = [
     "CHECKOUT",
@@ -43,9 +44,7 @@ def _user_cache() -> Path:
     Systems that an earlier version has built in the checkout are used there.
     """
     earlier = CHECKOUT / ".metalswarm" / "cache"
-    folder = os.path.expanduser(
-        os.environ.get("METALSWARM_CACHE") or os.path.join(os.environ.get("XDG_CACHE_HOME") or "~/.cache", "metalswarm")
-    )
+    folder = user_cache()
     return earlier if folder.startswith("~") or any(earlier.glob("*image-*")) else Path(folder).resolve()
 
 

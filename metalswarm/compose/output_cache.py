@@ -18,6 +18,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
+from metalswarm.workstation import user_cache
+
 _FORMAT = 1
 _KEPT_SECONDS = 14 * 86400
 _VERSION_SECONDS = 60
@@ -41,8 +43,7 @@ Inputs = Callable[[], object]
 
 
 def cache_directory() -> Path:
-    usual = os.path.join(os.environ.get("XDG_CACHE_HOME") or "~/.cache", "metalswarm")
-    return Path(os.path.expanduser(os.environ.get("METALSWARM_CACHE") or usual), "compose")
+    return Path(user_cache(), "compose")
 
 
 def stamp_of(path: str) -> tuple[int, ...]:

@@ -8,7 +8,7 @@ import shlex
 import shutil
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import islice
 from pathlib import Path
@@ -32,47 +32,51 @@ from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import DockerStackSpec
 from metalswarm.settings.yaml_files import decode
 
-__all__ = ["read_project"]
+__all__ = ["Workspace", "read_project"]
 
 _INSTALL = "install Docker Compose 2.26 or newer (the package docker-compose-plugin, or docker-compose of Debian 13)"
 
 
+@dataclass(frozen=True)
+class Workspace:
+    """The inputs that all Docker stacks of a cluster share.
+
+    :ivar root: the project's folder.
+    :ivar values: secrets by profile.
+    :ivar left_out: of the contexts of builds.
+    """
+
+    root: Path
+    values: Mapping[str, str] = field(repr=False)
+    last_plans: LastPlans
+    left_out: ProjectFiles | None
+    outputs: OutputCache | None
+
+
 def read_project(
-    name: str,
-    spec: DockerStackSpec,
-    root: Path,
-    values: Mapping[str, str],
-    problems: Problems,
-    place: Place = (),
-    *,
-    last_plans: LastPlans = dict,
-    left_out: ProjectFiles | None = None,
-    outputs: OutputCache | None = None,
+    name: str, spec: DockerStackSpec, workspace: Workspace, problems: Problems, place: Place
 ) -> Source | None:
     """Read the files of a Docker stack with Docker Compose. Return None after adding a problem.
 
     Settings that Swarm cannot run are in the result, so that they are listed with the problems of later checks.
 
-    :param root: the project's folder.
-    :param values: secrets by profile.
     :param place: path of the stack in the settings.
-    :param left_out: of the contexts of builds.
     """
-    before = len(problems.lines)
-    given = secret_values(spec, values, problems, place)
+    root, before = workspace.root, len(problems.lines)
+    given = secret_values(spec, workspace.values, problems, place)
     _check_builder(spec, problems, place)
     if (program := find_compose()) is None:
         problems.add((*place, "compose"), f"needs Docker Compose on this machine, but no engine; {_INSTALL}")
     if program is None or len(problems.lines) > before:
         return None
-    project = _Project(program, name, spec, root, given, outputs)
+    project = _Project(program, name, spec, given, workspace)
     try:
         reading = project.read()
         renamed = replace_dots(name, reading.document)
         local = {path: _read_local(root, project.folder, path) for path in {*local_paths(reading.document)}}
         translation = partial(translate, name, reading.document, local, project.variables, one_host=spec.one_host)
         result = translation(adapt=spec.adapt is not False)
-        if spec.adapt is None and result.risks and runs_unadapted(name, last_plans):
+        if spec.adapt is None and result.risks and runs_unadapted(name, workspace.last_plans):
             result = translation(adapt=False)
             result.notes.append(unadapted_warning(result.risks))
     except SettingsError as error:
@@ -86,7 +90,7 @@ def read_project(
         # As in a new clone, where the update would take away the passwords.
         what = f"no value for {', '.join(reading.unset)}, and there is no {project.dotenv}"
         result.refuse((), what, "a value in that file, or in `environment` or `secrets` of the stack")
-    builds = tag_built_images(result, project.source(), root, project.folder, left_out) if spec.build else ()
+    builds = tag_built_images(result, project.source(), root, project.folder, workspace.left_out) if spec.build else ()
     by_default = spec.adapt is None and result.adapt and bool(result.risks)
     source = replace(project.source(result), renamed=renamed, is_adapted=result.adapt, adapts_by_default=by_default)
     source = replace(source, builds=builds, builder=spec.builder)
@@ -113,16 +117,10 @@ class _Project:
     """The files of a Docker stack: those of the settings, those that they include or extend, and `.env`."""
 
     def __init__(
-        self,
-        program: str,
-        name: str,
-        spec: DockerStackSpec,
-        root: Path,
-        secrets: Mapping[str, str],
-        outputs: OutputCache | None,
+        self, program: str, name: str, spec: DockerStackSpec, secrets: Mapping[str, str], workspace: Workspace
     ) -> None:
-        self._outputs = outputs
-        self._program, self._name, self._root, self._secrets = program, name, root, secrets
+        self._program, self._name, self._secrets = program, name, secrets
+        self._root, self._outputs = workspace.root, workspace.outputs
         self._files = [os.path.normpath(path) for path in spec.files]
         self._given = {**spec.environment, **secrets}
         self._environment = spec.environment
@@ -133,7 +131,7 @@ class _Project:
         self.first = self._files[0]
         self.folder = os.path.dirname(self.first)
         self.dotenv = os.path.join(self.folder, ".env")
-        self.has_dotenv = (root / self.dotenv).is_file()
+        self.has_dotenv = (self._root / self.dotenv).is_file()
 
     @property
     def variables(self) -> dict[str, str]:

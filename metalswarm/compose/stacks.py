@@ -11,7 +11,7 @@ from metalswarm.compose.history import LastPlans
 from metalswarm.compose.names import HTTPS, PORTAINER, WORKLOADS
 from metalswarm.compose.output_cache import OutputCache
 from metalswarm.compose.portainer import portainer_stack
-from metalswarm.compose.project import read_project
+from metalswarm.compose.project import Workspace, read_project
 from metalswarm.compose.proxy import proxy_stack
 from metalswarm.compose.routes import may_have_routes
 from metalswarm.compose.source import Source, read_source
@@ -51,7 +51,8 @@ def read_sources(
     spec = fleet.clusters[cluster]
     place: Place = ("clusters", spec.name)
     found = [portainer_stack(spec, fleet.docker, values, problems), proxy_stack(spec, root, values, problems)]
-    projects = _read_projects(fleet, spec, root, values, problems, last_plans, outputs)
+    left_out = ProjectFiles.read(fleet, root) if any(stack.build for stack in spec.stacks.values()) else None
+    projects = _read_projects(spec, Workspace(root, values, last_plans, left_out, outputs), problems)
     for name, stack in spec.stacks.items():
         if stack.compose:
             found.append(projects[name])
@@ -63,32 +64,13 @@ def read_sources(
     return tuple(_in_cluster(source, spec) for source in found if source is not None)
 
 
-def _read_projects(
-    fleet: Fleet,
-    cluster: ClusterSpec,
-    root: Path,
-    values: Mapping[str, str],
-    problems: Problems,
-    last_plans: LastPlans,
-    outputs: OutputCache | None,
-) -> dict[str, Source | None]:
+def _read_projects(cluster: ClusterSpec, workspace: Workspace, problems: Problems) -> dict[str, Source | None]:
     """Read the stacks with `compose: true` in parallel, because most of the time goes into starting Compose."""
     problems_of = {name: Problems() for name, stack in cluster.stacks.items() if stack.compose}
-    left_out = ProjectFiles.read(fleet, root) if any(stack.build for stack in cluster.stacks.values()) else None
 
     def read(name: str) -> Source | None:
         stack, place = cluster.stacks[name], ("clusters", cluster.name, "stacks", name)
-        return read_project(
-            name,
-            stack,
-            root,
-            values,
-            problems_of[name],
-            place,
-            last_plans=last_plans,
-            left_out=left_out,
-            outputs=outputs,
-        )
+        return read_project(name, stack, workspace, problems_of[name], place)
 
     sources = in_parallel(read, problems_of, limit=_COMPOSE_PROCESSES)
     problems.lines += [line for own in problems_of.values() for line in own.lines]

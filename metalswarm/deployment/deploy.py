@@ -230,8 +230,20 @@ def check_stacks(ctx: Context, clusters: Collection[str], root: Path) -> None:
             read_stacks(ctx, cluster, root)
 
 
+class _ReadStacks(dict[tuple[str, Path], Prepared]):
+    """The Docker stacks of this run, by cluster and project directory."""
+
+    def close(self) -> None:
+        self.clear()
+
+
 def read_stacks(ctx: Context, cluster: str, root: Path) -> Prepared:
-    """Read and check the files, as the program has done before this run."""
+    """Read and check the files once in a run, so that volumes are moved for the same files that are deployed."""
+    known = ctx.shared(_ReadStacks)
+    return known.get((cluster, root)) or known.setdefault((cluster, root), _prepare(ctx, cluster, root))
+
+
+def _prepare(ctx: Context, cluster: str, root: Path) -> Prepared:
     values = read_values(ctx.fleet.clusters[cluster], ctx.credentials)
     last_plans, outputs = partial(ctx.last_plans, cluster), OutputCache(ctx.credentials.seed())
     prepare = partial(prepare_stacks, ctx.fleet, cluster, root, values, last_plans=last_plans, outputs=outputs)
