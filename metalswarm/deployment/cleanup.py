@@ -71,7 +71,9 @@ def remove_unused(ctx: Context, cluster: str, managers: Managers, wanted: Sequen
 
 def _remove_ended_runs(api: DockerApi, contents: Contents) -> Contents:
     """Return the contents without the remains of `metalswarm run`, which would keep old secrets and networks."""
-    ended = [service for service in contents.services if is_one_off(service) and has_ended(service, api.all_tasks())]
+    one_offs = [*filter(is_one_off, contents.services)]
+    tasks = api.all_tasks() if one_offs else []
+    ended = [service for service in one_offs if has_ended(service, tasks)]
     for service in ended:
         api.service_remove(service["ID"])
     return read_contents(api) if ended else contents

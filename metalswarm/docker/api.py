@@ -223,6 +223,10 @@ class DockerApi:
         image = self._find(f"/images/{name}/json")
         return image_ids(image) if image is not None else frozenset()
 
+    def image_architecture(self, name: str) -> str:
+        """Return Docker's name of an image's architecture; empty if the engine does not report one."""
+        return str(self._object("GET", f"/images/{name}/json").get("Architecture") or "")
+
     def unnamed_images(self) -> list[str]:
         """Return the IDs of the images without a name."""
         return [image["Id"] for image in self._list("/images/json", params={"filters": '{"dangling":["true"]}'})]

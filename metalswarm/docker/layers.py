@@ -43,10 +43,8 @@ class StoredLayers:
     blobs: tuple[str, ...] = ()
 
     @classmethod
-    def read(cls, ssh: Ssh) -> StoredLayers:
-        with DockerApi(ssh) as api:
-            store = store_in_use(api.info())
-        return _SCRIPT.ask(ssh, cls, f"list-{store}")
+    def read(cls, ssh: Ssh, api: DockerApi) -> StoredLayers:
+        return _SCRIPT.ask(ssh, cls, f"list-{store_in_use(api.info())}")
 
     def needless(self, layers: Sequence[Layer]) -> set[str]:
         """Return the paths that an archive for this engine can leave out."""
@@ -96,8 +94,8 @@ class UnpackedImage:
     directory: str
     layers: Sequence[Layer]
 
-    def copy_to(self, target: Ssh, *, seconds: float) -> None:
-        excluded = [f"--exclude={path}" for path in sorted(StoredLayers.read(target).needless(self.layers))]
+    def copy_to(self, target: Ssh, stored: StoredLayers, *, seconds: float) -> None:
+        excluded = [f"--exclude={path}" for path in sorted(stored.needless(self.layers))]
         command = shlex.join(["tar", "-c", "-f", "-", "-C", self.directory, *excluded, "."])
         copy_archive(self.source, target, self.names, command, seconds=seconds)
 

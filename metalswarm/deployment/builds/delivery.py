@@ -42,9 +42,10 @@ def upload(ctx: Context, builder: Builder, images: Sequence[str], host: str) -> 
     ssh = connect(ctx, host)
     with tempfile.TemporaryDirectory(prefix="metalswarm-image-") as directory, tempfile.TemporaryFile() as thin:
         builder.save(images, Path(directory, "image.tar"))
-        write_missing(Path(directory, "image.tar"), StoredLayers.read(ssh), thin)
-        ctx.run.progress(builder.mask(f"{host}: sending the new layers of {images[0]} ({thin.tell() / 1e6:.1f} MB)"))
         with DockerApi(ssh) as api:
+            write_missing(Path(directory, "image.tar"), StoredLayers.read(ssh, api), thin)
+            size = f"{thin.tell() / 1e6:.1f} MB"
+            ctx.run.progress(builder.mask(f"{host}: sending the new layers of {images[0]} ({size})"))
             api.load_images(_parts(ctx, thin), pause=ctx.fleet.deadlines.packages)
 
 
@@ -76,9 +77,9 @@ def _copy_layers(ctx: Context, images: Sequence[str], source: str, targets: Sequ
     try:
         with unpack_image(connect(ctx, source), images, seconds=seconds) as unpacked:
 
-            def copy(host: str, ssh: Ssh, _api: DockerApi) -> None:
+            def copy(host: str, ssh: Ssh, api: DockerApi) -> None:
                 ctx.run.progress(f"{host}: copying the image's new layers from {source} ({limit})")
-                unpacked.copy_to(ssh, seconds=seconds)
+                unpacked.copy_to(ssh, StoredLayers.read(ssh, api), seconds=seconds)
 
             return on_engines(ctx, targets, copy)
     except HostError as error:

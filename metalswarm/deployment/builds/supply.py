@@ -34,7 +34,6 @@ _CURES = {
     "Cannot connect to the Docker daemon": "start Docker on this machine, or set `builder: cluster` in the stack",
 }
 _OTHER_PLATFORM = ("no matching manifest", "no match for platform", "the specified platform")
-_ARCHITECTURE = ("docker", "-H", "unix:///var/run/docker.sock", "image", "inspect", "--format={{.Architecture}}")
 
 
 def supply_images(
@@ -143,7 +142,8 @@ class _Supply:
             if not any(sign in evidence for sign in _OTHER_PLATFORM):
                 return False
         else:
-            pulled = connect(self.ctx, host).run([*_ARCHITECTURE, image]).stdout.strip()
+            with DockerApi(connect(self.ctx, host)) as api:
+                pulled = api.image_architecture(image)
             if pulled == architecture:
                 return True
             evidence = f"its architecture is {pulled or 'unknown'}"

@@ -1,16 +1,17 @@
 """An arm64 cluster neither runs nor overwrites the image that an amd64 cluster has pushed."""
 
+from contextlib import nullcontext
 from types import SimpleNamespace
 
 import pytest
 
 from metalswarm.deployment.builds import supply
 from metalswarm.errors import MetalError
-from metalswarm.ssh.session import Completed
 
 
 def is_reused(monkeypatch, *, pulled="", refusal=""):
-    monkeypatch.setattr(supply, "connect", lambda *_: SimpleNamespace(run=lambda _: Completed(0, f"{pulled}\n", "")))
+    monkeypatch.setattr(supply, "connect", lambda *_: SimpleNamespace(image_architecture=lambda _: pulled))
+    monkeypatch.setattr(supply, "DockerApi", nullcontext)
     error = MetalError("pull", seen=refusal) if refusal else None
     monkeypatch.setattr(supply._Supply, "_pull", lambda *_: error)
     return supply._Supply(None, "blue", None, None, {}, print)._is_in_registry("n1", "example.net/web:1", "arm64")
