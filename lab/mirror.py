@@ -66,8 +66,10 @@ _BOOT_HOST = (
     "kmod",
     "linux-image-amd64",
     "mdadm",
+    "mtools",
     "nvme-cli",
     "openssh-client",
+    "openssh-server",
     "openssl",
     "python3",
     "qemu-utils",
@@ -75,6 +77,7 @@ _BOOT_HOST = (
     "udev",
     "util-linux",
     "xfsprogs",
+    "xorriso",
     "xz-utils",
     "zstd",
 )

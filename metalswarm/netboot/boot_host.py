@@ -10,7 +10,8 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import IO
@@ -23,10 +24,10 @@ from metalswarm.netboot.archive import boot_program
 from metalswarm.netboot.progress import BootSigns
 from metalswarm.netboot.server.dhcp import DhcpRequest
 from metalswarm.netboot.server.dnsmasq import find_address, known_hosts
-from metalswarm.netboot.task import ARMED_SECONDS, Event, InstallTask
+from metalswarm.netboot.task import ARMED_SECONDS, PORT, Event, InstallTask
 from metalswarm.script_files import read_script
 from metalswarm.settings.codec import decode, encode
-from metalswarm.settings.installation import BootSpec, Dhcp, System
+from metalswarm.settings.installation import LOOPBACK, BootSpec, Dhcp, System
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Pending, Run, wait_until
 
@@ -38,9 +39,12 @@ __all__ = [
     "has_task",
     "has_task_of",
     "keep_serving",
+    "reach_service",
     "read_reports",
     "read_requests",
+    "read_task",
     "remove_service",
+    "service_address",
 ]
 
 # Tests that use the same machine as their boot host set the variable.
@@ -214,7 +218,7 @@ def _prepare(ctx: Context, boot: BootSpec, images: Iterable[System]) -> None:
             if fitting
             else f"give {boot.interface} an address in the servers' network",
         )
-    if ssh is not None:
+    if ssh is not None and boot.interface != LOOPBACK:
         _refuse_other_stack(ctx, ssh, boot)
     program, settings = boot_program(), json.dumps(encode(boot)).encode()
     wanted = json.dumps([encode(image) for image in images]).encode()
@@ -304,9 +308,8 @@ def arm_task(ctx: Context, boot: BootSpec, task: InstallTask, address: str) -> N
     ssh, folder = _connect(ctx, boot), _folder(ctx, boot)
     known = known_hosts(task.macs, address if boot.dhcp is Dhcp.FULL else "") + f"# {address}\n"
     machine = " or ".join(task.macs) or "a machine with the secret of its BMC"
-    first = json.dumps(
-        {"time": round(time.time(), 1), "event": Event.ARMED, "text": f"waits for a network boot of {machine}"}
-    )
+    awaited = "the RAM system" if task.ram_key else f"a network boot of {machine}"
+    first = json.dumps({"time": round(time.time(), 1), "event": Event.ARMED, "text": f"waits for {awaited}"})
     own = "\n".join([*task.macs, *([address] if address else [])])
     _script(ssh, _ARM, folder, task.host, known, first, own, stdin=json.dumps(encode(task)).encode())
 
@@ -329,6 +332,29 @@ def has_task_of(ctx: Context, boot: BootSpec, host: str, incarnation: str) -> bo
     """Return True if the last installation of the host is for this incarnation, and has no known end."""
     script = 'grep -qsF "$3" "$1/tasks/$2.json" && echo yes || true'
     return "yes" in _script(_connect(ctx, boot), script, _folder(ctx, boot), host, f'"incarnation": "{incarnation}"')
+
+
+def read_task(ctx: Context, boot: BootSpec, host: str) -> InstallTask | None:
+    """Return the host's last task, unless it was forgotten."""
+    script = '[ ! -e "$1" ] || cat "$1"'
+    text = _script(_connect(ctx, boot), script, f"{_folder(ctx, boot)}/tasks/{host}.json")
+    return decode(InstallTask, json.loads(text)) if text else None
+
+
+def service_address(ctx: Context, boot: BootSpec) -> str:
+    """Return the IP address at which the running service listens."""
+    return _script(_connect(ctx, boot), 'cat "$1/address"', _folder(ctx, boot))
+
+
+@contextmanager
+def reach_service(ctx: Context, boot: BootSpec) -> Iterator[Path | tuple[str, int]]:
+    """Yield where this workstation reaches the running service: a Unix socket, or an address with its port."""
+    ssh, address = _connect(ctx, boot), service_address(ctx, boot)
+    if ssh is None:
+        yield address, PORT
+    else:
+        with ssh.tunnel_port(PORT, address) as path:
+            yield path
 
 
 @dataclass(frozen=True)

@@ -48,6 +48,9 @@ class InstallTask:
     :ivar storage: replaces `disk`.
     :ivar data_root: where Docker's disk is mounted.
     :ivar network: replaces `network_config`.
+    :ivar secret_from: how the machine gets the secret, for reports.
+    :ivar ram_key: SSH host key of a RAM system that is started by kexec.
+    :ivar image_url: of the boot service, if such a system fetches the image beside its tunnel.
     """
 
     id: str
@@ -67,3 +70,6 @@ class InstallTask:
     data_root: str = ""
     network: NetworkSpec | None = None
     secret_optional: bool = False
+    secret_from: str = "its BMC"  # noqa: S105
+    ram_key: str = ""
+    image_url: str = ""

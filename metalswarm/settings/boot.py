@@ -13,11 +13,11 @@ import yaml
 from metalswarm.settings.access import Access, BmcProtocol
 from metalswarm.settings.answers import check_answers, check_cloud_config
 from metalswarm.settings.boot_model import SYSTEMS, BootModel, SystemModel
-from metalswarm.settings.installation import BootSpec, Dhcp, InstallSpec, System
+from metalswarm.settings.installation import BootMethod, BootSpec, Dhcp, InstallSpec, System
 from metalswarm.settings.layout_checks import check_layout, resolve_storage
 from metalswarm.settings.problems import Path, Problems, spell
 from metalswarm.settings.requirements import DiskSpec
-from metalswarm.settings.spec import HostFacts, Purpose
+from metalswarm.settings.spec import HostFacts, PowerState, Purpose
 from metalswarm.settings.yaml_files import CloudConfigLoader, read_yaml
 
 if TYPE_CHECKING:
@@ -25,7 +25,14 @@ if TYPE_CHECKING:
     from metalswarm.settings.parse import Intent
     from metalswarm.settings.stack_model import DiskModel, HostIntent, PoolModel
 
-__all__ = ["check_boot", "resolve_boot", "resolve_install", "resolve_systems", "with_boot_files"]
+__all__ = [
+    "check_boot",
+    "is_installed_over_ssh",
+    "resolve_boot",
+    "resolve_install",
+    "resolve_systems",
+    "with_boot_files",
+]
 
 _HERE = "here"
 _WITH_ENGINE = (Purpose.SWARM, Purpose.DOCKER)
@@ -77,7 +84,9 @@ def resolve_boot(boot: BootModel, inventory: Inventory) -> BootSpec:
     if boot.host != _HERE:
         access = _login(boot.host, inventory)
         assert access is not None
-    return BootSpec(boot.interface, access, boot.dhcp, boot.subnet or "", boot.gateway or "", tuple(boot.dns))
+    return BootSpec(
+        boot.interface, access, boot.dhcp, boot.subnet or "", boot.gateway or "", tuple(boot.dns), boot.method
+    )
 
 
 def _login(host: str, inventory: Inventory) -> Access | None:
@@ -118,6 +127,7 @@ def check_boot(intent: Intent, inventory: Inventory, problems: Problems) -> None
     for path, boot in intent.boot.items():
         if boot:
             _check_service(path, boot, inventory, problems)
+            _check_method(path, boot, problems)
             _check_others(path, boot, earlier, problems)
             earlier[path] = boot
     for name, pool in intent.pools.items():
@@ -144,13 +154,33 @@ def _check_service(path: Path, boot: BootModel, inventory: Inventory, problems: 
         problems.add((*path, "subnet"), "is too small", f"/{_SMALLEST} or larger", value=boot.subnet)
 
 
+def _check_method(path: Path, boot: BootModel, problems: Problems) -> None:
+    if boot.method is not BootMethod.SSH and "interface" not in boot.model_fields_set:
+        problems.add((*path, "interface"), "is missing", "the boot host's interface to the servers, or `method: ssh`")
+    if boot.method is not BootMethod.PXE and boot.dhcp is not Dhcp.PROXY:
+        what = f"has no effect with method: {boot.method}"
+        problems.add((*path, "dhcp"), what, "only with method: pxe", value=boot.dhcp.value)
+
+
+def _takes_the_rest(boot: BootModel) -> bool:
+    """Return True for the service of all hosts outside the other services' networks. Rented ones share no subnet."""
+    return boot.method is BootMethod.SSH and boot.subnet is None
+
+
+def is_installed_over_ssh(access: Access, intent: Intent) -> bool:
+    """Return True if the host's boot service has `method: ssh`."""
+    services = sorted(filter(None, intent.boot.values()), key=lambda boot: boot.subnet is None)
+    own = next((boot for boot in services if boot.subnet is None or _is_in(access.address, boot.subnet)), None)
+    return own is not None and own.method is BootMethod.SSH
+
+
 def _check_others(path: Path, boot: BootModel, earlier: Mapping[Path, BootModel], problems: Problems) -> None:
     """Add the problems between a boot service and those before it in the list."""
     for other, theirs in earlier.items():
         if (theirs.host, theirs.interface) == (boot.host, boot.interface):
             problems.add((*path, "interface"), f"is that of {spell(other)}", "another one", value=boot.interface)
         for at, each in ((other, theirs), (path, boot)):
-            if each.subnet is None:
+            if each.subnet is None and not (_takes_the_rest(each) and (boot.subnet or theirs.subnet)):
                 problems.add(
                     (*at, "subnet"), "is missing, and chooses one of several services", "10.77.1.0/24, for example"
                 )
@@ -176,7 +206,7 @@ def _check_pool(path: Path, pool: PoolModel, intent: Intent, inventory: Inventor
     _refuse_disk_counts({path: pool.disk, **disks}, problems)
     for at, host in enumerate(pool.hosts):
         if host in to_install and host in inventory.facts:
-            _check_installable((*path, "hosts", at), inventory.facts[host], intent, problems)
+            _check_installable((*path, "hosts", at), inventory.facts[host], pool, intent, problems)
 
 
 def _hosts_to_install(pool: PoolModel, overrides: Mapping[str, HostIntent]) -> set[str]:
@@ -220,19 +250,31 @@ def _refuse_disk_counts(disks: Mapping[Path, DiskModel | None], problems: Proble
             problems.add((*below, "disk", "count"), "is always 1 here", "kind, size, model or id")
 
 
-def _check_installable(where: Path, facts: HostFacts, intent: Intent, problems: Problems) -> None:
+def _check_installable(where: Path, facts: HostFacts, pool: PoolModel, intent: Intent, problems: Problems) -> None:
     """Check that a boot service on another host can identify and reach this one."""
     host, services = facts.name, [boot for boot in intent.boot.values() if boot]
+    if any(boot.host == host for boot in services):
+        problems.add(where, "runs the boot service and cannot install itself", "generation: 0", value=host)
+    if is_installed_over_ssh(facts.access, intent):
+        _check_over_ssh(where, host, pool, intent, problems)
+        return
     if not facts.macs and facts.bmc and facts.bmc.protocol is BmcProtocol.REDFISH:
         what = "has no `macs` in the inventory, and Redfish cannot identify it in another way"
         problems.add(where, what, "the MAC of the card that boots", value=host)
-    if any(boot.host == host for boot in services):
-        problems.add(where, "runs the boot service and cannot install itself", "generation: 0", value=host)
     networks = [boot.subnet for boot in services if boot.subnet] if all(intent.boot.values()) else []
     if networks and not any(_is_in(facts.access.address, network) for network in networks):
         what = f"has an address outside the networks of `boot`: {', '.join(networks)}"
         allowed = "one inside, a boot service for its network, or `network.prefix` instead of `boot.subnet`"
         problems.add(where, what, allowed, value=host)
+
+
+def _check_over_ssh(where: Path, host: str, pool: PoolModel, intent: Intent, problems: Problems) -> None:
+    system = intent.systems.get(pool.system or "")
+    if system and system.installer:
+        what = f"is installed over SSH, which cannot run the installer of {pool.system}"
+        problems.add(where, what, "a `system` with a disk image", value=host)
+    if pool.power is PowerState.OFF:
+        problems.add(where, "is installed over SSH, so it must run", "power: on, or generation: 0", value=host)
 
 
 def _check_release(path: Path, pool: PoolModel, intent: Intent, problems: Problems) -> None:

@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 from pydantic import Field, model_validator
 
 from metalswarm.settings.fields import Address, Cidr, Interface, Name, Url, is_private
-from metalswarm.settings.installation import Dhcp, Installer, System
+from metalswarm.settings.installation import LOOPBACK, BootMethod, Dhcp, Installer, System
 from metalswarm.settings.inventory_model import Model
 from metalswarm.settings.rules import Rules, problem
 
@@ -31,7 +31,9 @@ class BootModel(Model):
 
     :ivar host: the boot host: a jump host or inventory host with Debian 12, Ubuntu 24.04 or later. `here` uses this
         workstation, as root, while an update runs.
-    :ivar interface: its network interface to the servers.
+    :ivar method: how servers start their installation: `pxe` by a network boot, `ssh` from their running system,
+        `media` from their BMC's virtual CD.
+    :ivar interface: its network interface to the servers. Optional only for `ssh`.
     :ivar dhcp: `proxy` works beside your DHCP server, and `full` replaces it. With `none`, yours names the boot loader.
     :ivar subnet: the servers' network. With it, installed systems get their inventory address without DHCP. Required
         for `dhcp: full`, and in a list.
@@ -40,7 +42,8 @@ class BootModel(Model):
     """
 
     host: Name
-    interface: Interface
+    method: BootMethod = BootMethod.PXE
+    interface: Interface = LOOPBACK
     dhcp: Dhcp = Dhcp.PROXY
     subnet: Cidr | None = None
     gateway: Address | None = None

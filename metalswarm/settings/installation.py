@@ -11,7 +11,18 @@ from metalswarm.settings.access import Access
 from metalswarm.settings.layout import StorageSpec
 from metalswarm.settings.requirements import DiskSpec
 
-__all__ = ["BootSpec", "Dhcp", "InstallSpec", "Installer", "System"]
+__all__ = ["LOOPBACK", "BootMethod", "BootSpec", "Dhcp", "InstallSpec", "Installer", "System"]
+
+LOOPBACK = "lo"
+"""Interface of a boot service that servers reach only through SSH."""
+
+
+class BootMethod(StrEnum):
+    """How a server starts its installation: by a network boot, by kexec over SSH, or from its BMC's virtual CD."""
+
+    PXE = "pxe"
+    SSH = "ssh"
+    MEDIA = "media"
 
 
 class Dhcp(StrEnum):
@@ -38,6 +49,7 @@ class BootSpec:
     subnet: str = ""
     gateway: str = ""
     dns: tuple[str, ...] = ()
+    method: BootMethod = BootMethod.PXE
 
     @property
     def place(self) -> str:
@@ -50,6 +62,9 @@ class BootSpec:
 
     def describe(self) -> str:
         """Say what the service does, for a preview."""
+        if self.method is BootMethod.SSH:
+            way = "through SSH" if self.interface == LOOPBACK else f"on {self.interface}"
+            return f"{self.place} builds a RAM system that servers start by kexec, and serves their images {way}"
         does = {
             Dhcp.PROXY: "adds the boot loader to your DHCP server's answers",
             Dhcp.FULL: "answers DHCP requests",

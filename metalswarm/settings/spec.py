@@ -439,7 +439,8 @@ class Fleet:
 
     def boot_service(self, access: Access) -> BootSpec | None:
         """Return the boot service of a host's network; None without one."""
-        return next((boot for boot in self.boot if boot.serves(access.address)), None)
+        serving = (boot for boot in self.boot if boot.serves(access.address))
+        return min(serving, key=lambda boot: not boot.subnet, default=None)
 
     def images(self, boot: BootSpec) -> tuple[System, ...]:
         """Return the disk images that a boot service needs for the hosts in pools."""

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from ipaddress import ip_address, ip_network
 from typing import Any
 
+from metalswarm.settings.installation import LOOPBACK
 from metalswarm.settings.layout import addresses_of
 from metalswarm.settings.spec import Fleet
 
@@ -105,7 +106,9 @@ def derive(fleet: Fleet, hosts: Iterable[str]) -> dict[str, dict[str, Any]]:
     for name in hosts:
         host = fleet.hosts[name]
         apis = {_SSH, host.access.port, *([_ENGINE] if host.purpose.has_docker else [])}
-        found[name] = {"boot": [boot.interface for boot in fleet.boot if boot.place == name]}
+        found[name] = {
+            "boot": [boot.interface for boot in fleet.boot if boot.place == name and boot.interface != LOOPBACK]
+        }
         if cluster := fleet.clusters.get(host.cluster or ""):
             swarm, manager = cluster.swarm, cluster.manager
             apis |= {_CONSUL, swarm.port, *(_STACKENGINE if manager.driver.on_hosts else ())}

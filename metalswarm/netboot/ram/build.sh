@@ -1,6 +1,7 @@
 #!/bin/sh
 # build.sh OUT [PACKAGE...]: kernel and file system of the RAM system, made from packages of this machine's release. Nothing of them
 # is installed here. The packages have firmware. OUT gets `kernel`, and `ram` with the programs and drivers.
+# `tools.tar.gz` has programs for a running system that starts them by kexec, and the other files describe `ram`.
 set -eu
 out=$1
 shift
@@ -13,7 +14,7 @@ root=$work/root stage=$work/stage
 . /etc/os-release
 case $ID in ubuntu) kernel=linux-image-generic ;; *) kernel=linux-image-amd64 ;; esac
 programs='busybox-static kexec-tools kmod udev zstd openssl openssh-client fdisk util-linux ipmitool nvme-cli
-    dosfstools e2fsprogs xfsprogs mdadm efibootmgr'
+    dosfstools e2fsprogs xfsprogs mdadm efibootmgr openssh-server'
 
 # With an empty list of installed packages, apt fetches everything that they need.
 mkdir -p "$work/debs/partial" "$root/usr/bin" "$root/usr/sbin" "$root/usr/lib" "$root/usr/lib64"
@@ -41,13 +42,18 @@ add() { # PATH: a program and the libraries that it is linked with
         fi
     done
 }
+add_programs() { # NAME...
+    for program; do add "/$(cd "$root" && ls usr/sbin/$program usr/bin/$program 2>/dev/null | head -n 1)"; done
+}
 cp "$root/usr/bin/busybox" "$stage/usr/bin/" # static
 ln -s busybox "$stage/usr/bin/sh"
-for program in kmod udevadm zstd openssl ssh-keygen sfdisk blkdiscard blkid blockdev e2fsck fatlabel ipmitool kexec nvme \
-    efibootmgr mdadm mkfs.fat resize2fs tune2fs wipefs xfs_db; do
-    path=$(cd "$root" && ls usr/sbin/$program usr/bin/$program 2>/dev/null | head -n 1)
-    add "/$path"
-done
+add_programs blockdev efibootmgr kexec sfdisk wipefs
+mkdir -p "$out"
+tar -c -z -C "$stage" -f "$out/tools.tar.gz" bin sbin lib lib64 usr
+add_programs kmod udevadm zstd openssl ssh-keygen blkdiscard blkid e2fsck fatlabel ipmitool nvme mdadm mkfs.fat resize2fs \
+    sshd tune2fs xfs_db
+# Since OpenSSH 9.8, sshd consists of several programs.
+for part in "$root"/usr/lib/openssh/sshd-*; do [ ! -e "$part" ] || add "${part#"$root"}"; done
 ln -sf ../bin/kmod "$stage/usr/sbin/modprobe"
 mkdir -p "$stage/usr/lib/systemd" "$stage/usr/lib/udev/rules.d"
 ln -s ../../bin/udevadm "$stage/usr/lib/systemd/systemd-udevd"
@@ -63,13 +69,14 @@ printf 'root:x:0:0::/:/bin/sh\n' >"$stage/etc/passwd"
 printf 'root:x:0:\n' >"$stage/etc/group"
 cp "$here/init.sh" "$stage/init"
 cp "$here/hardware.sh" "$here/drivers.sh" "$stage/"
+install -D -m 644 -t "$stage/steps" "$here/link.sh" "$here/over_ssh.sh"
 chmod 755 "$stage/init"
 
 # Drivers of disks, network cards and BMCs, each with the modules that it needs: modules.dep lists them in one line.
 modules=lib/modules/$version
 # Disks can be behind controllers that the kernel counts among the buses, like Intel's VMD.
-grep -E -e '/drivers/(ata|block|char/ipmi|message|net/(ethernet|phy|mdio)|nvme|pci/controller|scsi|usb/(host|storage)|virtio)/' \
-    -e '/(virtio_net|raid1|efivarfs|ext4|vfat|xfs|crc32c[^/]*|nls_(cp437|ascii|iso8859-1|utf8))\.ko' \
+grep -E -e '/drivers/(ata|block|char/ipmi|message|mmc|net/(ethernet|phy|mdio|usb)|nvme|pci/controller|scsi|usb/(host|storage)|virtio)/' \
+    -e '/(virtio_net|bonding|8021q|raid1|efivarfs|ext4|vfat|xfs|crc32c[^/]*|nls_(cp437|ascii|iso8859-1|utf8))\.ko' \
     "$root/$modules/modules.dep" | tr -d : | tr ' ' '\n' | sort -u >"$work/modules"
 cp "$root/$modules/modules.order" "$root/$modules"/modules.builtin* "$stage/$modules/"
 (cd "$root/$modules" && cpio --quiet -pd "$stage/$modules" <"$work/modules")
@@ -86,7 +93,11 @@ done
 
 # One archive: GRUB opens all of them at once, and the download of a second one would wait until it times out.
 (cd "$stage" && find . | sort | cpio --quiet -o -H newc -R 0:0) >"$work/ram"
-mkdir -p "$out"
+echo "$version" >"$out/release"
+wc -c <"$work/ram" >"$out/size"
+cp "$stage/$modules/modules.alias" "$stage/$modules/modules.builtin" "$stage/$modules/modules.builtin.modinfo" "$out/"
+mkdir -p "$stage/lib/firmware"
+find "$stage/lib/firmware/" -type f -printf '%P\n' >"$out/firmware"
 cp "$root"/boot/vmlinuz-* "$out/kernel"
 zstd -q -T0 -10 "$work/ram" -o "$out/ram"
 chmod 644 "$out"/*

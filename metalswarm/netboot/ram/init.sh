@@ -2,6 +2,7 @@
 # First process of the RAM system. It asks the boot service for this machine's task and carries the task out.
 # The program that armed the task has left a secret in the BMC's mailbox. Only this machine can read it from inside.
 # So both sides prove themselves with it, and nothing secret crosses the network.
+# Without a network boot, an appended archive has the settings in /task.
 export PATH=/usr/sbin:/usr/bin:/sbin:/bin
 /bin/busybox mkdir -p /proc /sys /dev /run /tmp
 /bin/busybox mount -t proc proc /proc
@@ -28,11 +29,15 @@ sign() { # sign standard input with the secret of the BMC
     [ -z "$secret" ] || openssl dgst -sha256 -mac HMAC -macopt "hexkey:$secret" -r | cut -c 1-64
 }
 
+send_report() { # EVENT TEXT
+    proof=$(printf '%s %s' "$1" "$2" | sign)
+    wget -q -O /dev/null --post-data "$2" "$url/report?mac=$mac&nonce=$nonce&event=$1&proof=$proof"
+}
+
 report() { # EVENT TEXT [TRIES]: one line of the machine's log
     echo "metalswarm: $1 $2" >$console
-    proof=$(printf '%s %s' "$1" "$2" | sign)
     for _ in $(seq "${3:-1}"); do
-        wget -q -O /dev/null --post-data "$2" "$url/report?mac=$mac&nonce=$nonce&event=$1&proof=$proof" && return
+        send_report "$1" "$2" && return
         sleep 5
     done
 }
@@ -44,9 +49,9 @@ fail() { # REASON
     reboot -f
 }
 
-find_card() { # name the network card that booted; its drivers may still be loading
+find_card() { # MAC: name its network card
     for path in /sys/class/net/*; do
-        if [ "$(cat "$path/address" 2>/dev/null)" = "$mac" ]; then
+        if [ "$(cat "$path/address" 2>/dev/null)" = "$1" ]; then
             echo "${path##*/}"
             return
         fi
@@ -70,33 +75,41 @@ read_secret() { # boot initiator mailbox, block 1; see metalswarm/bmc/ipmi/mailb
 }
 MARK=4d535731
 
-# The kernel then tells which firmware the drivers load.
-echo 'module firmware_class +p' >/proc/dynamic_debug/control
-/usr/lib/systemd/systemd-udevd --daemon
-udevadm trigger --type=subsystems --action=add
-udevadm trigger --type=devices --action=add
-# A disk that comes late could be the one to keep.
-until udevadm settle --timeout=60; do
-    echo "metalswarm: waits for drivers" >$console
-done
-card=$(find_card)
-if [ -z "$card" ]; then
-    echo "metalswarm: the RAM system has no driver for the network card $mac" >$console
+give_up() { # REASON: before anybody can be told
+    echo "metalswarm: $1" >$console
     sleep 30
     reboot -f
-fi
-ip link set lo up
-ip link set "$card" up
-if [ -z "$mask" ]; then # behind a router, with a boot loader that does not tell
-    printf '#!/bin/sh\n[ "$1" != bound ] || echo "ip=$ip mask=$subnet gateway=${router%%%% *}" >/run/lease\n' >/run/bound
-    chmod 755 /run/bound
-    udhcpc -i "$card" -f -q -n -C -t 20 -s /run/bound && . /run/lease
-fi
-ip address add "$ip/$mask" dev "$card"
-case $gateway in '' | 0.0.0.0) ;; *) ip route add default via "$gateway" ;; esac
+}
 
-secret=$(read_secret)
-nonce=$(cat /proc/sys/kernel/random/uuid)
+load_drivers() {
+    # The kernel then tells which firmware the drivers load.
+    echo 'module firmware_class +p' >/proc/dynamic_debug/control
+    # Small PCs have their system on eMMC. The SD card of a server with a BMC must not count as one of its disks.
+    mkdir -p /etc/modprobe.d
+    [ -e /task/sshd_config ] || echo 'blacklist mmc_block' >/etc/modprobe.d/cards.conf
+    /usr/lib/systemd/systemd-udevd --daemon
+    udevadm trigger --type=subsystems --action=add
+    udevadm trigger --type=devices --action=add
+    # A disk that comes late could be the one to keep.
+    until udevadm settle --timeout=60; do
+        echo "metalswarm: waits for drivers" >$console
+    done
+}
+
+start_booted_card() {
+    card=$(find_card "$mac")
+    [ "$card" ] || give_up "the RAM system has no driver for the network card $mac"
+    ip link set "$card" up
+    if [ -z "$mask" ]; then # behind a router, with a boot loader that does not tell
+        printf '#!/bin/sh\n[ "$1" != bound ] || echo "ip=$ip mask=$subnet gateway=${router%%%% *}" >/run/lease\n' >/run/bound
+        chmod 755 /run/bound
+        udhcpc -i "$card" -f -q -n -C -t 20 -s /run/bound && . /run/lease
+    fi
+    ip address add "$ip/$mask" dev "$card"
+    case $gateway in '' | 0.0.0.0) ;; *) ip route add default via "$gateway" ;; esac
+}
+
+new_nonce() { nonce=$(cat /proc/sys/kernel/random/uuid); }
 
 ask_again() { # REASON: the task needs more cards. They tell their speed only when they are on and have their link.
     [ "$round" -lt 12 ] || fail "$1"
@@ -106,21 +119,48 @@ ask_again() { # REASON: the task needs more cards. They tell their speed only wh
     again=yes
 }
 
-again=yes round=0
-while [ "$again" ]; do
-    again='' round=$((round + 1))
-    hardware=$(sh /hardware.sh; sh /drivers.sh)
-    # A switch port may need half a minute until it forwards packets.
-    for _ in $(seq 60); do
-        wget -q -O /run/answer --post-data "$hardware" \
-            "$url/start?mac=$mac&nonce=$nonce&proof=$(printf 'start %s' "$nonce" | sign)" && break
-        sleep 1
+run_task() {
+    again=yes round=0
+    while [ "$again" ]; do
+        again='' round=$((round + 1))
+        hardware=$(sh /hardware.sh; sh /drivers.sh)
+        # A switch port may need half a minute until it forwards packets.
+        for _ in $(seq 60); do
+            wget -q -O /run/answer --post-data "$hardware" \
+                "$url/start?mac=$mac&nonce=$nonce&proof=$(printf 'start %s' "$nonce" | sign)" && break
+            sleep 1
+        done
+        # The first line proves the rest.
+        tail -n +2 /run/answer >/run/task
+        if [ "$secret" ] && [ "$(head -n 1 /run/answer)" != "$({ echo "$nonce"; cat /run/task; } | sign)" ]; then
+            fail "the task is not from the program that armed it; nothing was changed"
+        fi
+        . /run/task
     done
-    # The first line proves the rest.
-    tail -n +2 /run/answer >/run/task
-    if [ "$secret" ] && [ "$(head -n 1 /run/answer)" != "$({ echo "$nonce"; cat /run/task; } | sign)" ]; then
-        fail "the task is not from the program that armed it; nothing was changed"
-    fi
-    . /run/task
-done
+}
+
+load_drivers
+ip link set lo up
+new_nonce
+. /steps/link.sh
+[ ! -e /task/settings ] || . /task/settings
+if [ -e /task/sshd_config ]; then
+    . /steps/over_ssh.sh
+    mac=$macs
+    # A USB card can appear after udev has settled.
+    for _ in $(seq 30); do [ "$(find_card "$mac")" ] || sleep 1; done
+    start_link || give_up "cannot give $address to the network card $mac"
+    start_sshd || give_up "sshd does not start: $(cat /run/sshd.log)"
+    announce_address &
+    echo "metalswarm: waits for an SSH login at $address"
+    serve_tasks
+    sleep 3 # for the answer to the workstation's last command
+elif [ -e /task/settings ]; then
+    find_link || give_up "none of the network cards $macs reaches $url"
+    run_task
+else
+    start_booted_card
+    secret=$(read_secret)
+    run_task
+fi
 reboot -f

@@ -43,7 +43,7 @@ __all__ = [
     "prove",
 ]
 
-_FUNCTIONS = ("common.sh", "others.sh", "entries.sh", "boot_order.sh", "packages.sh", "seed.sh")
+_FUNCTIONS = ("common.sh", "others.sh", "boot_order.sh", "packages.sh", "seed.sh")
 _FROM_DISK = "#!ipxe\necho {why}: booting from disk\nexit 1\n"
 
 _RAM_SYSTEM = """\
@@ -92,13 +92,20 @@ def prove(secret: str, text: str) -> str:
 
 
 def machine_script(
-    task: InstallTask, machine: Machine, url: str, digests: Mapping[str, str], image: DiskImage | None = None
+    task: InstallTask,
+    machine: Machine,
+    url: str,
+    digests: Mapping[str, str],
+    image: DiskImage | None = None,
+    *,
+    only_checks: bool = False,
 ) -> str:
     """Return the script that installs or inspects the machine, or one that reports why not.
 
     :param url: of the boot service.
     :param digests: SHA-512 of the files of the system, by name.
     :param image: None for an installer.
+    :param only_checks: leave out all steps that write a disk.
     """
     system = task.system
     try:
@@ -143,6 +150,7 @@ def machine_script(
         "user_data": task.user_data,
         "meta_data": f"instance-id: {task.id}",
         "network_config": task.network_config,
+        "image_url": task.image_url,
     }
     if task.network:
         values["network_config"] = json.dumps(network_document(task.network, [*cards]), indent=2)
@@ -157,7 +165,6 @@ def machine_script(
             "names": "\n".join(image.names),
             "others": " ".join(each for each in kept if each not in doomed),
         }
-    steps = [*_FUNCTIONS, "layout.sh" if task.storage else "install.sh"]
     if task.storage and image:
         values |= {
             "disks": " ".join(f"/dev/{each.name}" for each in disks),
@@ -166,9 +173,18 @@ def machine_script(
             "root_start": str(image.root_start),
             "root_size": str(image.root_size),
             "layout": digests["layout.tar"],
-            "tool": _step("metalswarm-disks.sh").replace(". entries.sh\n", _step("entries.sh")),
+            "tool": _step("metalswarm-disks.sh").replace(". entries.sh\n", _entries(task)),
         }
-    return _assignments(values) + "".join(map(_step, steps))
+    return _assignments(values) + _steps(task, only_checks=only_checks)
+
+
+def _steps(task: InstallTask, *, only_checks: bool) -> str:
+    last = "checks.sh" if only_checks else "layout.sh" if task.storage else "install.sh"
+    return _entries(task) + "".join(map(_step, (*_FUNCTIONS, last)))
+
+
+def _entries(task: InstallTask) -> str:
+    return ("network_first=yes\n" if task.ram_key else "") + _step("entries.sh")
 
 
 def _started_cards(task: InstallTask, machine: Machine) -> dict[str, str]:

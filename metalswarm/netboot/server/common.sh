@@ -4,7 +4,7 @@ fetch() { # FILE DIGEST TARGET: into memory, and checked; the disks are not chan
     report fetching "$source"
     tries=$END
     # A boot service that runs as long as an update may be away. An answer like 404 is final.
-    until wget -q -O "$3" "$url/images/$1" 2>/run/error; do
+    until wget -q -O "$3" "${image_url:-$url}/images/$1" 2>/run/error; do
         tries=$((tries - 1))
         if [ "$tries" = 0 ] || grep -q 'HTTP/' /run/error; then
             fail "cannot fetch $source ($(tail -n 1 /run/error)); the disks were not changed"
@@ -30,6 +30,15 @@ count_marks() { # DISK: bytes that no erased disk has, in 64 samples spread over
         dd if="$1" bs=512 count=8 skip=$((at * step)) 2>/dev/null
     done >/run/samples
     if [ "$(wc -c </run/samples)" = 262144 ]; then tr -d '\000\377' </run/samples | wc -c; else echo unreadable; fi
+}
+
+refuse_data() {
+    for each in $data; do
+        case " $wipe " in *" $each "*) continue ;; esac
+        if [ "$(wipefs --noheadings "$each" 2>&1)" ] || [ "$(count_marks "$each")" != 0 ]; then
+            fail "$each, the disk for Docker, holds data; nothing was changed. Next: to erase it, name it in \`wipe\`"
+        fi
+    done
 }
 
 write_zeroes() { # DISK: with a report every two minutes, so that nobody takes the machine for a dead one

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from metalswarm.netboot.task import PORT
-from metalswarm.settings.installation import BootSpec, Dhcp
+from metalswarm.settings.installation import BootMethod, BootSpec, Dhcp
 
 __all__ = ["SHIM", "configuration", "find_address", "known_hosts"]
 
@@ -101,8 +101,9 @@ def find_address(links: Iterable[Mapping[str, Any]], spec: BootSpec) -> IPv4Inte
         if entry.get("label") != "floating"
     ]
     inside = [address for address in own if spec.serves(str(address.ip))]
-    # With `none`, requests may come through routers.
-    return next(iter(inside or (own if spec.dhcp is Dhcp.NONE else ())), None)
+    # Unless it answers DHCP, requests may come through routers.
+    is_routed = spec.dhcp is Dhcp.NONE or spec.method is not BootMethod.PXE
+    return next(iter(inside or (own if is_routed else ())), None)
 
 
 def known_hosts(macs: tuple[str, ...], address: str) -> str:

@@ -16,8 +16,24 @@ delete_entries() { # NUMBER...
     for entry; do efibootmgr --quiet --bootnum "$entry" --delete-bootnum || return; done
 }
 
+boot_order() { efibootmgr | sed -n 's/^BootOrder: //p' | tr , ' '; }
+
+leading_network_entries() { # the numbers before the first entry of another kind
+    for entry in $(boot_order); do
+        efibootmgr --verbose | grep -Eq "^Boot$entry.*(MAC\(|IPv[46]|Uri\(|PXE|Network)" || break
+        echo "$entry"
+    done
+}
+
+put_first() { # NUMBER...
+    efibootmgr --quiet --bootorder "$(printf '%s\n' "$@" $(boot_order) | awk '!seen[$0]++' | xargs | tr ' ' ,)"
+}
+
 replace_entries() { # DISK...: adds an entry for each one, and removes our earlier ones
     earlier=$(list_entries 'Metalswarm ')
+    # Providers of rented servers start their rescue system by a network boot.
+    leading=${network_first:+$(leading_network_entries)}
     for entry_disk; do add_entry "$entry_disk" "Metalswarm ${entry_disk##*/}" || return; done
+    [ ! "$leading" ] || put_first $leading || return
     delete_entries $earlier
 }

@@ -16,6 +16,7 @@ from metalswarm.settings.requirements import spell_size
 __all__ = [
     "choose_layout",
     "lacks",
+    "missing_firmware",
     "refuse_cpu",
     "refuse_disk",
     "refuse_drivers",
@@ -201,6 +202,14 @@ def refuse_drivers(drivers: Drivers, wanted: Iterable[Driver], devices: Iterable
         )
 
 
+def missing_firmware(drivers: Drivers, machine: Machine, devices: Collection[str]) -> list[str]:
+    """List the firmware files without which some of these disks and network cards do not work."""
+    vital = {each.name for each in machine.drivers if each.device in devices} - _FIRMWARE_OPTIONAL
+    spare = {file for _, file in machine.loaded} - {file for name, file in machine.loaded if name in vital}
+    present = {_FIRMWARE_VERSION.sub("", file) for file in drivers.firmware}
+    return [file for file in machine.firmware if file not in spare and _FIRMWARE_VERSION.sub("", file) not in present]
+
+
 def refuse_firmware(drivers: Drivers, machine: Machine, devices: Collection[str]) -> None:
     """Refuse a system without the firmware of its own disks and network cards.
 
@@ -209,12 +218,7 @@ def refuse_firmware(drivers: Drivers, machine: Machine, devices: Collection[str]
     :param devices: their names.
     :raises ValueError: with the missing files and the next step.
     """
-    vital = {each.name for each in machine.drivers if each.device in devices} - _FIRMWARE_OPTIONAL
-    spare = {file for _, file in machine.loaded} - {file for name, file in machine.loaded if name in vital}
-    present = {_FIRMWARE_VERSION.sub("", file) for file in drivers.firmware}
-    missing = [
-        file for file in machine.firmware if file not in spare and _FIRMWARE_VERSION.sub("", file) not in present
-    ]
+    missing = missing_firmware(drivers, machine, devices)
     if missing and drivers.aliases:
         raise _refusal(
             f"the image lacks firmware for this machine's network card or disk ({', '.join(missing)})",

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-__all__ = ["FORMAT", "DiskImage", "Drivers", "Release", "read_drivers", "read_image"]
+__all__ = ["FORMAT", "DiskImage", "Drivers", "Release", "parse_drivers", "read_drivers", "read_image"]
 
 FORMAT = 3
 
@@ -193,7 +193,7 @@ def _newest_kernel(files: _Files, place: str) -> str:
 
 def _drivers_of(files: _Files, place: str, kernel: str) -> Drivers:
     folder = f"{place}/lib/modules/{kernel}"
-    return _parse_drivers(lambda name: files.read(f"{folder}/{name}"), files.below(f"{place}/lib/firmware"))
+    return parse_drivers(lambda name: files.read(f"{folder}/{name}"), files.below(f"{place}/lib/firmware"))
 
 
 def read_drivers(root: Path) -> Drivers:
@@ -201,7 +201,7 @@ def read_drivers(root: Path) -> Drivers:
     kernels = [path.name for path in (root / "lib/modules").glob("[0-9]*")]
     folder, firmware = root / "lib/modules" / max(kernels, key=_version, default=""), root / "lib/firmware"
     names = (str(path.relative_to(firmware)) for path in firmware.rglob("*"))
-    return _parse_drivers(lambda name: (folder / name).read_bytes() if (folder / name).exists() else b"", names)
+    return parse_drivers(lambda name: (folder / name).read_bytes() if (folder / name).exists() else b"", names)
 
 
 def _version(name: str) -> list[tuple[int, str]]:
@@ -209,7 +209,7 @@ def _version(name: str) -> list[tuple[int, str]]:
     return [(int(part), "") if part.isdigit() else (0, part) for part in re.split(r"(\d+)", name)]
 
 
-def _parse_drivers(read: Callable[[str], bytes], firmware: Iterable[str]) -> Drivers:
+def parse_drivers(read: Callable[[str], bytes], firmware: Iterable[str]) -> Drivers:
     """Parse the files that depmod writes.
 
     :param read: returns the content of one; nothing of a missing one.

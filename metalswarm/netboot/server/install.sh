@@ -5,6 +5,7 @@
 write_image() {
     fetch "$folder/disk.zst" "$digest" /run/image
     fetch_packages
+    touch /run/written
     keep_apart $others
     erase_disks $wipe
     report writing "$disk"

@@ -16,15 +16,6 @@ partitions() { # NUMBER DISK...: the device files of this partition
     done
 }
 
-refuse_data() {
-    for each in $data; do
-        case " $wipe " in *" $each "*) continue ;; esac
-        if [ "$(wipefs --noheadings "$each" 2>&1)" ] || [ "$(count_marks "$each")" != 0 ]; then
-            fail "$each, the disk for Docker, holds data; nothing was changed. Next: to erase it, name it in \`wipe\`"
-        fi
-    done
-}
-
 partition() { # TABLE DISK...: the last partition ends before the smallest disk does, so that a smaller spare fits
     table=$1
     shift
@@ -63,6 +54,7 @@ modprobe -q raid1
 # The first copy of each mirror continues after the boot.
 echo 0 >/proc/sys/dev/raid/speed_limit_min
 echo 1 >/proc/sys/dev/raid/speed_limit_max
+touch /run/written
 keep_apart $others
 erase_disks $wipe
 

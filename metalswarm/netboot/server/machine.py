@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
+from itertools import filterfalse
 
 from metalswarm.host.hardware import Disk, Nic, known_serial, parse_disks, parse_nics
 
 __all__ = ["Driver", "Machine", "parse_machine"]
+
+# The kernel shows these parts of an eMMC as disks.
+_EMMC_AREA = re.compile(r"mmcblk\d+(boot|rpmb|gp)")
 
 
 @dataclass(frozen=True)
@@ -67,6 +72,8 @@ def parse_machine(text: str, booted: str = "") -> Machine:
         key, _, value = line.partition("=")
         found.setdefault(key, []).append(value.strip())
     cards = {value.rpartition(" ")[2].lower(): value.partition(" ")[0] for value in found.get("mac", ())}
+    # A bond or VLAN has the MAC of its card.
+    cards |= {card.mac: card.name for card in parse_nics(found.get("nic", ())) if card.mac in cards}
     mode = found.get("firmware_mode")
     loaded = (value.partition("|") for value in found.get("loaded", ()))
     sectors = (value.partition("|") for value in found.get("sector", ()))
@@ -74,7 +81,7 @@ def parse_machine(text: str, booted: str = "") -> Machine:
         serial=known_serial("".join(found.get("serial", ())[:1])) or "",
         uuid="".join(found.get("uuid", ())[:1]).lower(),
         macs=tuple(mac for mac in cards if mac == booted.lower() or mac not in found.get("usb_link", ())),
-        disks=parse_disks(found.get("disk", ()), found.get("disk_id", ())),
+        disks=parse_disks(filterfalse(_EMMC_AREA.match, found.get("disk", ())), found.get("disk_id", ())),
         booted=booted,
         card=cards.get(booted.lower(), ""),
         uefi=mode[0] == "uefi" if mode else None,

@@ -120,7 +120,8 @@ def _fetch_loaders(folder: Path) -> None:
 def _build_ram_system(folder: Path) -> None:
     """Build the RAM system, and again when the kernel's package or the recipe is newer."""
     recipe = files("metalswarm.netboot").joinpath("ram")
-    texts = {name: recipe.joinpath(name).read_text() for name in ("build.sh", "drivers.sh", "init.sh")}
+    names = ("build.sh", "drivers.sh", "init.sh", "link.sh", "over_ssh.sh")
+    texts = {name: recipe.joinpath(name).read_text() for name in names}
     texts["hardware.sh"] = SCRIPT
     # Only hosts whose apt has the component non-free-firmware know these.
     known = run("apt-cache", "pkgnames", "firmware-").split()

@@ -1,4 +1,4 @@
-"""HTTP service for machines that boot from the network, with dnsmasq as its child.
+"""HTTP service for machines that are installed. For network boots, dnsmasq is its child.
 
 `python3 boot.pyz serve FOLDER [--until-eof]` serves the network that FOLDER/service.json describes:
 
@@ -7,6 +7,7 @@
     FOLDER/logs/HOST         reports of the installation, a JSON object in each line
     FOLDER/hardware/HOST     what the RAM system has found
     FOLDER/requests          last DHCP request of each network card
+    FOLDER/address           where it listens
     FOLDER/serving           digest of the program and the settings that it runs with
     FOLDER/../ram, images    what machines fetch
 """
@@ -26,11 +27,11 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from ipaddress import IPv4Address, IPv4Network
+from ipaddress import IPv4Address, IPv4Interface, IPv4Network
 from pathlib import Path
 from socketserver import TCPServer
 from urllib.parse import parse_qs, urlsplit
@@ -48,9 +49,10 @@ from metalswarm.netboot.server.child import Dnsmasq, port_holders
 from metalswarm.netboot.server.dhcp import listen, record_requests
 from metalswarm.netboot.server.dnsmasq import SHIM, configuration, find_address
 from metalswarm.netboot.server.prepare import system_files
+from metalswarm.netboot.server.rehearsal import Rehearsal, rehearse
 from metalswarm.netboot.task import ARMED_SECONDS, PORT, Event, InstallTask
 from metalswarm.settings.codec import decode
-from metalswarm.settings.installation import BootSpec
+from metalswarm.settings.installation import BootMethod, BootSpec
 
 __all__ = ["serve"]
 
@@ -151,6 +153,8 @@ class _Handler(BaseHTTPRequestHandler):
             self._boot(query)
         elif first == "boot.grub":
             self._boot({"mac": id_.replace(":", "-")}, grub=True)
+        elif first == "ping":
+            self._reply("ok\n")
         elif first == "answers":
             self._answers(id_, part)
         elif first == "installed":
@@ -169,6 +173,8 @@ class _Handler(BaseHTTPRequestHandler):
             self._start(query, body)
         elif url.path == "/report":
             self._report(query, body)
+        elif url.path == "/rehearse":
+            self._rehearse(body)
         else:
             self._reply("", 404)
 
@@ -202,7 +208,7 @@ class _Handler(BaseHTTPRequestHandler):
                 return
             if not begun:
                 compared = ["MAC", *(["serial number"] if task.serial else []), *(["UUID"] if task.uuid else [])]
-                how = _BY_BMC if task.secret else " and ".join(compared)
+                how = task.secret_from if task.secret else " and ".join(compared)
                 tasks.note(task, Event.STARTED, f"the RAM system runs, identified by {how}", nonce=nonce, mac=mac)
         (self.server.folder / "hardware" / task.host).write_text(hardware)
         machine, images = parse_machine(hardware, mac), self.server.folder.parent / "images"
@@ -215,6 +221,16 @@ class _Handler(BaseHTTPRequestHandler):
         else:
             script = machine_script(task, machine, self.server.url, digests, image)
         self._reply(f"{prove(task.secret, f'{nonce}{chr(10)}{script}')}\n{script}")
+
+    def _rehearse(self, body: str) -> None:
+        """Answer the workstation, whose connections come from the boot host itself."""
+        client = self.client_address[0]
+        if self.server.rehearses and client in ("127.0.0.1", self.server.server_address[0]):
+            asked = decode(Rehearsal, json.loads(body))
+            if asked.task.system and not asked.task.system.installer:
+                self._reply(rehearse(self.server.folder.parent, asked, self.server.url))
+                return
+        self._reply("", 403)
 
     def _refuse(self, mac: str) -> None:
         """Refuse a machine that does not know the secret."""
@@ -282,6 +298,7 @@ class _Handler(BaseHTTPRequestHandler):
 class _Server(ThreadingHTTPServer):
     request_queue_size = 512
     daemon_threads = True
+    rehearses = False
 
     def handle_error(self, request: object, client_address: object) -> None:
         """Write no traceback for a machine that was switched off or starts another kernel."""
@@ -318,32 +335,51 @@ def serve(folder: Path, *, until_eof: bool) -> None:
     address = find_address(json.loads(shown), spec)
     if address is None:
         sys.exit(f"interface {spec.interface} has no IPv4 address {f'in {spec.subnet}' if spec.subnet else ''}")
-    settings = folder / "dnsmasq.conf"
-    loaders = folder.parent / "loaders"
-    settings.write_text(configuration(spec, address, folder, loaders, signed=(loaders / SHIM).exists()))
+    own = _own_loopback(folder) if address.ip.is_loopback and spec.method is BootMethod.SSH else str(address.ip)
     try:
-        server = _Server(folder, str(address.ip), address.network)
+        server = _Server(folder, own, address.network)
     except OSError as error:
-        sys.exit(f"cannot listen at {address.ip} port {PORT}/tcp: {error.strerror}{port_holders()}")
-    dnsmasq = Dnsmasq(settings, folder / "dnsmasq.log")
-
-    def end_with_input() -> None:
-        sys.stdin.read()
-        dnsmasq.end()
-
-    signal.signal(signal.SIGTERM, dnsmasq.end)
-    signal.signal(signal.SIGINT, dnsmasq.end)
-    if until_eof:
-        threading.Thread(target=end_with_input, daemon=True).start()
+        sys.exit(f"cannot listen at {own} port {PORT}/tcp: {error.strerror}{port_holders()}")
+    server.rehearses = spec.method is BootMethod.SSH
+    dnsmasq = _start_dnsmasq(folder, spec, address) if spec.method is BootMethod.PXE else None
+    ended = threading.Event()
+    _call_at_end(dnsmasq.end if dnsmasq else ended.set, until_eof=until_eof)
     threading.Thread(target=server.serve_forever, daemon=True).start()
-    threading.Thread(target=record_requests, args=(listen(spec.interface), folder / "requests"), daemon=True).start()
-    if why := dnsmasq.refusal():
+    if dnsmasq and (why := dnsmasq.refusal()):
         sys.exit(f"dnsmasq does not start: {why}{port_holders()}")
+    (folder / "address").write_text(own)
     (folder / "serving").write_text(hashlib.sha256((folder / "boot.pyz").read_bytes() + text).hexdigest())
     sys.stdout.write(f"serves {spec.interface} at {server.url}\n")
     sys.stdout.flush()
     _tell_systemd()
-    sys.exit(f"dnsmasq ended with status {dnsmasq.wait()}")
+    if dnsmasq:
+        sys.exit(f"dnsmasq ended with status {dnsmasq.wait()}")
+    ended.wait()
+    sys.exit()
+
+
+def _own_loopback(folder: Path) -> str:
+    """Return a loopback address for this service, so that those of several stacks can have the same port."""
+    first, second, third = hashlib.sha256(bytes(folder)).digest()[:3]
+    return f"127.{first % 254 + 1}.{second}.{third}"
+
+
+def _start_dnsmasq(folder: Path, spec: BootSpec, address: IPv4Interface) -> Dnsmasq:
+    settings, loaders = folder / "dnsmasq.conf", folder.parent / "loaders"
+    settings.write_text(configuration(spec, address, folder, loaders, signed=(loaders / SHIM).exists()))
+    threading.Thread(target=record_requests, args=(listen(spec.interface), folder / "requests"), daemon=True).start()
+    return Dnsmasq(settings, folder / "dnsmasq.log")
+
+
+def _call_at_end(end: Callable[[], None], *, until_eof: bool) -> None:
+    def end_with_input() -> None:
+        sys.stdin.read()
+        end()
+
+    for number in (signal.SIGTERM, signal.SIGINT):
+        signal.signal(number, lambda *_: end())
+    if until_eof:
+        threading.Thread(target=end_with_input, daemon=True).start()
 
 
 def _tell_systemd() -> None:
