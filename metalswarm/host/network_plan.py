@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
-from ipaddress import ip_address, ip_interface, ip_network
+from ipaddress import ip_address, ip_interface
 from typing import Any
 
 from metalswarm.host.hardware import Nic, is_nic
@@ -46,7 +46,9 @@ def choose_cards(spec: NetworkSpec, cards: Sequence[Nic], first: str) -> list[st
     present = ", ".join(f"{card} ({card.mac})" for card in cards)
 
     def choose(key: str, nics: NicSpec, taken: Sequence[str]) -> list[str]:
-        remaining = _named_for(nics, [card for card in cards if card.mac not in taken])
+        remaining = [card for card in cards if card.mac not in taken]
+        if _means_kernel_names(nics, remaining):
+            remaining = [replace(card, name=card.kernel_name) for card in remaining]
         found = sorted(card.mac for card in remaining if is_nic(nics, card))
         if not nics.count.fits(len(found)):
             fit = f"{len(found)} {'remaining ' if taken else ''}cards fit `{key}`"
@@ -62,13 +64,10 @@ def choose_cards(spec: NetworkSpec, cards: Sequence[Nic], first: str) -> list[st
     return macs
 
 
-def _named_for(nics: NicSpec, cards: Sequence[Nic]) -> Sequence[Nic]:
-    """Return the cards under the kernel's names, which release 0.3 used, if too few have a name like `eth*` now."""
-    if not nics.name.startswith("eth"):
-        return cards
-    if sum(fnmatchcase(card.name, nics.name) for card in cards) >= (nics.count.exactly or 1):
-        return cards
-    return [replace(card, name=card.kernel_name) for card in cards]
+def _means_kernel_names(nics: NicSpec, cards: Sequence[Nic]) -> bool:
+    """Return True for a name like `eth*`, which release 0.3 used, if too few cards have such a name now."""
+    named = sum(fnmatchcase(card.name, nics.name) for card in cards)
+    return nics.name.startswith("eth") and named < (nics.count.exactly or 1)
 
 
 def configured_cards(document: Mapping[str, Any]) -> dict[str, list[str]]:
@@ -102,7 +101,9 @@ def _still_fit(nics: NicSpec | None, macs: Sequence[str], cards: Sequence[Nic] |
         return len(macs) == 1
     if cards is None:
         return nics.count.fits(len(macs))
-    cards = _named_for(nics, cards)
+    are_renamed = not any(card.name.startswith("eth") for card in cards if card.mac in macs)
+    if are_renamed and _means_kernel_names(nics, cards):
+        nics = replace(nics, name="")  # Only the installation knew their numbers.
     # A card without a link has no speed to compare.
     fit = [
         card for card in cards if card.mac in macs and is_nic(nics if card.speed else replace(nics, speed=None), card)
@@ -163,15 +164,16 @@ def _addressing(spec: NetworkSpec, part: NetworkSpec | LinkSpec | VlanSpec) -> d
 
 def _routes(spec: NetworkSpec, part: NetworkSpec | LinkSpec | VlanSpec) -> list[dict[str, Any]]:
     behind_gateway = (_ANYWHERE,) if part is _default_interface(spec) else spec.routes
-    routes = [_route(to, part.gateway, part.address) for to in behind_gateway if part.gateway]
-    routes += [_route(route.to, route.via, part.address) for route in part.static_routes]
+    routes = [_route(to, part.gateway, part) for to in behind_gateway if part.gateway]
+    routes += [_route(route.to, route.via, part) for route in part.static_routes]
     if part.ipv6 and part.ipv6.gateway:
-        routes.append(_route("::/0", part.ipv6.gateway, part.ipv6.address))
+        routes.append(_route("::/0", part.ipv6.gateway, part))
     return routes
 
 
-def _route(to: str, via: str, address: str) -> dict[str, Any]:
-    """:param address: of the interface. The kernel refuses a router outside its network without `on-link`."""
+def _route(to: str, via: str, part: NetworkSpec | LinkSpec | VlanSpec) -> dict[str, Any]:
+    """The kernel refuses a router outside the interface's network without `on-link`."""
+    address = part.ipv6.address if part.ipv6 and ":" in via else part.address
     if address and ip_address(via) not in ip_interface(address).network:
         return {"to": to, "via": via, "on-link": True}
     return {"to": to, "via": via}
@@ -184,14 +186,20 @@ def _default_interface(spec: NetworkSpec) -> NetworkSpec | LinkSpec | VlanSpec:
 def _way_to(spec: NetworkSpec, server: str) -> NetworkSpec | LinkSpec | VlanSpec:
     """Return the interface for a DNS server. systemd-resolved sends queries only through the one that names it."""
     parts: tuple[NetworkSpec | LinkSpec | VlanSpec, ...] = (spec, *spec.further)
-    default = _default_interface(spec)
-    if default is spec and not any(part.static_routes for part in parts):
-        return spec
-    table = [(ip_interface(part.address).network, part) for part in parts]
-    table += [(ip_network(route.to), part) for part in parts for route in part.static_routes]
-    table += [(ip_network(to), spec) for to in spec.routes]
+    if ":" in server:
+        default = next((part for part in parts if part.ipv6), spec)
+    else:
+        default = _default_interface(spec)
+        if default is spec and not any(part.static_routes for part in parts):
+            return spec
+    table = [(ip_interface(network).network, part) for part in parts for network in _reached_through(spec, part)]
     matches = [(network.prefixlen, part) for network, part in table if ip_address(server) in network]
     return max(matches, key=lambda match: match[0], default=(0, default))[1]
+
+
+def _reached_through(spec: NetworkSpec, part: NetworkSpec | LinkSpec | VlanSpec) -> list[str]:
+    """Return an interface's addresses with their prefix lengths, and the destinations of its routes."""
+    return [part.address, *([part.ipv6.address] if part.ipv6 else []), *(route["to"] for route in _routes(spec, part))]
 
 
 def sections(document: Mapping[str, Any]) -> dict[str, Mapping[str, Any]]:

@@ -26,7 +26,7 @@ from metalswarm.settings.fields import (
 from metalswarm.settings.inventory_model import Model
 from metalswarm.settings.layout import Bond
 from metalswarm.settings.requirements import Amount, DiskKind, DiskSpec, Expectations, NicSpec
-from metalswarm.settings.routing_model import Ipv4, Ipv6Model, RouteModel
+from metalswarm.settings.routing_model import Ipv4Router, Ipv6Model, PlainAddress, RouteModel
 from metalswarm.settings.rules import Rules, problem
 from metalswarm.settings.spec import (
     ReadyFloors,
@@ -266,9 +266,9 @@ class HostNetworkModel(Model):
     routes: list[Cidr] = Field(default_factory=list)
     vlan: VlanId | None = None
     prefix: Annotated[int, Rules(strict=True, ge=8, le=32)] | None = None
-    gateway: Ipv4 | None = None
-    gateways: dict[Name, Ipv4] = Field(default_factory=dict)
-    dns: list[Ipv4] = Field(default_factory=list)
+    gateway: Ipv4Router | None = None
+    gateways: dict[Name, Ipv4Router] = Field(default_factory=dict)
+    dns: list[PlainAddress] = Field(default_factory=list)
     static_routes: list[RouteModel] = Field(default_factory=list)
     on_link: Flag = False
     ipv6: Ipv6Model | None = None

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 import yaml
 
 from metalswarm.settings.layout import BOND, TAGGED
-from metalswarm.settings.links import address_in, links_in_order, nics_of, resolve_network, selector_of
+from metalswarm.settings.links import address_in, links_in_order, nics_of, selector_of
 from metalswarm.settings.networks import overlays
 from metalswarm.settings.problems import Path, Problems
 from metalswarm.settings.requirements import NicSpec
@@ -74,7 +74,7 @@ def check_networks(intent: Intent, inventory: Inventory, problems: Problems) -> 
             problems.add(path, "cannot be combined with the key `network` in `user_data`", "one of the two")
         _check_cards(path, pool, network, problems)
         _check_parts(parts, _taken_subnets(pool, cluster, intent), problems)
-        _check_routes(path, pool, network, intent, inventory, problems)
+        _check_gateways(parts, problems)
         for part in parts:
             _check_addresses(part, pool, inventory, owners, problems)
         _check_routing(path, pool, intent, inventory, owners, problems)
@@ -161,33 +161,14 @@ def _check_parts(parts: list[Part], taken: Mapping[str, str], problems: Problems
         taken = {**taken, f"the subnet of {part.name}": model.subnet}
 
 
-def _check_routes(
-    path: Path, pool: PoolModel, network: HostNetworkModel, intent: Intent, inventory: Inventory, problems: Problems
-) -> None:
-    routers = [part for part in parts_of(path, network) if part.model.gateway]
+def _check_gateways(parts: list[Part], problems: Problems) -> None:
+    routers = [part for part in parts if part.model.gateway]
     for part in routers:
         place, gateway, subnet = (*part.path, "gateway"), str(part.model.gateway), part.model.subnet
         if part is not routers[0]:
             problems.add(place, f"is a second default route, beside that of {routers[0].name}", "one", value=gateway)
         elif subnet and not _may_route(gateway, subnet, on_link=part.model.on_link):
             problems.add(place, f"is not a host's address in {subnet}", INSIDE_OR_ON_LINK, value=gateway)
-    if not network.routes:
-        return
-    hosts = (inventory.facts[host].access for host in pool.hosts if host in inventory.facts)
-    if not routers:
-        problems.add(
-            (*path, "routes"), "has no effect", "`routes` with a `gateway` in a VLAN or link, or `static_routes`"
-        )
-    elif without := [one.host for one in hosts if not resolve_network(network, one, intent.boot.values()).gateway]:
-        problems.add((*path, "routes"), f"needs `boot.gateway` in the network of {without[0]}", "`boot.gateway` too")
-    if "0.0.0.0/0" in network.routes:
-        problems.add((*path, "routes"), "has a second default route", "smaller networks", value="0.0.0.0/0")
-    for part in (part for part in parts_of(path, network) if part.model.subnet):
-        for route in (
-            route for route in network.routes if IPv4Network(route).subnet_of(IPv4Network(part.model.subnet))
-        ):
-            what = f"is inside the subnet of {part.name}"
-            problems.add((*path, "routes"), what, "networks behind `boot.gateway`", value=route)
 
 
 def _may_route(gateway: str, subnet: str, *, on_link: bool) -> bool:

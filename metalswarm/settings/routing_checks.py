@@ -1,4 +1,4 @@
-"""Checks of the inventory's address, the static routes and the IPv6 addresses in a pool's `network`."""
+"""Checks of the inventory's address, the routes and the IPv6 addresses in a pool's `network`."""
 
 from __future__ import annotations
 
@@ -10,9 +10,10 @@ from metalswarm.settings.access import Access
 from metalswarm.settings.boot_model import BootModel
 from metalswarm.settings.hardware_model import HostNetworkModel, LinkModel, VlanModel
 from metalswarm.settings.installation import Dhcp
+from metalswarm.settings.layout import NetworkSpec
 from metalswarm.settings.links import address_in, resolve_network
 from metalswarm.settings.problems import Path, Problems, spell
-from metalswarm.settings.routing_model import Ipv6Model
+from metalswarm.settings.routing_model import Ipv6Model, RouteModel
 
 __all__ = ["INSIDE_OR_ON_LINK", "RoutingChecks"]
 
@@ -41,7 +42,9 @@ class RoutingChecks:
 
     def run(self) -> None:
         self._check_host_names((*self.path, "gateways"), self.network.gateways)
-        self._check_destinations()
+        self._check_routes_behind_gateway()
+        self._check_static_routes()
+        self._check_dns()
         self._check_ipv6()
         before = len(self.problems.lines)
         for host in self.hosts:
@@ -86,11 +89,21 @@ class RoutingChecks:
         own = IPv4Interface(spec.address)
         if network.prefix:
             self._check_prefix(host, own)
+        self._check_gateway(host, spec, own)
+        self._check_routes(self.path, network, own)
+
+    def _check_gateway(self, host: Access, spec: NetworkSpec, own: IPv4Interface) -> None:
+        network = self.network
         if host.host in network.gateways:
             self._check_router((*self.path, "gateways", host.host), spec.gateway, own, network)
         elif spec.gateway and (network.gateway or network.prefix):
             self._check_router((*self.path, "gateway"), spec.gateway, own, network)
-        self._check_routes(self.path, network, own)
+        elif network.gateways and not spec.gateway:
+            allowed = "a gateway for each host of the pool, or `gateway` for the rest"
+            self.problems.add((*self.path, "gateways", host.host), "is missing", allowed)
+        elif own.network.num_addresses == 1 and not (spec.default_gateway or spec.static_routes):
+            what = "is missing, so nothing reaches a host with `prefix: 32`"
+            self.problems.add((*self.path, "gateway"), what, "the address of a router")
 
     def _check_prefix(self, host: Access, own: IPv4Interface) -> None:
         if _is_reserved(host.address, own.network):
@@ -115,7 +128,8 @@ class RoutingChecks:
 
     def _check_routes(self, path: Path, interface: _Interface, own: IPv4Interface) -> None:
         for index, route in enumerate(interface.static_routes):
-            self._check_router((*path, "static_routes", index, "via"), route.via, own, interface)
+            if ":" not in route.via:
+                self._check_router((*path, "static_routes", index, "via"), route.via, own, interface)
 
     def _check_router(self, path: Path, router: str, own: IPv4Interface, interface: _Interface) -> None:
         if router == str(own.ip):
@@ -125,17 +139,53 @@ class RoutingChecks:
         elif ip_address(router) not in own.network and own.network.num_addresses > 1 and not interface.on_link:
             self.problems.add(path, f"is outside of {own.network}", INSIDE_OR_ON_LINK, value=router)
 
-    def _check_destinations(self) -> None:
-        routed = dict.fromkeys(self.network.routes, (*self.path, "routes"))
-        routed |= {part.subnet: (*path, "subnet") for path, part in self.parts.items() if part.subnet}
+    def _check_routes_behind_gateway(self) -> None:
+        network, path = self.network, (*self.path, "routes")
+        if not network.routes:
+            return
+        if not any(part.gateway for part in self.parts.values()):
+            self.problems.add(path, "has no effect", "`routes` with a `gateway` in a VLAN or link, or `static_routes`")
+        elif without := [one.host for one in self.hosts if not resolve_network(network, one, self.services).gateway]:
+            self.problems.add(path, f"needs `boot.gateway` in the network of {without[0]}", "`boot.gateway` too")
+        for destination in network.routes:
+            self._check_destination(path, destination)
+
+    def _check_static_routes(self) -> None:
+        routed: dict[str, Path] = dict.fromkeys(self.network.routes, (*self.path, "routes"))
         for path, interface in self._interfaces.items():
             for index, route in enumerate(interface.static_routes):
-                place = (*path, "static_routes", index, "to")
-                if route.to == "0.0.0.0/0":
-                    self.problems.add(place, "is the default route", "a smaller network, or `gateway`", value=route.to)
-                elif routed.setdefault(route.to, place) != place:
+                place = (*path, "static_routes", index)
+                self._check_destination((*place, "to"), route.to)
+                self._check_version((*place, "via"), route, interface.ipv6)
+                if routed.setdefault(route.to, place) != place:
                     what = f"already has a route from {spell(routed[route.to])}"
-                    self.problems.add(place, what, "each network once", value=route.to)
+                    self.problems.add((*place, "to"), what, "each network once", value=route.to)
+
+    def _check_destination(self, path: Path, destination: str) -> None:
+        """Check an entry of `routes` or `static_routes`."""
+        network = ip_network(destination)
+        if not network.prefixlen:
+            self.problems.add(path, "is the default route", "a smaller network, or `gateway`", value=destination)
+        for place, part in self.parts.items():
+            if part.subnet and isinstance(network, IPv4Network) and network.subnet_of(IPv4Network(part.subnet)):
+                what = f"is inside the subnet of {place[-1]}"
+                self.problems.add(path, what, "a network behind a router", value=destination)
+
+    def _check_version(self, path: Path, route: RouteModel, ipv6: Ipv6Model | None) -> None:
+        version = ip_network(route.to).version
+        if ip_address(route.via).version != version:
+            self.problems.add(path, f"cannot route to {route.to}", f"an IPv{version} address", value=route.via)
+        elif version == 6 and not ipv6:
+            self.problems.add(path, "needs an IPv6 address on its interface", "`ipv6` beside it", value=route.via)
+        elif ipv6 and any(address.startswith(f"{route.via}/") for address in ipv6.addresses.values()):
+            self.problems.add(path, "is the address of a host of this pool", "that of a router", value=route.via)
+
+    def _check_dns(self) -> None:
+        has_ipv6 = any(interface.ipv6 for interface in self._interfaces.values())
+        for server in self.network.dns:
+            if ":" in server and (ip_address(server).is_link_local or not has_ipv6):
+                allowed = "an IPv4 address; with `ipv6`, also an IPv6 address that is not link-local"
+                self.problems.add((*self.path, "dns"), "cannot be reached", allowed, value=server)
 
     def _check_ipv6(self) -> None:
         sections = {(*path, "ipv6"): interface.ipv6 for path, interface in self._interfaces.items() if interface.ipv6}

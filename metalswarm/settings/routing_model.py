@@ -3,26 +3,45 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from ipaddress import IPv6Interface
+from ipaddress import IPv6Interface, ip_address, ip_network
 from typing import Annotated
 
-from metalswarm.settings.fields import Address, Cidr, Name
+from metalswarm.settings.fields import Address, Name
 from metalswarm.settings.inventory_model import Model
 from metalswarm.settings.rules import Rules, problem
 
-__all__ = ["Ipv4", "Ipv6Model", "RouteModel"]
+__all__ = ["Ipv4Router", "Ipv6Model", "PlainAddress", "RouteModel"]
+
+
+def _plain(address: str) -> str:
+    if "%" in address:
+        raise problem("names an interface", "the address alone, like fe80::1")
+    return address
+
+
+def _router(address: str) -> str:
+    if ip_address(address).is_loopback or ip_address(address).is_reserved:
+        raise problem("is a reserved address", "the address of a router")
+    return _plain(address)
+
+
+def _network(value: str) -> str:
+    try:
+        return str(ip_network(_plain(value)))
+    except ValueError:
+        raise problem("is not a network", "a network like 10.8.0.0/16 or 2001:db8::/32, without host bits") from None
 
 
 def _ipv4(address: str) -> str:
     if ":" in address:
         raise problem("is not an IPv4 address", "an address like 10.77.1.1")
-    return address
+    return _router(address)
 
 
 def _ipv6(address: str) -> str:
-    if ":" not in address or "%" in address:
-        raise problem("is not a plain IPv6 address", "an address like 2001:db8::1 or fe80::1, without an interface")
-    return address
+    if ":" not in address:
+        raise problem("is not an IPv6 address", "an address like 2001:db8::1 or fe80::1")
+    return _router(address)
 
 
 def _ipv6_with_prefix(value: str) -> str:
@@ -38,18 +57,19 @@ def _ipv6_with_prefix(value: str) -> str:
     raise problem("is not a host's IPv6 address with its prefix length", "an address like 2001:db8::2/64")
 
 
-Ipv4 = Annotated[Address, Rules(_ipv4)]
+Ipv4Router = Annotated[Address, Rules(_ipv4)]
+PlainAddress = Annotated[Address, Rules(_plain)]
 
 
 class RouteModel(Model):
     """A static route.
 
-    :ivar to: the destination network.
+    :ivar to: the destination network, IPv4 or IPv6.
     :ivar via: the router.
     """
 
-    to: Cidr
-    via: Ipv4
+    to: Annotated[str, Rules(_network)]
+    via: Annotated[Address, Rules(_router)]
 
 
 class Ipv6Model(Model):

@@ -16,7 +16,7 @@ __all__ = ["Uplink", "answering", "lost_uplink", "refuse_removal"]
 # Asks for the name servers of the root zone. Any reply counts. A host with netplan has Python.
 _QUERY = """
 import socket, sys
-with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as server:
+with socket.socket(socket.AF_INET6 if ":" in sys.argv[1] else socket.AF_INET, socket.SOCK_DGRAM) as server:
     server.settimeout(2)
     server.connect((sys.argv[1], 53))
     for attempt in range(2):

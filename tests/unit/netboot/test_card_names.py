@@ -30,9 +30,10 @@ def test_an_installation_finds_cards_by_either_name(name, macs):
     assert choose_cards(selecting(name, len(macs)), parse_machine(REPORT).nics, "bb") == macs
 
 
-def test_a_running_host_keeps_its_renamed_cards():
+@pytest.mark.parametrize("name", ["eth*", "eth?", "eth[01]"])
+def test_a_running_host_keeps_its_renamed_cards(name):
     cards = [Nic("eno1", "aa"), Nic("eno2", "bb")]
-    assert kept_cards(selecting("eth*", 2), {"": ["aa", "bb"]}, cards) == ["aa", "bb"]
+    assert kept_cards(selecting(name, 2), {"": ["aa", "bb"]}, cards) == ["aa", "bb"]
 
 
 def test_a_card_that_has_kept_its_kernel_name_is_told_from_the_others():

@@ -14,6 +14,7 @@ TAGGED = {"vlan": 10, "prefix": 24, "gateway": "10.0.0.254", "dns": ["10.0.0.53"
 IPV6 = {"addresses": {"n1": "2001:db8:1::2/64", "n2": "2001:db8:2::2/64"}, "gateway": "fe80::1"}
 RENTED = {"prefix": 32, "gateway": "192.0.2.1", "gateways": {"n2": "192.0.2.65"}, "ipv6": IPV6}
 ROUTE = {"to": "10.8.0.0/16", "via": "10.77.20.254"}
+ROUTE6 = {"to": "2001:db8:8::/48", "via": "fe80::2"}
 
 
 def document(root, network, macs=("aa",), edit=NO_SUBNET):
@@ -77,6 +78,16 @@ def test_a_dns_server_behind_a_static_route_is_asked_through_its_interface(tmp_p
     assert (card["routes"][0]["via"], card["nameservers"]["addresses"]) == ("10.0.0.254", ["192.0.2.53"])
 
 
+def test_routes_and_dns_servers_may_be_ipv6(tmp_path):
+    private = {"addresses": {"n1": "fd00::11/64", "n2": "fd00::12/64"}}
+    route = ROUTE6 | {"via": "fd00::1"}
+    network = {"dns": ["2001:db8:8::53", "2001:db8:9::53"], "ipv6": private, "static_routes": [route]}
+    made = document(tmp_path, network | {"vlans": {"a": VLAN | {"ipv6": IPV6}}}, edit={})
+    card = made["ethernets"]["lan0"]
+    assert (card["routes"][-1], card["nameservers"]["addresses"]) == (route, ["2001:db8:8::53"])
+    assert made["vlans"]["a"]["nameservers"]["addresses"] == ["2001:db8:9::53"]
+
+
 def test_the_preview_names_each_change(tmp_path):
     old = fleet(tmp_path, edit=NO_SUBNET, network={})
     new = fleet(tmp_path, edit=NO_SUBNET, network=RENTED | {"vlan": 10, "static_routes": [ROUTE]})
@@ -106,6 +117,18 @@ def swarm_on(interface):
         ({"gateway": "fe80::1"}, {}, "is not an IPv4 address"),
         ({"gateway": "router"}, {}, "is not an address"),
         ({"gateways": {"m2": "10.0.0.253"}}, {}, "no such host"),
+        ({"prefix": 24, "gateways": {"n1": "10.0.0.253"}}, NO_SUBNET, "gateways.n2: is missing"),
+        ({"prefix": 32}, NO_SUBNET, "gateway: is missing, so nothing reaches"),
+        ({"prefix": 32, "gateway": "127.0.0.1"}, {}, "is a reserved address"),
+        ({"dns": ["2001:db8::53"]}, {}, "cannot be reached"),
+        ({"dns": ["fe80::1"], "ipv6": IPV6}, {}, "cannot be reached"),
+        ({"static_routes": [ROUTE6]}, {}, "needs an IPv6 address on its interface"),
+        ({"static_routes": [ROUTE6 | {"via": "10.0.0.253"}]}, {}, "allowed: an IPv6 address"),
+        ({"static_routes": [ROUTE6 | {"via": "fe80::1%eno1"}]}, {}, "names an interface"),
+        ({"static_routes": [ROUTE6 | {"to": "default"}]}, {}, "is not a network"),
+        ({"static_routes": [ROUTE6 | {"to": "::/0"}], "ipv6": IPV6}, {}, "is the default route"),
+        ({"static_routes": [ROUTE6 | {"via": "2001:db8:1::2"}], "ipv6": IPV6}, {}, "is the address of a host"),
+        ({"static_routes": [{"to": "10.77.20.0/25", "via": "10.0.0.9"}], "vlans": {"a": VLAN}}, {}, "subnet of a"),
         ({"prefix": 25}, {}, "gateway = 10.0.0.254: is outside of 10.0.0.0/25"),
         ({"prefix": 8, "vlans": {"a": VLAN}}, {}, "overlaps the network of n1's inventory address"),
         ({"static_routes": [ROUTE]}, {}, "via = 10.77.20.254: is outside of 10.0.0.0/24"),
