@@ -27,7 +27,9 @@ class Fitness(IntEnum):
     WORKER = 3
     UNKNOWN = 4
     OTHER_WORK = 5
-    DEVICE = 6
+    NO_SERVER = 6
+    """It is listed as a workstation or as part of a network fabric."""
+    DEVICE = 7
     """It has the name or the group of a switch, a PDU or the like."""
 
 
@@ -37,7 +39,7 @@ def worst_manager(listed: Collection[Fitness]) -> Fitness:
     if {Fitness.MEMBER, Fitness.SERVER, Fitness.WORKER}.intersection(listed):
         return Fitness.WORKER
     # If all have the name of a device, it means something else there.
-    return Fitness.DEVICE if set(listed) == {Fitness.DEVICE} else Fitness.OTHER_WORK
+    return max(min(listed, default=Fitness.UNKNOWN), Fitness.OTHER_WORK)
 
 
 def first_fleet(

@@ -29,6 +29,9 @@ _APPLIANCE = r"routers?|firewalls?|leaf|spine|tor|console servers?|wireless|wlan
 # A domain controller or a wireless one leads no cluster.
 _MANAGER = r"managers?|masters?|leaders?|(^|(swarm|docker|cluster|kube|k s) )controllers?|control ?planes?"
 _WORKER = r"workers?|agents?"
+_MACHINE = r"compute|hypervisors?|bare ?metal|^nodes?$"
+# Such a host may run Linux, and even Docker.
+_NO_SERVER = r"workstations?|laptops?|desktops?|leafs|leaves|spines"
 _STORAGE = r"storage|nas|san|filers?|backups?"
 
 
@@ -55,7 +58,7 @@ def other_device(row: Row) -> str:
     if found := _find(_CERTAIN if _find(_SERVER, roles) else f"{_DEVICE}|{_APPLIANCE}", devices):
         return found
     groups = (group for group in row.groups if not _find("servers?|hosts?|nodes?|clients?", [group]))
-    return "" if _find(f"{_MANAGER}|{_WORKER}", (*roles, *row.groups)) else _find(_DEVICE, groups)
+    return "" if _find(f"{_MANAGER}|{_WORKER}|swarm|docker", (*roles, *row.groups)) else _find(_DEVICE, groups)
 
 
 def _is_described_as_device(row: Row) -> bool:
@@ -83,8 +86,10 @@ def fitness_of(row: Row, name: str) -> Fitness:
 
 def _fitness_by_work(roles: Sequence[str]) -> Fitness:
     """Rank a host that is neither a device, a manager nor a worker."""
+    if _find(_NO_SERVER, roles) and not _find(f"swarm|{_SERVER}", roles):
+        return Fitness.NO_SERVER
     if _find("swarm|docker", roles):
         return Fitness.MEMBER
     if _find(f"{_STORAGE}|{_APPLIANCE}|controllers?", roles):
         return Fitness.OTHER_WORK
-    return Fitness.SERVER if _find(_ANY_SERVER, roles) else Fitness.UNKNOWN
+    return Fitness.SERVER if _find(f"{_ANY_SERVER}|{_MACHINE}", roles) else Fitness.UNKNOWN

@@ -48,18 +48,22 @@ class Notes:
 
     def __init__(self) -> None:
         self._found: dict[str, list[str]] = {}
-        self._left_out: dict[str, dict[str, None]] = {}
+        self._in_full: dict[str, dict[str, None]] = {}
 
     def add(self, what: str, server: str) -> None:
         self._found.setdefault(what, []).append(server)
 
     def leave_out(self, why: str, device: str) -> None:
         """Add a device that is always named, because the inventory does not show it."""
-        self._left_out.setdefault(why, {})[device] = None
+        self.add_in_full(f"left out, because {why}", device)
+
+    def add_in_full(self, what: str, server: str) -> None:
+        """Add to a note that names all its servers, however many they are."""
+        self._in_full.setdefault(what, {})[server] = None
 
     def lines(self) -> tuple[str, ...]:
-        left_out = tuple(f"left out, because {why}: {', '.join(names)}" for why, names in self._left_out.items())
-        return left_out + tuple(
+        in_full = tuple(f"{what}: {', '.join(names)}" for what, names in self._in_full.items())
+        return in_full + tuple(
             f"{what}: {', '.join(servers[:5])}{f' and {len(servers) - 5} more' if len(servers) > 5 else ''}"
             for what, servers in self._found.items()
         )

@@ -145,9 +145,9 @@ def _note_doubtful(servers: Sequence[Server], notes: Notes) -> None:
     advice = "remove from the inventory and the stack file any that is not a server"
     for server in servers:
         if server.fitness is Fitness.DEVICE:
-            notes.add(f"named or described like a switch, PDU or access point, {result}; {advice}", server.name)
+            notes.add_in_full(f"named or described like a switch, PDU or access point, {result}; {advice}", server.name)
         elif server.fitness > worst:
-            notes.add(f"not listed as a general server or a swarm member, {result}; {advice}", server.name)
+            notes.add_in_full(f"not listed as a general server or a swarm member, {result}; {advice}", server.name)
 
 
 def _servers_only(found: ServerList, titles: Mapping[Field, Sequence[str]], notes: Notes) -> Iterable[Row]:

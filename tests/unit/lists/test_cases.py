@@ -192,6 +192,10 @@ def test_only_servers_become_managers_and_other_devices_are_named(file, managers
         ("[leafs]\nleaf[1:2]\n[servers]\nsrv[1:3]\n", "srv1, srv2, srv3", "leaf1, leaf2"),
         ("[leafs]\nleaf[1:2]\n[webservers]\nsrv[1:2]\n", "srv1", "leaf1, leaf2"),
         ("[admin]\nlaptop\n[swarm_managers]\nm1\n[swarm_workers]\nw[1:2]\n", "m1, w1, w2", "laptop"),
+        ("[workstations]\na\n[web]\nn[1:2]\n", "n1", "a"),
+        ("[spines]\na\n[web]\nn[1:3]\n", "n1, n2, n3", "a"),
+        ("[laptops]\na\n[docker]\na\nn[1:3]\n[ups_monitor]\nn1\n", "n1, n2, n3", "a"),
+        ("[nfs_server]\nx\n[compute]\nn[1:3]\n[other]\na[1:7]\n", "n1, n2, n3", "a1, a2, a3, a4, a5, a6, a7"),
         ("[observers]\na\n[dns_servers]\nb\n[docker]\nn[1:3]\n", "n1, n2, n3", "a"),
         (
             "name,ip,type\n" + THREE % ("ConsoleServer", "DistRouter", "Workstation") + "d,10.1.0.4,Server\n",
