@@ -345,12 +345,18 @@ class HostResource(ResourceProvider):
             process.warn(f"{seen['host']}: {ended}, nothing to remove")
         else:
             if self._is_replaced(seen) and not self.keeps_host(seen):
-                from metalswarm.rollout.reinstall import assignment_of, await_replacement
-
-                if assignment_of(seen):
-                    ctx = process.ctx(str(seen["owner"]))
-                    await_replacement(ctx, self._kind(), seen, process.preview.reinstalled())
+                self._prepare_replacement(seen)
             self.delete_remote(seen)
+
+    def _prepare_replacement(self, seen: dict[str, Any]) -> None:
+        from metalswarm.machine.preflight import check_install
+        from metalswarm.rollout.reinstall import assignment_of, await_replacement
+
+        host, owner = str(seen["host"]), str(seen["owner"])
+        if process.preview.reinstalls(host):
+            check_install(process.ctx(owner), host)
+        if assignment_of(seen):
+            await_replacement(process.ctx(owner), self._kind(), seen, process.preview.reinstalled())
 
     def _ended(self, seen: dict[str, Any]) -> str:
         """Return the reason why the resource cannot exist on its host any more, or an empty string."""

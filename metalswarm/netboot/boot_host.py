@@ -40,6 +40,7 @@ __all__ = [
     "has_task_of",
     "keep_serving",
     "reach_service",
+    "read_kernels",
     "read_reports",
     "read_requests",
     "read_task",
@@ -298,6 +299,13 @@ def remove_service(ctx: Context, boot: BootSpec, *, moves: bool = False) -> None
             # The images and the RAM system go with the last service.
             _script(ssh, 'ls "$1"/*/images.json >/dev/null 2>&1 || rm -rf "$1"', _ROOT)
         service.images = None
+
+
+def read_kernels(ctx: Context, boot: BootSpec, image: System) -> tuple[str, str]:
+    """Return the kernel releases of the ramdisk and of an image on a prepared boot host. The image's may be empty."""
+    ssh = _connect(ctx, boot)
+    facts = json.loads(_script(ssh, 'cat "$1"', f"{_ROOT}/images/{image.folder}/image.json"))
+    return _script(ssh, 'cat "$1"', f"{_ROOT}/ram/release").strip(), facts.get("kernel", "")
 
 
 def arm_task(ctx: Context, boot: BootSpec, task: InstallTask, address: str) -> None:

@@ -36,6 +36,10 @@ class StorageSpec:
     system: DiskSpec
     docker: DiskSpec | None = None
 
+    @property
+    def has_mirror(self) -> bool:
+        return any(disks and disks.count.exactly == 2 for disks in (self.system, self.docker))
+
     def __str__(self) -> str:
         system = _describe(self.system)
         return f"{system}, with Docker's data on {_describe(self.docker)}" if self.docker else system

@@ -14,6 +14,7 @@ from metalswarm.settings.layout import StorageSpec
 from metalswarm.settings.requirements import spell_size
 
 __all__ = [
+    "OTHER_BOOT_HOST",
     "choose_layout",
     "lacks",
     "missing_firmware",
@@ -25,6 +26,7 @@ __all__ = [
     "refuse_mirror",
     "refuse_sectors",
     "refuse_small",
+    "unstartable_mirror",
 ]
 
 _SEED = 18 * 2**20
@@ -34,6 +36,9 @@ _LAYOUT = 2**30
 _MBR_LIMIT = 2**32 * 512
 # From this version on, Linux writes an array's block size into bytes that earlier versions require to be zero.
 _NEW_ARRAYS = (6, 19)
+OTHER_BOOT_HOST = (
+    "set `boot.host` to a host with Debian 12, Debian 13 or Ubuntu 24.04, or take an image with a newer kernel"
+)
 _WILD = re.compile(r"[*?[]")
 # Kernels of the RHEL family from release 10. Those of AlmaLinux's build for older CPUs end in `x86_64_v2`.
 _NEEDS_V3 = re.compile(r"\.el[1-9]\d[^.]*\.x86_64$")
@@ -105,13 +110,18 @@ def refuse_mirror(image: DiskImage, machine: Machine, storage: StorageSpec) -> N
 
     :raises ValueError: with the reason and the next step.
     """
-    mirrored = any(disks and disks.count.exactly == 2 for disks in (storage.system, storage.docker))
-    if mirrored and _series(image.kernel) < _NEW_ARRAYS <= _series(machine.kernel):
-        raise _refusal(
-            f"Linux before 6.19 cannot start a mirror that Linux {machine.kernel} of the boot host's release makes, "
-            f"and the image has {image.kernel or 'an unknown kernel'}",
-            "set `boot.host` to a host with Debian 12, Debian 13 or Ubuntu 24.04, or take an image with a newer kernel",
-        )
+    if storage.has_mirror and (why := unstartable_mirror(machine.kernel, image.kernel)):
+        raise _refusal(why, OTHER_BOOT_HOST)
+
+
+def unstartable_mirror(ramdisk: str, image: str) -> str:
+    """Return why the kernel of an image cannot start a mirror that the ramdisk's kernel makes; empty if it can."""
+    if not _series(image) < _NEW_ARRAYS <= _series(ramdisk):
+        return ""
+    return (
+        f"Linux before 6.19 cannot start a mirror that Linux {ramdisk} of the boot host's release makes, "
+        f"and the image has {image or 'an unknown kernel'}"
+    )
 
 
 def _series(kernel: str) -> tuple[int, ...]:

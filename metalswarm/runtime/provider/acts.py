@@ -26,6 +26,7 @@ MODULES = (
     "metalswarm.machine.lifecycle",
     "metalswarm.machine.observe",
     "metalswarm.machine.power",
+    "metalswarm.machine.preflight",
     "metalswarm.netboot.boot_host",
     "metalswarm.pki.authority",
     "metalswarm.pki.secrets",

@@ -13,6 +13,7 @@ from metalswarm.commands.review.quiet_settings import describe_quiet_settings
 from metalswarm.commands.review.report import Report, changed_settings
 from metalswarm.compose.changes import Plans, StacksUpdate
 from metalswarm.deployment.record import Record
+from metalswarm.machine.plan import DiskLoss
 from metalswarm.rollout.change import Change, Installed, Operation
 from metalswarm.rollout.disks import erased_hosts, reinstalled_hosts
 from metalswarm.rollout.services import describe_clusters
@@ -52,6 +53,12 @@ class Preview:
         """Return the hosts that this update reinstalls, as far as the settings tell."""
         with self._lock:
             return reinstalled_hosts(*self._plan)
+
+    def reinstalls(self, host: str) -> bool:
+        """Return True if the engine has found that the boot service reinstalls a host, also after a failed update."""
+        with self._lock:
+            change = self._changes.get((host, "BootDevice", ""))
+        return change is not None and change.install is not None and change.disks is DiskLoss.REINSTALL
 
     def note_released_settings(self, last: str) -> None:
         """Note the settings of the last update, of which a state of release 4067d1b has only a part in the plan."""
