@@ -10,16 +10,18 @@ from pathlib import Path
 from typing import Any
 
 import typer
+from pydantic import TypeAdapter, ValidationError
 
 from metalswarm.bmc.pool import BmcPool
 from metalswarm.cli.discover import read_credentials
 from metalswarm.cli.interrupt import begin_run
 from metalswarm.commands.discover.write import check_writable
-from metalswarm.commands.doctor.record import record_bmc
+from metalswarm.commands.doctor.record import ORIGIN, record_bmc
 from metalswarm.errors import BmcError, BmcFault, InputError
 from metalswarm.local_files import write_file
 from metalswarm.project.stack import Stack, open_context, open_stack
 from metalswarm.settings.access import BmcAddress, BmcProtocol
+from metalswarm.settings.fields import Fingerprint
 from metalswarm.settings.spec import Deadlines
 from metalswarm.settings.validate import named_hosts
 
@@ -42,6 +44,8 @@ def save_recording(file: Path, targets: list[str], direct: DirectAccess, stack: 
     if len(targets) != 1:
         raise InputError([f"--record = {file}: has {len(targets)} BMCs; allowed: one host, or one BMC's IP address"])
     check_writable(file, "--record")
+    if file.exists() and file.stat().st_size and ORIGIN.encode() not in file.read_bytes():
+        raise InputError([f"--record = {file}: would be overwritten; allowed: a new file, or an earlier recording"])
     (target,) = targets
     recording = _of_address(target, direct, stack) if _is_address(target) else _of_host(target, stack)
     write_file(file, json.dumps(recording, indent=2) + "\n")
@@ -71,15 +75,24 @@ def _of_host(name: str, stack: str | None) -> dict[str, Any]:
 
 
 def _of_address(address: str, direct: DirectAccess, stack: str | None) -> dict[str, Any]:
+    fingerprint = _parse_fingerprint(direct.fingerprint)
     credentials = read_credentials(_PROFILE, stack)
     protocol = BmcProtocol.AUTO if direct.redfish_port else BmcProtocol.IPMI
-    bmc = BmcAddress(address, address, direct.port, protocol, _PROFILE, direct.redfish_port, direct.fingerprint)
+    bmc = BmcAddress(address, address, direct.port, protocol, _PROFILE, direct.redfish_port, fingerprint)
     pool = BmcPool(credentials, sessions=1, per_subnet=1, timeout=Deadlines().bmc)
     try:
         return record_bmc(pool, bmc, begin_run(), [credentials.bmc(_PROFILE).password])
     except BmcError as error:
         error.next_step = _advice_without_inventory(error)
         raise
+
+
+def _parse_fingerprint(text: str) -> str:
+    try:
+        return text and str(TypeAdapter(Fingerprint).validate_python(text))
+    except ValidationError:
+        allowed = "sha256: and 64 hexadecimal digits, with or without colons between"
+        raise InputError([f"--fingerprint = {text}: is not a certificate's fingerprint; allowed: {allowed}"]) from None
 
 
 def _advice_without_inventory(error: BmcError) -> str:

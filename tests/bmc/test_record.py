@@ -90,6 +90,20 @@ def test_an_unknown_certificate_gets_no_password_and_a_wrong_password_is_tried_o
     assert (responder.bad_logins, file.exists()) == (1, False)
 
 
+def test_a_fingerprint_may_be_written_as_in_the_inventory(redfish, certificate, file):
+    port, pairs = f"--redfish-port={redfish().port}", bytes.fromhex(certificate.fingerprint[7:]).hex(":").upper()
+    assert "is not a certificate's fingerprint" in str(record(file, port, "--fingerprint=AB:CD").exception)
+    assert record(file, port, f"--fingerprint=sha256 Fingerprint={pairs}").exit_code == 0
+
+
+def test_only_a_recording_is_overwritten(redfish, file):
+    responder = redfish()
+    assert recording_of(responder, file).keys() == recording_of(responder, file).keys()
+    file.write_text("hosts: {}")
+    assert "would be overwritten" in str(record(file, f"--redfish-port={responder.port}").exception)
+    assert file.read_text() == "hosts: {}"
+
+
 def test_ipmi_is_recorded_by_address_or_by_host(ipmi, file, tmp_path):
     assert record(file, f"--port={ipmi.port}", "--redfish-port=0").exit_code == 0
     (answer,) = json.loads(file.read_text())["get_device_id"]

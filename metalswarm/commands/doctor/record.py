@@ -17,8 +17,9 @@ from metalswarm.errors import BmcError, BmcFault
 from metalswarm.settings.access import BmcAddress, BmcProtocol
 from metalswarm.wait import Progress, Run
 
-__all__ = ["record_bmc"]
+__all__ = ["ORIGIN", "record_bmc"]
 
+ORIGIN = "Recorded from a BMC by `metalswarm doctor --record`."
 _SECONDS = 900.0
 _MOST_RESOURCES = 1000
 _FORBIDDEN = 403
@@ -37,7 +38,7 @@ def record_bmc(pool: BmcPool, address: BmcAddress, run: Run, secrets: Iterable[s
     :param secrets: texts that the result must not contain.
     :raises BmcError: the BMC cannot be reached, is not trusted, or refuses the login.
     """
-    head = {"origin": "Recorded from a BMC by `metalswarm doctor --record`.", "sources": ["the BMC's own answers"]}
+    head = {"origin": ORIGIN, "sources": ["the BMC's own answers"]}
     deadline = run.deadline(_SECONDS)
     with pool.used(address, deadline=deadline) as used:
         if used.protocol is BmcProtocol.IPMI:
