@@ -12,6 +12,7 @@ from metalswarm.host.identity import other_bmc, same_guid
 from metalswarm.machine.boot_device import request_boot
 from metalswarm.machine.identity import other_machine_error
 from metalswarm.machine.install import boot_installer, cancel_install, is_dropped, is_installed, is_underway
+from metalswarm.machine.media import medium_service
 from metalswarm.machine.observe import is_off, observe_marker, observe_power
 from metalswarm.machine.plan import (
     BootState,
@@ -25,7 +26,7 @@ from metalswarm.machine.plan import (
     decide_boot,
 )
 from metalswarm.machine.power import power_off_seconds, reach_power, switch_off, switch_on
-from metalswarm.machine.records import HostRecords
+from metalswarm.machine.records import Entry, HostRecords
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.spec import FirmwareMode, HostFacts, PowerState
@@ -243,23 +244,25 @@ def power_first(ctx: Context, spec: MachineSpec, records: HostRecords) -> str:
     if before and before.armed == spec.incarnation:
         _refuse_lower_generation(ctx, spec, records)
         missed = before.missed == spec.incarnation and not still_installs(ctx, spec)
-        if missed or is_dropped(ctx, spec) or _was_interrupted(ctx, spec, started=before.started):
+        if missed or is_dropped(ctx, spec) or _was_interrupted(ctx, spec, before):
             boot_again(ctx, spec, records)
             records.note_boot(spec.host, spec.incarnation, installing=True)
     return reach_power(ctx, spec, records)
 
 
-def _was_interrupted(ctx: Context, spec: MachineSpec, *, started: bool) -> bool:
+def _was_interrupted(ctx: Context, spec: MachineSpec, before: Entry) -> bool:
     """Return True if a host that is wanted off has used its network boot, and installs no more.
 
     One that is wanted on is checked by :func:`metalswarm.machine.lifecycle.begin_incarnation`.
 
-    :param started: it was switched on for its installation, which may go on as long as it runs.
+    :param before: its record. Once it was switched on, its installation may go on as long as it runs.
     """
     if spec.power is PowerState.ON or spec.bmc is None or still_installs(ctx, spec):
         return False
+    if before.prepared and medium_service(ctx, spec):
+        return False  # The BMC gets the virtual CD only with the power command.
     with ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(ctx.fleet.deadlines.bmc)) as bmc:
-        return not bmc.boot_device().installs and not (started and bmc.power() is Power.ON)
+        return not bmc.boot_device().installs and not (before.started and bmc.power() is Power.ON)
 
 
 def still_installs(ctx: Context, spec: MachineSpec) -> bool:

@@ -12,7 +12,14 @@ from metalswarm.errors import BmcError, HostError
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.wait import Run
 
-__all__ = ["boots_installer", "remove_network_boot", "request_boot", "request_installer", "request_network_boot"]
+__all__ = [
+    "booted_by_uefi",
+    "boots_installer",
+    "remove_network_boot",
+    "request_boot",
+    "request_installer",
+    "request_network_boot",
+]
 
 
 # The deadline of the BMC's session goes on meanwhile. A running host answers in well under a second.
@@ -27,11 +34,11 @@ def request_boot(ctx: Context, bmc: Bmc, spec: MachineSpec, target: BootTarget, 
     """
     efi = spec.efi
     if efi is None and target is not BootTarget.DEFAULT and isinstance(bmc, HasBootFlags) and bmc.power() is Power.ON:
-        efi = _booted_by_uefi(ctx, spec)
+        efi = booted_by_uefi(ctx, spec)
     bmc.set_boot_device(target, once=once, efi=efi)
 
 
-def _booted_by_uefi(ctx: Context, spec: MachineSpec) -> bool | None:
+def booted_by_uefi(ctx: Context, spec: MachineSpec) -> bool | None:
     """Return the boot mode of the running system. None if it does not answer."""
     try:
         ssh = ctx.ssh.connect(spec.access, deadline=ctx.run.deadline(_LOOK_SECONDS))

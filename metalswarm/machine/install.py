@@ -12,6 +12,7 @@ from metalswarm.context import Context
 from metalswarm.errors import SILENT, HostError, HostFault, SettingsError
 from metalswarm.machine.bios import stage_bios
 from metalswarm.machine.boot_device import remove_network_boot, request_installer
+from metalswarm.machine.media import check_medium, medium_service, remove_medium
 from metalswarm.machine.reports import await_report
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.netboot.boot_host import (
@@ -29,6 +30,7 @@ from metalswarm.netboot.task import Event, InstallTask
 from metalswarm.settings.access import Access, BmcAddress, BmcProtocol
 from metalswarm.settings.credentials import correction
 from metalswarm.settings.installation import BootSpec, InstallSpec, System
+from metalswarm.settings.spec import LastingBoot
 from metalswarm.ssh.keys import authorized_keys
 
 __all__ = [
@@ -45,6 +47,7 @@ __all__ = [
 ]
 
 _SYNC_SECONDS = 120.0
+_ON_MEDIUM = "its virtual CD"
 
 
 @dataclass(frozen=True)
@@ -79,6 +82,8 @@ def boot_installer(ctx: Context, spec: MachineSpec, *, is_up: bool = True) -> st
         ensure_service(ctx, boot, [*ctx.fleet.images(boot), system])
     if (wanted := ctx.fleet.hosts.get(spec.host)) and stage_bios(ctx, spec.bmc, wanted.bios):
         ctx.run.record(Action(Verb.CHANGE_BIOS, spec.host))
+    if medium_service(ctx, spec):
+        return _arm_for_medium(ctx, spec, boot, task)
     if spec.install:
         task = _with_identity(ctx, spec.bmc, task)
     with ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(ctx.fleet.deadlines.bmc)) as bmc:
@@ -91,6 +96,14 @@ def boot_installer(ctx: Context, spec: MachineSpec, *, is_up: bool = True) -> st
         except BaseException:
             remove_network_boot(ctx, spec)
             raise
+    return guid
+
+
+def _arm_for_medium(ctx: Context, spec: MachineSpec, boot: BootSpec, task: InstallTask) -> str:
+    """Arm a task whose secret is on its virtual CD, which is inserted when the power is switched."""
+    guid = check_medium(ctx, spec)
+    ctx.run.record(Action(Verb.INSTALL, spec.host))
+    arm_task(ctx, boot, replace(task, secret=new_secret(), secret_from=_ON_MEDIUM), spec.access.address)
     return guid
 
 
@@ -195,7 +208,7 @@ def await_install(ctx: Context, spec: MachineSpec) -> Installed:
     def judge(reports: tuple[Report, ...]) -> Installed | None:
         nonlocal may_last
         if may_last and any(report.event == Event.STARTED for report in reports):
-            may_last = not remove_network_boot(ctx, spec, lasting_only=True)
+            may_last = not _remove_lasting_boot(ctx, spec)
         return _outcome(spec, reports)
 
     try:
@@ -203,7 +216,14 @@ def await_install(ctx: Context, spec: MachineSpec) -> Installed:
         return await_report(ctx, boot, spec.host, what, judge, bmc=spec.bmc, macs=spec.macs, access=spec.access)
     finally:
         if may_last:
-            remove_network_boot(ctx, spec, lasting_only=True)
+            _remove_lasting_boot(ctx, spec)
+
+
+def _remove_lasting_boot(ctx: Context, spec: MachineSpec) -> bool:
+    """Keep the next boot out of the RAM system. A virtual CD is left only by a killed run, or by a busy BMC."""
+    if boot := medium_service(ctx, spec):
+        return remove_medium(ctx, boot, spec)
+    return remove_network_boot(ctx, spec, lasting_only=True)
 
 
 def _outcome(spec: MachineSpec, reports: tuple[Report, ...]) -> Installed | None:
@@ -276,6 +296,8 @@ def cancel_install(ctx: Context, spec: MachineSpec) -> None:
     if spec.install is None or boot is None:
         return
     try:
+        if medium_service(ctx, spec) and not spec.lost and is_armed(ctx, spec):
+            remove_medium(ctx, boot, replace(spec, boot_device=LastingBoot.DEFAULT))
         forget_task(ctx, boot, spec.host, leaves=True)
     except HostError as error:
         if error.fault not in SILENT:
@@ -292,5 +314,7 @@ def end_install(ctx: Context, spec: MachineSpec, access: Access) -> None:
     # A power cut within the next half minute would leave files of the first boot empty, such as the host key.
     ctx.ssh.connect(access, deadline=ctx.run.deadline(ctx.fleet.deadlines.ssh)).run(["sync"], timeout=_SYNC_SECONDS)
     forget_task(ctx, _service(ctx, spec), spec.host)
+    if medium_service(ctx, spec):
+        return
     with ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(ctx.fleet.deadlines.bmc)) as bmc:
         Mailbox(ctx.bmcs, spec.bmc, bmc, ctx.run).clear()

@@ -2,23 +2,26 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from dataclasses import replace
 
 from metalswarm.actions import Action, Verb
 from metalswarm.advice import by_bmc
 from metalswarm.bmc.interface import Bmc, BootTarget, Power, restoring
 from metalswarm.context import Context
-from metalswarm.errors import BmcError, HostError, HostFault
+from metalswarm.errors import BmcError, HostError, HostFault, MetalError
 from metalswarm.host.marker import Marker
 from metalswarm.machine.boot_device import boots_installer, remove_network_boot, request_boot, request_network_boot
 from metalswarm.machine.console_log import showing_console
 from metalswarm.machine.identity import other_machine, refuse_other_machine
 from metalswarm.machine.install import await_install, boot_installer, end_install
+from metalswarm.machine.media import booting_from_medium, medium_service
 from metalswarm.machine.observe import LOOK, netboot_tried, observe_marker
 from metalswarm.machine.plan import MissingMarker
 from metalswarm.machine.records import Entry, HostRecords
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.settings.access import BmcAddress
+from metalswarm.settings.installation import BootSpec
 from metalswarm.settings.spec import OnLeave, PowerState
 from metalswarm.wait import Pending, wait_until
 
@@ -105,16 +108,12 @@ def reach_power(ctx: Context, spec: MachineSpec, records: HostRecords) -> str:
         return PowerState.ON.value
     record = records.read(spec.host)
     begun = record if record and record.armed == spec.incarnation else None
-    is_own_bmc = False
-    try:
-        with ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(_visit_seconds(ctx, spec))) as bmc:
-            refuse_other_machine(ctx, spec.bmc, bmc)
-            is_own_bmc = True
-            armed = _switch_for_first_boot(ctx, spec, bmc, records, begun)
-    except BmcError:
-        if is_own_bmc and begun and begun.prepared:
-            _withdraw_installation(ctx, spec, records)
-        raise
+    boot = medium_service(ctx, spec) if begun and begun.prepared else None
+    if boot and not (begun and begun.started and read_power(ctx, spec.bmc) == Power.ON):
+        _start_from_medium(ctx, boot, spec, records)
+        armed = True
+    else:
+        armed = _start_first_boot(ctx, spec, records, begun)
     if begun:
         records.note_on(spec.host)
     if spec.power is PowerState.OFF and (armed or begun):
@@ -128,6 +127,38 @@ def reach_power(ctx: Context, spec: MachineSpec, records: HostRecords) -> str:
             switch_off(ctx, spec.host, bmc)
         records.write(spec.host, Entry(spec.generation))
     return spec.power.value
+
+
+def _start_from_medium(ctx: Context, boot: BootSpec, spec: MachineSpec, records: HostRecords) -> None:
+    assert spec.bmc is not None
+    try:
+        with (
+            booting_from_medium(ctx, boot, spec),
+            ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(ctx.fleet.deadlines.power)) as bmc,
+        ):
+            if bmc.power() is Power.ON:
+                switch_off(ctx, spec.host, bmc, soft=False)
+            records.note_start(spec.host)
+            switch_on(ctx, spec.host, bmc)
+            records.note_on(spec.host)
+    except MetalError:
+        records.note_missed(spec.host, spec.incarnation)
+        raise
+
+
+def _start_first_boot(ctx: Context, spec: MachineSpec, records: HostRecords, begun: Entry | None) -> bool:
+    """Switch the power, and withdraw a network boot if that fails. Return True if one has started."""
+    assert spec.bmc is not None
+    is_own_bmc = False
+    try:
+        with ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(_visit_seconds(ctx, spec))) as bmc:
+            refuse_other_machine(ctx, spec.bmc, bmc)
+            is_own_bmc = True
+            return _switch_for_first_boot(ctx, spec, bmc, records, begun)
+    except BmcError:
+        if is_own_bmc and begun and begun.prepared:
+            _withdraw_installation(ctx, spec, records)
+        raise
 
 
 def _withdraw_installation(ctx: Context, spec: MachineSpec, records: HostRecords) -> None:
@@ -211,8 +242,12 @@ def release_power(ctx: Context, spec: MachineSpec, what: OnLeave) -> None:
 
 def _reinstall(ctx: Context, spec: MachineSpec, address: BmcAddress) -> None:
     boot_installer(ctx, spec)
+    boot = medium_service(ctx, spec)
     try:
-        with ctx.bmcs.open(address, deadline=ctx.run.deadline(power_off_seconds(ctx))) as bmc:
+        with (
+            booting_from_medium(ctx, boot, spec) if boot else nullcontext(),
+            ctx.bmcs.open(address, deadline=ctx.run.deadline(power_off_seconds(ctx))) as bmc,
+        ):
             request_network_boot(ctx, bmc, spec)
             if bmc.power() is Power.ON:
                 bmc.power_cycle()

@@ -16,7 +16,7 @@ from metalswarm.netboot.boot_host import Report, keep_serving, read_reports, rea
 from metalswarm.netboot.progress import Finding, explain
 from metalswarm.netboot.task import Event
 from metalswarm.settings.access import Access, BmcAddress
-from metalswarm.settings.installation import BootSpec
+from metalswarm.settings.installation import BootMethod, BootSpec
 from metalswarm.wait import LOOK_SECONDS, Pending, wait_until
 
 __all__ = ["await_report"]
@@ -52,7 +52,8 @@ def await_report(
     :raises HostError: TIMEOUT with what was seen last; NOT_READY: it cannot boot from the boot service.
     """
     finding, due = _STARTED, ctx.run.clock() + LOOK_SECONDS
-    tried = [f"network boot through {boot.interface} of {boot.place}"]
+    way = "virtual CD" if boot.method is BootMethod.MEDIA else "network boot"
+    tried = [f"{way} through {boot.interface} of {boot.place}"]
 
     def probe() -> T | Pending:
         nonlocal finding, due

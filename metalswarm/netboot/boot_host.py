@@ -27,9 +27,9 @@ from metalswarm.netboot.server.dnsmasq import find_address, known_hosts
 from metalswarm.netboot.task import ARMED_SECONDS, PORT, Event, InstallTask
 from metalswarm.script_files import read_script
 from metalswarm.settings.codec import decode, encode
-from metalswarm.settings.installation import LOOPBACK, BootSpec, Dhcp, System
+from metalswarm.settings.installation import LOOPBACK, BootMethod, BootSpec, Dhcp, System
 from metalswarm.ssh.session import Ssh
-from metalswarm.wait import Pending, Run, wait_until
+from metalswarm.wait import LOOK_SECONDS, Pending, Run, wait_until
 
 __all__ = [
     "Report",
@@ -39,18 +39,21 @@ __all__ = [
     "has_task",
     "has_task_of",
     "keep_serving",
+    "make_medium",
     "reach_service",
     "read_kernels",
     "read_reports",
     "read_requests",
     "read_task",
     "remove_service",
+    "revoke_medium",
     "service_address",
 ]
 
 # Tests that use the same machine as their boot host set the variable.
 _ROOT = f"{os.environ.get('METALSWARM_TEST_VAR_LIB', '/var/lib')}/metalswarm-boot"
 _START_SECONDS = 30.0
+_MEDIUM_SECONDS = 600.0  # those of all hosts may be built at once
 
 _UNIT = """\
 [Unit]
@@ -88,6 +91,7 @@ cd "$1"
 [ ! "$5" ] || grep -lwF -e "$5" machines/* 2>/dev/null | while read -r other; do
     [ "$other" = "machines/$2" ] || rm -f "$other" "tasks/${{other#machines/}}.json"
 done
+rm -rf "media/$2"
 printf '%s\\n' "$4" >"logs/$2"
 printf '%s' "$3" >"machines/$2"
 (umask 077 && cat >"tasks/$2.new")
@@ -97,10 +101,17 @@ mv "tasks/$2.new" "tasks/$2.json"
 
 _FORGET = f"""
 cd "$1" 2>/dev/null || exit 0
-rm -f "tasks/$2.json"
+rm -rf "tasks/$2.json" "media/$2"
 [ "$3" ] || grep -qF '*' "machines/$2" 2>/dev/null || exit 0
 rm -f "machines/$2"
 {_TELL_DNSMASQ}
+"""
+
+# A task that has not begun expires. It stays, because it tells other workstations that the system is the old one.
+_REVOKE = f"""
+cd "$1" 2>/dev/null || exit 0
+rm -rf "media/$2"
+grep -qsF '"{Event.STARTED}"' "logs/$2" || touch -c -t 200001010000 "tasks/$2.json"
 """
 
 # One that has not begun in time is dropped. So is one from before the start of the service, if $3 is given: a machine
@@ -225,8 +236,9 @@ def _prepare(ctx: Context, boot: BootSpec, images: Iterable[System]) -> None:
     wanted = json.dumps([encode(image) for image in images]).encode()
     _put(ssh, f"{folder}/boot.pyz", program)
     _put(ssh, f"{folder}/images.json", wanted)
-    script = f"exec python3 {folder}/boot.pyz prepare {_ROOT} {folder}/images.json"
-    version = hashlib.sha256(program + wanted).hexdigest()
+    media = " --media" if boot.method is BootMethod.MEDIA else ""
+    script = f"exec python3 {folder}/boot.pyz prepare {_ROOT} {folder}/images.json{media}"
+    version = hashlib.sha256(program + wanted + media.encode()).hexdigest()
     job = Job(f"prepare-boot-{_name(ctx, boot)}", script, ctx.fleet.deadlines.boot, version=version)
     if ssh is None:
         run_local_job(ctx, boot.place, job)
@@ -316,7 +328,7 @@ def arm_task(ctx: Context, boot: BootSpec, task: InstallTask, address: str) -> N
     ssh, folder = _connect(ctx, boot), _folder(ctx, boot)
     known = known_hosts(task.macs, address if boot.dhcp is Dhcp.FULL else "") + f"# {address}\n"
     machine = " or ".join(task.macs) or "a machine with the secret of its BMC"
-    awaited = "the RAM system" if task.ram_key else f"a network boot of {machine}"
+    awaited = "the RAM system" if boot.method is not BootMethod.PXE else f"a network boot of {machine}"
     first = json.dumps({"time": round(time.time(), 1), "event": Event.ARMED, "text": f"waits for {awaited}"})
     own = "\n".join([*task.macs, *([address] if address else [])])
     _script(ssh, _ARM, folder, task.host, known, first, own, stdin=json.dumps(encode(task)).encode())
@@ -328,6 +340,17 @@ def forget_task(ctx: Context, boot: BootSpec, host: str, *, leaves: bool = False
     :param leaves: the machine is not known any more either. Otherwise it stays known by its MACs.
     """
     _script(_connect(ctx, boot), _FORGET, _folder(ctx, boot), host, "leaves" if leaves else "")
+
+
+def make_medium(ctx: Context, boot: BootSpec, host: str, archive: bytes) -> str:
+    """Build the virtual CD of a host's task, and return its secret file name."""
+    ssh, script = _connect(ctx, boot), 'exec python3 "$1/boot.pyz" medium "$1" "$2"'
+    return _script(ssh, script, _folder(ctx, boot), host, stdin=archive, timeout=_MEDIUM_SECONDS)
+
+
+def revoke_medium(ctx: Context, boot: BootSpec, host: str) -> None:
+    """Delete a host's virtual CD. A copy in its BMC can no longer start an installation."""
+    _script(_connect(ctx, boot, seconds=LOOK_SECONDS), _REVOKE, _folder(ctx, boot), host)
 
 
 def has_task(ctx: Context, boot: BootSpec, host: str) -> bool:

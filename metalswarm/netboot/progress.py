@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from metalswarm.manual import manual
 from metalswarm.netboot.server.dhcp import DhcpRequest, Sender
 from metalswarm.netboot.task import PORT
-from metalswarm.settings.installation import BootSpec, Dhcp
+from metalswarm.settings.installation import BootMethod, BootSpec, Dhcp
 
 __all__ = ["BootSigns", "Finding", "explain"]
 
@@ -59,6 +59,25 @@ def explain(boot: BootSpec, signs: BootSigns) -> Finding:
     """Find out how far a network boot has come."""
     if signs.off:
         return Finding("its power is off", "check its power supply and the event log of its BMC, then run again")
+    return _explain_medium(boot, signs) if boot.method is BootMethod.MEDIA else _explain_requests(boot, signs)
+
+
+def _explain_medium(boot: BootSpec, signs: BootSigns) -> Finding:
+    if signs.answers:
+        return Finding(
+            "its old system runs",
+            "watch its console during the next run. If it skips the virtual CD, allow UEFI boots from USB drives in "
+            "its firmware",
+        )
+    return Finding(
+        "it has not reached the boot service yet",
+        f"watch its console during the next run. If the RAM system starts, check `macs` in the inventory, "
+        f"`boot.gateway`, and the way to port {PORT}/tcp at {boot.interface} of {boot.place}. If the CD is only slow, "
+        "raise deadlines.boot",
+    )
+
+
+def _explain_requests(boot: BootSpec, signs: BootSigns) -> Finding:
     own = [each for each in signs.requests if each.mac in signs.macs]
     unknown = [
         each

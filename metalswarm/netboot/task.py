@@ -9,13 +9,18 @@ from metalswarm.settings.installation import System
 from metalswarm.settings.layout import NetworkSpec, StorageSpec
 from metalswarm.settings.requirements import DiskSpec
 
-__all__ = ["ARMED_SECONDS", "PORT", "Event", "InstallTask"]
+__all__ = ["ARMED_SECONDS", "MEDIUM_PREFIX", "PORT", "TEST_MEDIUM", "Event", "InstallTask"]
 
 PORT = 8067
 """TCP port of scripts and images."""
 
 ARMED_SECONDS = 3600.0
 """Seconds in which a machine must begin its task. A forgotten one must not erase it at some later network boot."""
+
+MEDIUM_PREFIX = "metalswarm-"
+"""Begins the file name of each virtual CD."""
+
+TEST_MEDIUM = f"{MEDIUM_PREFIX}test.iso"
 
 
 class Event(StrEnum):

@@ -15,6 +15,7 @@ from metalswarm.settings.answers import check_answers, check_cloud_config
 from metalswarm.settings.boot_model import SYSTEMS, BootModel, SystemModel
 from metalswarm.settings.installation import BootMethod, BootSpec, Dhcp, InstallSpec, System
 from metalswarm.settings.layout_checks import check_layout, resolve_storage
+from metalswarm.settings.media_checks import check_media_host, check_media_service
 from metalswarm.settings.problems import Path, Problems, spell
 from metalswarm.settings.requirements import DiskSpec
 from metalswarm.settings.spec import HostFacts, PowerState, Purpose
@@ -84,8 +85,16 @@ def resolve_boot(boot: BootModel, inventory: Inventory) -> BootSpec:
     if boot.host != _HERE:
         access = _login(boot.host, inventory)
         assert access is not None
+    media_url = (boot.media_url or "").rstrip("/")
     return BootSpec(
-        boot.interface, access, boot.dhcp, boot.subnet or "", boot.gateway or "", tuple(boot.dns), boot.method
+        boot.interface,
+        access,
+        boot.dhcp,
+        boot.subnet or "",
+        boot.gateway or "",
+        tuple(boot.dns),
+        boot.method,
+        media_url,
     )
 
 
@@ -128,6 +137,7 @@ def check_boot(intent: Intent, inventory: Inventory, problems: Problems) -> None
         if boot:
             _check_service(path, boot, inventory, problems)
             _check_method(path, boot, problems)
+            check_media_service(path, boot, earlier, problems)
             _check_others(path, boot, earlier, problems)
             earlier[path] = boot
     for name, pool in intent.pools.items():
@@ -169,9 +179,13 @@ def _takes_the_rest(boot: BootModel) -> bool:
 
 def is_installed_over_ssh(access: Access, intent: Intent) -> bool:
     """Return True if the host's boot service has `method: ssh`."""
+    return _method_of(access, intent) is BootMethod.SSH
+
+
+def _method_of(access: Access, intent: Intent) -> BootMethod | None:
     services = sorted(filter(None, intent.boot.values()), key=lambda boot: boot.subnet is None)
     own = next((boot for boot in services if boot.subnet is None or _is_in(access.address, boot.subnet)), None)
-    return own is not None and own.method is BootMethod.SSH
+    return own.method if own else None
 
 
 def _check_others(path: Path, boot: BootModel, earlier: Mapping[Path, BootModel], problems: Problems) -> None:
@@ -258,7 +272,9 @@ def _check_installable(where: Path, facts: HostFacts, pool: PoolModel, intent: I
     if is_installed_over_ssh(facts.access, intent):
         _check_over_ssh(where, host, pool, intent, problems)
         return
-    if not facts.macs and facts.bmc and facts.bmc.protocol is BmcProtocol.REDFISH:
+    if _method_of(facts.access, intent) is BootMethod.MEDIA:
+        check_media_host(where, facts, pool, intent, problems)
+    elif not facts.macs and facts.bmc and facts.bmc.protocol is BmcProtocol.REDFISH:
         what = "has no `macs` in the inventory, and Redfish cannot identify it in another way"
         problems.add(where, what, "the MAC of the card that boots", value=host)
     networks = [boot.subnet for boot in services if boot.subnet] if all(intent.boot.values()) else []

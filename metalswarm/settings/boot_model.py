@@ -36,9 +36,10 @@ class BootModel(Model):
     :ivar interface: its network interface to the servers. Optional only for `ssh`.
     :ivar dhcp: `proxy` works beside your DHCP server, and `full` replaces it. With `none`, yours names the boot loader.
     :ivar subnet: the servers' network. With it, installed systems get their inventory address without DHCP. Required
-        for `dhcp: full`, and in a list.
+        for `dhcp: full`, for `media`, and in a list.
     :ivar gateway: default gateway of the servers, with `subnet`.
     :ivar dns: DNS servers, with `subnet`.
+    :ivar media_url: where BMCs reach the boot host, if not at the address of `interface`.
     """
 
     host: Name
@@ -48,6 +49,7 @@ class BootModel(Model):
     subnet: Cidr | None = None
     gateway: Address | None = None
     dns: list[Address] = Field(default_factory=list)
+    media_url: Url | None = None
 
 
 def _is_safe(url: str) -> bool:

@@ -41,6 +41,7 @@ class BootSpec:
     :ivar access: SSH login of the boot host. None runs the service on this workstation, as long as an update runs.
     :ivar subnet: network of the machines in CIDR. With it, they have the inventory's address without DHCP.
     :ivar gateway, dns: for the machines, with `subnet`; empty for none.
+    :ivar media_url: where BMCs reach the service; empty for the address of `interface`.
     """
 
     interface: str
@@ -50,6 +51,7 @@ class BootSpec:
     gateway: str = ""
     dns: tuple[str, ...] = ()
     method: BootMethod = BootMethod.PXE
+    media_url: str = ""
 
     @property
     def place(self) -> str:
@@ -65,12 +67,15 @@ class BootSpec:
         if self.method is BootMethod.SSH:
             way = "through SSH" if self.interface == LOOPBACK else f"on {self.interface}"
             return f"{self.place} builds a RAM system that servers start by kexec, and serves their images {way}"
+        isolated = "; installed systems get no gateway" if self.subnet and not self.gateway else ""
+        if self.method is BootMethod.MEDIA:
+            where = f"at {self.media_url}" if self.media_url else f"on {self.interface}"
+            return f"{self.place} serves virtual CDs {where}; an installation ejects its BMC's other CDs{isolated}"
         does = {
             Dhcp.PROXY: "adds the boot loader to your DHCP server's answers",
             Dhcp.FULL: "answers DHCP requests",
             Dhcp.NONE: "leaves DHCP to your server",
         }
-        isolated = "; installed systems get no gateway" if self.subnet and not self.gateway else ""
         return (
             f"{self.place} gets dnsmasq, and {does[self.dhcp]} on {self.interface}, for known machines only{isolated}"
         )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from email.utils import parsedate_to_datetime
 from typing import Any, Protocol
 
@@ -70,7 +70,8 @@ class RedfishConnection:
         self._timeout = timeout
         self._pace = pace
         self._login = Authorization(address, login, http, deadline.run, sessions=lambda: self.sessions)
-        self._secrets: tuple[str, ...] = (login.password,)
+        self._secrets = (login.password,)
+        self._concealed = b""
         self._busy: frozenset[str] = frozenset()
         self._reached = False
 
@@ -89,8 +90,8 @@ class RedfishConnection:
         self._login.learn(full)
 
     def conceal(self, secret: str) -> None:
-        """Keep a text out of messages, like the password, because some BMCs repeat a request in their answer."""
-        self._secrets += (secret,)
+        """Remove a text from the answers to changes, because some BMCs repeat the request in their messages."""
+        self._concealed = secret.encode()
 
     def describe(self, answer: Answer) -> str:
         """Format an answer without secrets."""
@@ -224,6 +225,8 @@ class RedfishConnection:
         self._answer_seconds = clock() - sent
         if answer.ok and self._answer_seconds >= _SLOW and "deadlines.bmc" in self._granted.setting:
             self._extend_deadline()
+        if self._concealed and method != "GET":
+            return replace(answer, body=answer.body.replace(self._concealed, b"(hidden)"))
         return answer
 
     def _extend_deadline(self) -> None:

@@ -237,6 +237,8 @@ def _answer_findings(seen: BmcStatus) -> Iterator[Finding]:
     for check, trouble in answers.items():
         if trouble is not None:
             yield Finding(check, f"no-{check}", trouble.what, trouble.next_step)
+    if seen.media_trouble:
+        yield Finding("boot", "no-virtual-cd", seen.media_trouble.what, seen.media_trouble.next_step)
 
 
 def _mailbox_findings(machine: Machine, seen: BmcStatus) -> Iterator[Finding]:

@@ -46,6 +46,8 @@ from metalswarm.host.firewall import check_ports
 from metalswarm.host.package_managers import packages_of
 from metalswarm.host.packages import lock_holder
 from metalswarm.host.spec import ReadySpec
+from metalswarm.machine.media import check_medium, medium_service
+from metalswarm.machine.spec import MachineSpec
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.access import BmcAddress, BmcProtocol, IpmiDriver
 from metalswarm.settings.credentials import Credentials
@@ -392,12 +394,20 @@ def _observe(ctx: Context, facts: HostFacts, budget: SessionLimits) -> HostState
 def _observe_bmc(ctx: Context, facts: HostFacts, budget: SessionLimits) -> BmcStatus | None:
     if facts.bmc is None:
         return None
-    return observe_bmc(
+    spec = MachineSpec.of(ctx.fleet, facts.name) if facts.name in ctx.fleet.hosts else None
+    by_medium = spec and medium_service(ctx, spec)
+    seen = observe_bmc(
         facts.bmc,
         credentials=ctx.credentials,
         budget=budget,
         pool=ctx.bmcs,
         run=ctx.run,
         timeout=ctx.fleet.deadlines.bmc,
-        mailbox=bool((wanted := ctx.fleet.hosts.get(facts.name)) and wanted.install),
+        mailbox=bool(spec and spec.install and not by_medium),
     )
+    if spec and by_medium and seen.power:
+        try:
+            check_medium(ctx, spec)
+        except (BmcError, HostError, SettingsError) as error:
+            return replace(seen, media_trouble=Trouble.of(error))
+    return seen

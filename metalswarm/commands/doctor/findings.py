@@ -63,6 +63,7 @@ CODES = frozenset(
         "no-key-file",
         "no-mailbox",
         "no-power",
+        "no-virtual-cd",
         "other-keys",
         "revoked-keys",
         "other-machine",

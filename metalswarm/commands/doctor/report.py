@@ -97,6 +97,7 @@ class BmcStatus:
     :ivar trouble: problem that prevented the examination.
     :ivar hardware: None if the BMC was not asked about it.
     :ivar unlicensed: the reason if IPMI is used because Redfish needs a license.
+    :ivar media_trouble: why `boot.method: media` cannot install its server.
     """
 
     protocol: str = "ipmi"
@@ -117,6 +118,7 @@ class BmcStatus:
     stands_in: bool = False
     hardware: HardwareStatus | None = None
     unlicensed: str = ""
+    media_trouble: Trouble | None = None
 
     @property
     def opened(self) -> tuple[Login, ...]:

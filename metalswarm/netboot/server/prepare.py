@@ -23,6 +23,7 @@ from metalswarm.netboot.server.command import run
 from metalswarm.netboot.server.fit import lacks
 from metalswarm.netboot.server.image import FORMAT, DiskImage, read_image
 from metalswarm.netboot.server.machine import Machine
+from metalswarm.netboot.server.medium import MEDIUM_PACKAGES, build_test_medium
 from metalswarm.netboot.server.packages import (
     FIRMWARE,
     LAYOUT,
@@ -55,10 +56,11 @@ _LOCK_SECONDS = 300
 _APT = ("apt-get", "-qq", f"-oDPkg::Lock::Timeout={_LOCK_SECONDS}")
 
 
-def prepare(root: Path, images: Path) -> None:
+def prepare(root: Path, images: Path, *, media: bool = False) -> None:
     """Install and build what is missing in the folder.
 
     :param images: file with the wanted images as JSON.
+    :param media: for virtual CDs too.
     """
     os.environ |= {"LC_ALL": "C", "DEBIAN_FRONTEND": "noninteractive"}
     for name in ("loaders", "ram", "images"):
@@ -67,12 +69,14 @@ def prepare(root: Path, images: Path) -> None:
         # Other services of this host may be prepared at the same time.
         fcntl.flock(lock, fcntl.LOCK_EX)
         _update_lists()
-        _install_packages()
+        _install_packages((*_PACKAGES, *(MEDIUM_PACKAGES if media else ())))
         _fetch_loaders(root / "loaders")
         try:
             fetch_signed_loaders(root / "loaders")
         except SystemExit as error:
             _say(f"cannot fetch signed boot loaders, so servers may need Secure Boot off: {error}")
+        if media:
+            build_test_medium(root / "loaders")
         _build_ram_system(root / "ram")
         for data in json.loads(images.read_text()):
             _fetch_image(root / "images", decode(System, data))
@@ -91,14 +95,14 @@ def _update_lists() -> None:
         time.sleep(2)
 
 
-def _install_packages() -> None:
+def _install_packages(packages: tuple[str, ...]) -> None:
     shown = subprocess.run(
-        ["dpkg-query", "--show", "--showformat", "${Package} ${db:Status-Status}\n", *_PACKAGES],
+        ["dpkg-query", "--show", "--showformat", "${Package} ${db:Status-Status}\n", *packages],
         capture_output=True,
         text=True,
         check=False,
     ).stdout.splitlines()
-    missing = [name for name in _PACKAGES if f"{name} installed" not in shown]
+    missing = [name for name in packages if f"{name} installed" not in shown]
     if missing:
         _say(f"installing {', '.join(missing)}")
         run(*_APT, "install", "--yes", "--no-install-recommends", *missing)

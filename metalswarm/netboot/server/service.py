@@ -6,6 +6,7 @@
     FOLDER/machines/HOST     lines for dnsmasq that make the machine known; FOLDER/known has all of them
     FOLDER/logs/HOST         reports of the installation, a JSON object in each line
     FOLDER/hardware/HOST     what the RAM system has found
+    FOLDER/media/HOST/       its virtual CD, under a secret name
     FOLDER/requests          last DHCP request of each network card
     FOLDER/address           where it listens
     FOLDER/serving           digest of the program and the settings that it runs with
@@ -34,6 +35,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network
 from pathlib import Path
 from socketserver import TCPServer
+from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 from metalswarm.netboot.server.answers import (
@@ -48,9 +50,10 @@ from metalswarm.netboot.server.answers import (
 from metalswarm.netboot.server.child import Dnsmasq, port_holders
 from metalswarm.netboot.server.dhcp import listen, record_requests
 from metalswarm.netboot.server.dnsmasq import SHIM, configuration, find_address
+from metalswarm.netboot.server.medium import send_medium
 from metalswarm.netboot.server.prepare import system_files
 from metalswarm.netboot.server.rehearsal import Rehearsal, rehearse
-from metalswarm.netboot.task import ARMED_SECONDS, PORT, Event, InstallTask
+from metalswarm.netboot.task import ARMED_SECONDS, PORT, TEST_MEDIUM, Event, InstallTask
 from metalswarm.settings.codec import decode
 from metalswarm.settings.installation import BootMethod, BootSpec
 
@@ -69,8 +72,8 @@ class _Tasks:
         self._folder = folder
         self._lock = threading.Lock()
 
-    def _all(self) -> Iterator[InstallTask]:
-        for path in sorted(self._folder.glob("tasks/*.json")):
+    def _all(self, host: str = "*") -> Iterator[InstallTask]:
+        for path in sorted(self._folder.glob(f"tasks/{host}.json")):
             # A task may be removed meanwhile.
             with contextlib.suppress(FileNotFoundError, ValueError):
                 yield decode(InstallTask, json.loads(path.read_text()))
@@ -98,6 +101,14 @@ class _Tasks:
             if not task.macs and not starter:
                 open_.append(task)
         return open_
+
+    def medium(self, name: str) -> Path | None:
+        """Find the virtual CD with this name, as long as its machine may begin the task."""
+        for file in self._folder.glob("media/*/*.iso"):
+            if hmac.compare_digest(file.name.encode(), name.encode()):
+                tasks = self._all(file.parent.name)
+                return file if any(not (self.mac(task) or self._is_late(task)) for task in tasks) else None
+        return None
 
     def _is_late(self, task: InstallTask) -> bool:
         """Return True if the machine may no longer begin the task."""
@@ -132,7 +143,9 @@ class _Tasks:
         return any(line["event"] in events for line in self.events(task))
 
 
-class _Handler(BaseHTTPRequestHandler):
+class _BmcHandler(BaseHTTPRequestHandler):
+    """Serves only virtual CDs."""
+
     protocol_version = "HTTP/1.1"
     timeout = 60
     server: _Server
@@ -141,6 +154,21 @@ class _Handler(BaseHTTPRequestHandler):
         """Write no line for each request; the log of a machine has what matters."""
 
     def do_GET(self) -> None:
+        name = self.path.removeprefix("/media/")
+        file = self.server.folder.parent / "loaders" / name if name == TEST_MEDIUM else self.server.tasks.medium(name)
+        if file and file.exists():
+            send_medium(self, file)
+        else:
+            self.send_error(404)
+
+    do_HEAD = do_GET
+
+
+class _Handler(_BmcHandler):
+    def do_GET(self) -> None:
+        if self.path.startswith("/media/"):
+            super().do_GET()
+            return
         # GRUB leaves its connections open, and uses the same ports at every boot. A connection that lingers here
         # would block the next boot, so it ends with a reset: at its timeout, or with this process.
         linger = struct.pack("ii", not self.close_connection, 0)
@@ -313,8 +341,9 @@ class _Server(ThreadingHTTPServer):
         """Bind without looking up this host's name, which takes long in a network without DNS."""
         TCPServer.server_bind(self)
 
-    def __init__(self, folder: Path, address: str, network: IPv4Network | None = None) -> None:
-        super().__init__((address, PORT), _Handler)
+    def __init__(self, folder: Path, address: str, network: IPv4Network | None = None, *, bmc_port: int = 0) -> None:
+        """:param bmc_port: listen there, and only for BMCs."""
+        super().__init__((address, bmc_port or PORT), _BmcHandler if bmc_port else _Handler)
         self.folder, self.network = folder, network
         self.tasks = _Tasks(folder)
         self.starting = threading.Lock()
@@ -341,6 +370,7 @@ def serve(folder: Path, *, until_eof: bool) -> None:
     except OSError as error:
         sys.exit(f"cannot listen at {own} port {PORT}/tcp: {error.strerror}{port_holders()}")
     server.rehearses = spec.method is BootMethod.SSH
+    _listen_for_bmcs(server, spec.media_url, json.loads(shown))
     dnsmasq = _start_dnsmasq(folder, spec, address) if spec.method is BootMethod.PXE else None
     ended = threading.Event()
     _call_at_end(dnsmasq.end if dnsmasq else ended.set, until_eof=until_eof)
@@ -356,6 +386,20 @@ def serve(folder: Path, *, until_eof: bool) -> None:
         sys.exit(f"dnsmasq ended with status {dnsmasq.wait()}")
     ended.wait()
     sys.exit()
+
+
+def _listen_for_bmcs(main: _Server, media_url: str, links: list[dict[str, Any]]) -> None:
+    """Also listen at `media_url`, if that has an address of this host. Any other URL is that of a proxy."""
+    url = urlsplit(media_url)
+    address, port = url.hostname or "", url.port or 80
+    is_local = any(each.get("local") == address for link in links for each in link.get("addr_info", ()))
+    if url.scheme != "http" or url.path or not is_local or (address, port) == main.server_address:
+        return
+    try:
+        server = _Server(main.folder, address, bmc_port=port)
+    except OSError as error:
+        sys.exit(f"cannot listen at {address} port {port}/tcp for `boot.media_url`: {error.strerror}")
+    threading.Thread(target=server.serve_forever, daemon=True).start()
 
 
 def _own_loopback(folder: Path) -> str:

@@ -14,11 +14,14 @@ from metalswarm.netboot.server.image import Release
 from metalswarm.netboot.server.packages import own_apt
 from metalswarm.netboot.task import PORT
 
-__all__ = ["fetch_signed_loaders"]
+__all__ = ["CD_GRUB", "fetch_signed_loaders"]
+
+CD_GRUB = "gcdx64.efi"
 
 _PACKAGES = ("shim-signed", "grub-efi-amd64-signed")
 # shim loads GRUB by this name. It comes last, because its presence switches the service to these loaders.
 _FILES = {
+    CD_GRUB: "usr/lib/grub/x86_64-efi-signed/gcdx64.efi.signed",
     "grubx64.efi": "usr/lib/grub/x86_64-efi-signed/grubnetx64.efi.signed",
     SHIM: "usr/lib/shim/shimx64.efi.signed",
 }
@@ -41,7 +44,7 @@ def fetch_signed_loaders(folder: Path) -> None:
     with tempfile.TemporaryDirectory() as work:
         versions = run("apt-get", *options, "download", "--print-uris", *_PACKAGES, cwd=work)
         record = folder.with_name("loaders.versions")
-        if (folder / SHIM).exists() and record.exists() and record.read_text() == versions:
+        if all((folder / name).exists() for name in _FILES) and record.exists() and record.read_text() == versions:
             return
         run("apt-get", "-qq", *options, "download", *_PACKAGES, cwd=work)
         for package in Path(work).glob("*.deb"):
