@@ -9,7 +9,7 @@ from ipaddress import IPv4Interface, IPv4Network, ip_address, ip_network
 from metalswarm.settings.access import Access
 from metalswarm.settings.boot_model import BootModel
 from metalswarm.settings.hardware_model import HostNetworkModel, LinkModel, VlanModel
-from metalswarm.settings.installation import Dhcp
+from metalswarm.settings.installation import BootMethod, Dhcp
 from metalswarm.settings.layout import NetworkSpec
 from metalswarm.settings.links import address_in, resolve_network
 from metalswarm.settings.problems import Path, Problems, spell
@@ -69,7 +69,8 @@ class RoutingChecks:
             return
         for boot in self.services:
             # With `none`, the subnet only chooses the service, which may be behind a router.
-            if boot.subnet and boot.dhcp is not Dhcp.NONE and ip_address(host.address) in ip_network(boot.subnet):
+            answers_dhcp = boot.method is BootMethod.PXE and boot.dhcp is not Dhcp.NONE
+            if boot.subnet and answers_dhcp and ip_address(host.address) in ip_network(boot.subnet):
                 what = f"tags the address of {host.host}, but its network boot.subnet {boot.subnet} is untagged"
                 allowed = "`boot` without `subnet` in another network, and `prefix`, `gateway` and `dns` beside `vlan`"
                 self.problems.add((*self.path, "vlan"), what, allowed, value=self.network.vlan)
