@@ -7,6 +7,7 @@ import contextlib
 import socket
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from dataclasses import dataclass, field, replace
+from pathlib import Path
 from typing import TypeVar
 
 import asyncssh
@@ -289,6 +290,30 @@ class Connection:
                 yield reader, writer
             finally:
                 writer.close()
+
+    @contextlib.asynccontextmanager
+    async def listening(self, port: int, target: Path | tuple[str, int]) -> AsyncIterator[Callable[[], bool]]:
+        """Forward a loopback port of the host to this machine. Yields a test that the connection is still open.
+
+        :raises Attempt: the host cannot be reached, or the port is in use.
+        """
+
+        async def listen(connection: asyncssh.SSHClientConnection) -> tuple[Callable[[], bool], asyncssh.SSHListener]:
+            if isinstance(target, Path):
+                listener = await connection.forward_remote_port_to_path("127.0.0.1", port, str(target))
+            else:
+                listener = await connection.forward_remote_port("127.0.0.1", port, *target)
+            return (lambda: not connection.is_closed()), listener
+
+        with self._use():
+            try:
+                is_open, listener = await self._open(listen)
+            except asyncssh.ChannelListenError:
+                raise Attempt(Verdict.NOT_YET, f"{self.endpoint.shown}: sshd does not open port {port}") from None
+            try:
+                yield is_open
+            finally:
+                listener.close()
 
     async def check_forwarding(self, address: str, port: int) -> None:
         """Check once per connection that sshd forwards to `address`. A closed port and a silent host pass.

@@ -9,7 +9,7 @@ import shlex
 import shutil
 import tempfile
 from collections.abc import Callable, Coroutine, Hashable, Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, AsyncExitStack, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, TypeVar
@@ -251,6 +251,25 @@ class Ssh:
         self.check_forwarding(port, address)
         with self._tunnel(lambda path: tunnel.to_port(self._connection, path, address, port)) as path:
             yield path
+
+    @contextmanager
+    def tunnel_back(self, port: int, target: Path | tuple[str, int]) -> Iterator[Callable[[], bool]]:
+        """Forward a loopback port of the host to a Unix socket or a TCP port that this workstation reaches.
+
+        It ends with its SSH connection. The yielded function returns True until then.
+
+        :raises HostError: UNREACHABLE, also while a dead connection still holds the port.
+        """
+        opened = AsyncExitStack()
+        try:
+            is_open = self._call(opened.enter_async_context(self._connection.listening(port, target)))
+        except Attempt as failed:
+            what = "the tunnel from the host cannot be opened"
+            raise HostError(what, fault=HostFault.UNREACHABLE, host=self.access.host, seen=failed.seen) from None
+        try:
+            yield is_open
+        finally:
+            self._loop.finish(opened.aclose(), seconds=_TUNNEL_SECONDS)
 
     def check_forwarding(self, port: int, address: str = "127.0.0.1") -> None:
         """Check that sshd forwards connections to a TCP port, whether or not the port is open.
