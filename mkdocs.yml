@@ -52,6 +52,7 @@ nav:
   - Bare metal:
       - bare-metal/installation.md
       - bare-metal/boot-network.md
+      - bare-metal/over-ssh.md
       - bare-metal/systems.md
       - bare-metal/disks.md
       - bare-metal/network.md

@@ -45,9 +45,10 @@ def recover(
             typer.confirm("Continue with these steps?", abort=True)
         report = carry_out(ctx, id_, plan, ask_key=ask_unlock_key)
         generations = {name: ctx.fleet.hosts[name].generation for name in plan.dead}
+        by_ssh = [name for name in plan.dead if not ctx.fleet.hosts[name].bmc or ctx.fleet.installs_over_ssh(name)]
     if report.servers:
         typer.echo(f"Consul of {cluster}: {', '.join(report.servers)}")
     if report.swarm:
         typer.echo(f"swarm {report.swarm} of {cluster}: managers {', '.join(report.managers)}")
-    step = edits_after(cluster, generations) if plan.dead else "run `pulumi up --refresh`"
+    step = edits_after(cluster, generations, by_ssh) if plan.dead else "run `pulumi up --refresh`"
     typer.echo(f"next: {naming_stack(step, stack) if stack else step}")

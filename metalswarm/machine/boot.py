@@ -11,9 +11,17 @@ from metalswarm.errors import BmcError, HostError, HostFault
 from metalswarm.host.identity import other_bmc, same_guid
 from metalswarm.machine.boot_device import request_boot
 from metalswarm.machine.identity import other_machine_error
-from metalswarm.machine.install import boot_installer, cancel_install, is_dropped, is_installed, is_underway
+from metalswarm.machine.install import (
+    begin_over_ssh,
+    boot_installer,
+    cancel_install,
+    is_dropped,
+    is_installed,
+    is_underway,
+)
 from metalswarm.machine.media import medium_service
 from metalswarm.machine.observe import is_off, observe_marker, observe_power
+from metalswarm.machine.over_ssh import is_over_ssh
 from metalswarm.machine.plan import (
     BootState,
     Decision,
@@ -25,7 +33,7 @@ from metalswarm.machine.plan import (
     decide_again,
     decide_boot,
 )
-from metalswarm.machine.power import power_off_seconds, reach_power, switch_off, switch_on
+from metalswarm.machine.power import keep_power, power_off_seconds, reach_power, switch_off, switch_on
 from metalswarm.machine.records import Entry, HostRecords
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.settings.access import BmcAddress
@@ -41,6 +49,7 @@ __all__ = [
     "lasting_device",
     "observe_boot",
     "power_first",
+    "refuse_lower_generation",
     "retire_metal",
     "still_installs",
 ]
@@ -122,6 +131,7 @@ def observe_boot(ctx: Context, spec: MachineSpec, records: HostRecords, *, probe
         blank=spec.blank,
         lost=spec.lost,
         has_bmc=spec.bmc is not None,
+        over_ssh=is_over_ssh(ctx, spec),
         remembered=remembered.installed if remembered else None,
         released_here=remembered is not None,
         outdated=remembered is not None and not (remembered.armed == spec.incarnation or confirmed),
@@ -196,7 +206,7 @@ def boot_again(ctx: Context, spec: MachineSpec, records: HostRecords) -> bool:
         ctx.run.progress(f"{spec.host}: {decision.reason}")
         return False
     if isinstance(decision, Install):
-        _refuse_lower_generation(ctx, spec, records)
+        refuse_lower_generation(ctx, spec, records)
     _set_device(ctx, spec, records, state, decision)
     return True
 
@@ -209,7 +219,7 @@ def _lacks_new_system(ctx: Context, spec: MachineSpec, records: HostRecords) -> 
     return record is not None and record.withdrawn
 
 
-def _refuse_lower_generation(ctx: Context, spec: MachineSpec, records: HostRecords) -> None:
+def refuse_lower_generation(ctx: Context, spec: MachineSpec, records: HostRecords) -> None:
     """Cancel an installation whose generation was taken back in the settings.
 
     :raises HostError: it was.
@@ -240,9 +250,11 @@ def power_first(ctx: Context, spec: MachineSpec, records: HostRecords) -> str:
     :returns: the power state, `on` or `off`.
     :raises HostError: as :func:`arm_boot`.
     """
+    if is_over_ssh(ctx, spec):
+        return keep_power(ctx, spec, records, moved=False)
     before = records.read(spec.host)
     if before and before.armed == spec.incarnation:
-        _refuse_lower_generation(ctx, spec, records)
+        refuse_lower_generation(ctx, spec, records)
         missed = before.missed == spec.incarnation and not still_installs(ctx, spec)
         if missed or is_dropped(ctx, spec) or _was_interrupted(ctx, spec, before):
             boot_again(ctx, spec, records)
@@ -347,16 +359,19 @@ def _set_device(
     installing = isinstance(decision, Install)
     what = f": installing {spec.install or ''}".rstrip() if installing else ""
     ctx.run.progress(f"{spec.host}: {decision.reason}{what}")
+    if installing and state.over_ssh:
+        begin_over_ssh(ctx, spec)
+        records.note_start(spec.host)
     if spec.bmc is None:
         return installing, ""
-    if installing:
+    if installing and not state.over_ssh:
         guid = boot_installer(ctx, spec, is_up=not isinstance(state.marker, MissingMarker))
         records.note_prepared(spec.host)
         return True, guid
     with ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(ctx.fleet.deadlines.bmc)) as bmc:
         if not state.is_installing:  # its firmware may not have used the network boot yet
             request_boot(ctx, bmc, spec, BootTarget(spec.boot_device.value), once=False)
-        return False, bmc.guid()
+        return installing, bmc.guid()
 
 
 def _probe(ctx: Context, spec: MachineSpec) -> None:

@@ -13,6 +13,7 @@ from metalswarm.errors import SILENT, HostError, HostFault, SettingsError
 from metalswarm.machine.bios import stage_bios
 from metalswarm.machine.boot_device import remove_network_boot, request_installer
 from metalswarm.machine.media import check_medium, medium_service, remove_medium
+from metalswarm.machine.over_ssh import SshInstall, is_over_ssh
 from metalswarm.machine.reports import await_report
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.netboot.boot_host import (
@@ -29,13 +30,14 @@ from metalswarm.netboot.seed import answers, network_config, user_data
 from metalswarm.netboot.task import Event, InstallTask
 from metalswarm.settings.access import Access, BmcAddress, BmcProtocol
 from metalswarm.settings.credentials import correction
-from metalswarm.settings.installation import BootSpec, InstallSpec, System
+from metalswarm.settings.installation import BootMethod, BootSpec, InstallSpec, System
 from metalswarm.settings.spec import LastingBoot
 from metalswarm.ssh.keys import authorized_keys
 
 __all__ = [
     "Installed",
     "await_install",
+    "begin_over_ssh",
     "boot_installer",
     "cancel_install",
     "end_install",
@@ -43,6 +45,7 @@ __all__ = [
     "is_dropped",
     "is_installed",
     "is_underway",
+    "prepare_over_ssh",
     "read_progress",
 ]
 
@@ -80,8 +83,7 @@ def boot_installer(ctx: Context, spec: MachineSpec, *, is_up: bool = True) -> st
         boot, system = _service(ctx, spec), _system(ctx, spec.host, spec.install)
         task = _task(ctx, spec, spec.install, system, boot)
         ensure_service(ctx, boot, [*ctx.fleet.images(boot), system])
-    if (wanted := ctx.fleet.hosts.get(spec.host)) and stage_bios(ctx, spec.bmc, wanted.bios):
-        ctx.run.record(Action(Verb.CHANGE_BIOS, spec.host))
+    _stage_bios(ctx, spec)
     if medium_service(ctx, spec):
         return _arm_for_medium(ctx, spec, boot, task)
     if spec.install:
@@ -97,6 +99,26 @@ def boot_installer(ctx: Context, spec: MachineSpec, *, is_up: bool = True) -> st
             remove_network_boot(ctx, spec)
             raise
     return guid
+
+
+def _stage_bios(ctx: Context, spec: MachineSpec) -> None:
+    if spec.bmc and (wanted := ctx.fleet.hosts.get(spec.host)) and stage_bios(ctx, spec.bmc, wanted.bios):
+        ctx.run.record(Action(Verb.CHANGE_BIOS, spec.host))
+
+
+def prepare_over_ssh(ctx: Context, spec: MachineSpec) -> SshInstall:
+    """Start the boot service of a host that is installed over SSH. Does not contact the host."""
+    assert spec.install is not None
+    boot, system = _service(ctx, spec), _system(ctx, spec.host, spec.install)
+    task = _task(ctx, spec, spec.install, system, boot)
+    ensure_service(ctx, boot, [*ctx.fleet.images(boot), system])
+    return SshInstall(ctx, spec, boot, task)
+
+
+def begin_over_ssh(ctx: Context, spec: MachineSpec, *, again: bool = False) -> None:
+    """Start an installation from the running system; see :meth:`SshInstall.begin`."""
+    prepare_over_ssh(ctx, spec).begin(again=again)
+    _stage_bios(ctx, spec)
 
 
 def _arm_for_medium(ctx: Context, spec: MachineSpec, boot: BootSpec, task: InstallTask) -> str:
@@ -202,6 +224,10 @@ def await_install(ctx: Context, spec: MachineSpec) -> Installed:
 
     :raises HostError: NOT_READY with the machine's own reason; TIMEOUT: it did not finish within `deadlines.boot`.
     """
+    if is_over_ssh(ctx, spec):
+        installed = _outcome(spec, prepare_over_ssh(ctx, spec).finish())
+        assert installed is not None
+        return installed
     # Only Redfish may have been given a lasting network boot.
     may_last = spec.bmc is not None and spec.bmc.protocol is not BmcProtocol.IPMI
 
@@ -310,11 +336,10 @@ def end_install(ctx: Context, spec: MachineSpec, access: Access) -> None:
 
     :param access: with the host key of the new system.
     """
-    assert spec.bmc is not None
     # A power cut within the next half minute would leave files of the first boot empty, such as the host key.
     ctx.ssh.connect(access, deadline=ctx.run.deadline(ctx.fleet.deadlines.ssh)).run(["sync"], timeout=_SYNC_SECONDS)
     forget_task(ctx, _service(ctx, spec), spec.host)
-    if medium_service(ctx, spec):
+    if spec.bmc is None or _service(ctx, spec).method is not BootMethod.PXE:
         return
     with ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(ctx.fleet.deadlines.bmc)) as bmc:
         Mailbox(ctx.bmcs, spec.bmc, bmc, ctx.run).clear()

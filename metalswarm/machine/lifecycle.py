@@ -13,12 +13,13 @@ from metalswarm.host.marker import Marker, MarkerState
 from metalswarm.host.plan import prove_new_incarnation
 from metalswarm.host.ready import make_ready, release_host
 from metalswarm.host.spec import ReadyResult, ReadySpec
-from metalswarm.machine.boot import boot_again, still_installs
+from metalswarm.machine.boot import boot_again, refuse_lower_generation, still_installs
 from metalswarm.machine.boot_device import request_boot
 from metalswarm.machine.console_log import showing_console
 from metalswarm.machine.fencing import OFF
 from metalswarm.machine.install import Installed, await_install, end_install, is_armed, is_dropped
 from metalswarm.machine.observe import is_off, observe_marker, own_power, tell_netboot
+from metalswarm.machine.over_ssh import is_over_ssh
 from metalswarm.machine.plan import MissingMarker
 from metalswarm.machine.power import reach_power
 from metalswarm.machine.records import Entry, HostRecords
@@ -106,6 +107,10 @@ class _FirstBoot:
         if self.before is None:
             return False
         installing = self.before.armed == self.spec.incarnation
+        if is_over_ssh(ctx, chassis):
+            if installing:
+                refuse_lower_generation(ctx, chassis, self.records)
+            return installing  # The wait continues from the system that answers.
         if installing and is_dropped(ctx, chassis):
             # Also for the next run, if this one ends before the machine boots.
             self._note_missed()

@@ -76,6 +76,7 @@ class BootState:
     :ivar probed: this run or an interrupted one started the host from its disk to look for a marker.
     :ivar armed: an earlier run has prepared this install, so the disks hold nothing to keep.
     :ivar started: that run was interrupted after it had started the host for the install.
+    :ivar over_ssh: the host is installed from its running system.
     """
 
     host: str
@@ -94,6 +95,7 @@ class BootState:
     probed: bool = False
     armed: bool = False
     started: bool = False
+    over_ssh: bool = False
 
     @property
     def is_installed(self) -> bool:
@@ -151,6 +153,8 @@ def decide_boot(state: BootState) -> Decision:
             f"belongs to {marker.owner} (generation {marker.generation}, incarnation {marker.incarnation})",
             f"remove the host from the stack {marker.owner} with an update of that stack",
         )
+    if state.over_ssh:
+        return _decide_over_ssh(state, _last_incarnation(state))
     decision = _decide(state, _last_incarnation(state))
     if not state.has_bmc and isinstance(decision, Install | Probe):
         return Refuse(
@@ -208,6 +212,16 @@ def _decide(state: BootState, ours: _Ours | None) -> Decision:
     if ours:
         return BootDisk(f"is off and ours (generation {ours.generation})")
     return _off_unknown(state)
+
+
+def _decide_over_ssh(state: BootState, ours: _Ours | None) -> Decision:
+    """Decide whether an installation is due. Whether the system that answers may be erased is decided at its start."""
+    is_current = ours is not None and not ours.wipe and ours.generation >= state.generation
+    if not state.power_on:
+        return BootDisk("is off and ours") if is_current else Probe("is off, and is installed from its running system")
+    if ours and is_current:
+        return Keep(f"is running and ours (generation {ours.generation})")
+    return Install(f"needs a new system of generation {state.generation}", cycle=False)
 
 
 def _maybe_installed_elsewhere(state: BootState) -> Decision:

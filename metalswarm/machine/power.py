@@ -14,9 +14,10 @@ from metalswarm.host.marker import Marker
 from metalswarm.machine.boot_device import boots_installer, remove_network_boot, request_boot, request_network_boot
 from metalswarm.machine.console_log import showing_console
 from metalswarm.machine.identity import other_machine, refuse_other_machine
-from metalswarm.machine.install import await_install, boot_installer, end_install
+from metalswarm.machine.install import await_install, begin_over_ssh, boot_installer, end_install
 from metalswarm.machine.media import booting_from_medium, medium_service
 from metalswarm.machine.observe import LOOK, netboot_tried, observe_marker
+from metalswarm.machine.over_ssh import FIRST_LOGIN_SECONDS, is_over_ssh
 from metalswarm.machine.plan import MissingMarker
 from metalswarm.machine.records import Entry, HostRecords
 from metalswarm.machine.spec import MachineSpec
@@ -215,12 +216,21 @@ def release_power(ctx: Context, spec: MachineSpec, what: OnLeave) -> None:
     :raises BmcError: the BMC does not answer, unless the inventory sets `lost: true`.
     :raises HostError: NOT_OURS: the BMC that should reinstall the host belongs to another machine.
     """
-    if spec.bmc is None or what is OnLeave.KEEP or spec.lost:
+    over_ssh = what is OnLeave.REINSTALL and is_over_ssh(ctx, spec)
+    if not (spec.bmc or over_ssh) or what is OnLeave.KEEP or spec.lost:
         return
     death = ctx.fencing.known(spec.host)
     if death is not None and death.other_system:
         ctx.run.progress(f"{spec.host}: {death.how}; its power is not changed")
-        return
+    elif over_ssh:
+        begin_over_ssh(ctx, spec, again=True)
+        _await_fresh_system(ctx, spec)
+    else:
+        _release_by_bmc(ctx, spec, what)
+
+
+def _release_by_bmc(ctx: Context, spec: MachineSpec, what: OnLeave) -> None:
+    assert spec.bmc is not None
     with ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(power_off_seconds(ctx))) as bmc:
         other = other_machine(ctx, spec.bmc, bmc, erases=what is OnLeave.REINSTALL)
         if what is OnLeave.OFF:
@@ -275,6 +285,8 @@ def _await_answer(ctx: Context, spec: MachineSpec) -> None:
             return True
         return Pending(f"the old incarnation {seen.incarnation}" if isinstance(seen, Marker) else "SSH does not answer")
 
+    if is_over_ssh(ctx, spec):
+        ctx.ssh.connect(access, deadline=ctx.run.deadline(ctx.fleet.deadlines.boot), auth_grace=FIRST_LOGIN_SECONDS)
     wait_until(
         "the newly installed system answers",
         fresh,

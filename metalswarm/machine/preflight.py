@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from metalswarm.context import Context
 from metalswarm.errors import PlanRefused
+from metalswarm.machine.install import prepare_over_ssh
+from metalswarm.machine.media import try_medium
+from metalswarm.machine.spec import MachineSpec
 from metalswarm.netboot.boot_host import ensure_service, read_kernels
 from metalswarm.netboot.server.fit import OTHER_BOOT_HOST, unstartable_mirror
-from metalswarm.settings.installation import BootSpec, InstallSpec
+from metalswarm.settings.installation import BootMethod, BootSpec, InstallSpec
 
 __all__ = ["check_install"]
 
@@ -29,6 +32,12 @@ def check_install(ctx: Context, host: str) -> None:
     if host in checked or wanted.install is None or boot is None:
         return
     _check_mirror(ctx, host, boot, wanted.install)
+    spec = MachineSpec.of(ctx.fleet, host)
+    if boot.method is BootMethod.SSH:
+        prepare_over_ssh(ctx, spec).check()
+    elif boot.method is BootMethod.MEDIA:
+        ensure_service(ctx, boot, ctx.fleet.images(boot))
+        try_medium(ctx, boot, spec)
     checked.add(host)
 
 

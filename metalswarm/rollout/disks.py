@@ -142,10 +142,11 @@ def describe_disks(
     yield from _reinstalls(erased.again, wanted, killed)
     yield from _first_installs(erased.first, wanted)
     yield from _repeated_installs(erased.repeated, begun)
+    yield from _over_ssh(new, erased)
     yield from _spared_disks({name: wanted.get(name) for name in (*erased.again, *erased.first)} | begun)
     for name in sorted(unfinished_hosts(changes, installed).difference(erased.repeated)):
         yield _abandoned_install(name, installed[name].begun, new.hosts[name].generation)
-    yield from _unknown_servers(erased, changes)
+    yield from _unknown_servers(new, erased, changes)
     yield from _recognised_systems(changes)
 
 
@@ -176,6 +177,11 @@ def _repeated_installs(names: Collection[str], installs: Mapping[str, InstallSpe
         yield _line(hosts, f"WILL BE INSTALLED again{what}, {unless}", may=[Verb.INSTALL, *_POWER])
 
 
+def _over_ssh(new: Fleet, erased: Erased) -> Iterator[Line]:
+    if hosts := [name for names in erased for name in names if new.installs_over_ssh(name)]:
+        yield _line(hosts, "installed over SSH by kexec; after a power cut during it, only a rescue system helps")
+
+
 def _spared_disks(installs: Mapping[str, InstallSpec | None]) -> Iterator[Line]:
     if spared := [name for name, install in installs.items() if install and install.spares_disks]:
         what = "UUIDs and labels that clash with the new system are changed; their data stays"
@@ -187,7 +193,7 @@ def _abandoned_install(host: str, begun: int, wanted: int) -> Line:
     return _line([host], text, may=_POWER)
 
 
-def _unknown_servers(erased: Erased, changes: Collection[Change]) -> Iterator[Line]:
+def _unknown_servers(new: Fleet, erased: Erased, changes: Collection[Change]) -> Iterator[Line]:
     """Describe new and replaced servers, whose disks no record knows."""
     replaced = {change.host for change in changes if change.replaced}
     arriving = {change.host for change in changes if change.disks is DiskLoss.FIRST} | replaced
@@ -195,7 +201,12 @@ def _unknown_servers(erased: Erased, changes: Collection[Change]) -> Iterator[Li
         only = "if a lower generation of this stack is on the disk"
         text = f"WILL BE REINSTALLED {only}; other data is not erased without `blank: true`"
         yield _line(erased.returned, text, may=[Verb.INSTALL, *_POWER])
-    if unknown := arriving.difference(erased.first, erased.again, erased.returned):
+    unknown = arriving.difference(erased.first, erased.again, erased.returned)
+    if running := {name for name in unknown if new.installs_over_ssh(name)}:
+        only = "if it runs a system that this stack has used with generation 0"
+        text = f"WILL BE INSTALLED {only}; other data is not erased without `blank: true`"
+        yield _line(running, text, may=[Verb.INSTALL, Verb.POWER_ON])
+    if unknown := unknown - running:
         text = "boots from disk so that its system can be identified; nothing is erased without `blank: true`"
         yield _line(unknown, text, may=[Verb.POWER_ON])
     if replaced:

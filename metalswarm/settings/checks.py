@@ -6,7 +6,7 @@ import ipaddress
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 
-from metalswarm.settings.boot import check_boot
+from metalswarm.settings.boot import check_boot, is_installed_over_ssh
 from metalswarm.settings.daemon import check_daemon
 from metalswarm.settings.hooks import HookModel
 from metalswarm.settings.inventory import Inventory
@@ -251,6 +251,14 @@ def _check_pool_hosts(
         given.add(host)
 
 
+def _refuse_installs(path: Path, host: str, generation: int, leaving: dict[str, OnLeave], problems: Problems) -> None:
+    asked = [f"generation: {generation}"] if generation else []
+    asked += [f"{key}: {value}" for key, value in leaving.items() if value is OnLeave.REINSTALL]
+    for what in asked:
+        allowed = "a host with a BMC, or `boot: {host: here, method: ssh}`"
+        problems.add(path, f"has no BMC, which {what} needs", allowed, value=host)
+
+
 def _check_metal(
     path: Path, host: str, pool: PoolModel, intent: Intent, inventory: Inventory, problems: Problems
 ) -> None:
@@ -260,9 +268,10 @@ def _check_metal(
     generation = max(pool.generation, spec.generation if spec else 0)
     leaving = {"on_leave": pool.on_leave, "on_destroy": pool.on_destroy}
     if facts and not facts.bmc:
-        asked = [f"generation: {generation}"] if generation else []
-        asked += ["power: off"] if pool.power is PowerState.OFF else []
-        asked += [f"{key}: {value}" for key, value in leaving.items() if value is not OnLeave.KEEP]
+        if not is_installed_over_ssh(facts.access, intent):
+            _refuse_installs(path, host, generation, leaving, problems)
+        asked = ["power: off"] if pool.power is PowerState.OFF else []
+        asked += [f"{key}: {value}" for key, value in leaving.items() if value is OnLeave.OFF]
         asked += chassis_settings(pool, spec)
         for what in asked:
             problems.add(path, f"has no BMC, which {what} needs", "a host with a BMC", value=host)

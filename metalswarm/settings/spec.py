@@ -15,7 +15,7 @@ from metalswarm.settings.data_folder import USUAL_FOLDER, DataFolder
 from metalswarm.settings.docker import DATA_ROOT, DockerSpec, DockerStackSpec
 from metalswarm.settings.fencing import Fence
 from metalswarm.settings.https import HttpsSpec
-from metalswarm.settings.installation import BootSpec, InstallSpec, System
+from metalswarm.settings.installation import BootMethod, BootSpec, InstallSpec, System
 from metalswarm.settings.layout import NetworkSpec
 from metalswarm.settings.limits import Deadlines, DestroyRule, Limits
 from metalswarm.settings.requirements import Expectations
@@ -441,6 +441,12 @@ class Fleet:
         """Return the boot service of a host's network; None without one."""
         serving = (boot for boot in self.boot if boot.serves(access.address))
         return min(serving, key=lambda boot: not boot.subnet, default=None)
+
+    def installs_over_ssh(self, host: str) -> bool:
+        """Return True if a host of the inventory would be installed from its running system."""
+        facts = self.facts(host)
+        boot = self.boot_service(facts.access) if facts else None
+        return boot is not None and boot.method is BootMethod.SSH
 
     def images(self, boot: BootSpec) -> tuple[System, ...]:
         """Return the disk images that a boot service needs for the hosts in pools."""

@@ -57,7 +57,8 @@ def decide_former(voters: Collection[FormerVoter]) -> tuple[str, ...]:
         raise PlanRefused(
             f"the old system of {names} may still run as a manager or Consul server, and would join the restored one",
             next_step=f"switch off {names}. If no BMC can confirm that, give up the data there: "
-            f"{_set('lost', running)}. {by_bmc(running[0], console=False, power='off')}",
+            f"{_set('lost', running)}. {by_bmc(running[0], console=False, power='off')}. "
+            "With `boot.method: ssh`, start the rescue system there instead",
         )
     if kept := sorted(one.host for one in voters if one.off and not (one.blank or one.lost)):
         names = ", ".join(kept)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from metalswarm.advice import by_bmc
@@ -217,15 +217,20 @@ def _command(state: RecoveryState, dead: Iterable[str] = ()) -> str:
     return f"metalswarm recover {state.cluster}" + "".join(f" --dead {name}" for name in dead)
 
 
-def edits_after(cluster: str, dead: Mapping[str, int]) -> str:
+def edits_after(cluster: str, dead: Mapping[str, int], without_bmc: Sequence[str] = ()) -> str:
     """Return the edits and the command that bring removed managers and Consul servers back.
 
     :param cluster: name in the settings.
     :param dead: generation of each removed host in the settings.
+    :param without_bmc: those that no BMC can install.
     """
     names = " and ".join(sorted(dead))
     edits = [f"set `hosts.{host}.generation: {number + 1}` in the stack file" for host, number in sorted(dead.items())]
     override = f"clusters.{cluster}.override"
+    if without_bmc:
+        page = manual("bare-metal/over-ssh.md")
+        rescue = f"start the rescue system of {' and '.join(without_bmc)} for an installation over SSH ({page})"
+        edits = [rescue, *(f"set `hosts.{host}.blank: true` in the inventory" for host in without_bmc), *edits]
     return (
         f"{', '.join(edits)}, set `{override}: [tolerance]` in the stack file, run `pulumi up`, which erases the disks "
         f"of {names} and installs them again, and remove `{override}` from the stack file. "

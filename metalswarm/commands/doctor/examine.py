@@ -403,7 +403,7 @@ def _observe_bmc(ctx: Context, facts: HostFacts, budget: SessionLimits) -> BmcSt
         pool=ctx.bmcs,
         run=ctx.run,
         timeout=ctx.fleet.deadlines.bmc,
-        mailbox=bool(spec and spec.install and not by_medium),
+        mailbox=bool(spec and spec.install and not (by_medium or ctx.fleet.installs_over_ssh(facts.name))),
     )
     if spec and by_medium and seen.power:
         try:

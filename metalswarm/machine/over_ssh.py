@@ -1,0 +1,171 @@
+"""Installation with `boot.method: ssh`. Each run looks at the system that answers, and continues from there."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+import yaml
+
+from metalswarm.actions import Action, Verb
+from metalswarm.bmc.mailbox import new_secret
+from metalswarm.context import Context
+from metalswarm.errors import SILENT, HostError, HostFault, PlanRefused
+from metalswarm.host.marker import Marker, MarkerState, read_marker
+from metalswarm.machine.spec import MachineSpec
+from metalswarm.netboot.boot_host import Report, arm_task, forget_task, read_reports, read_task, service_address
+from metalswarm.netboot.kexec.load import load_ram_system, rehearse
+from metalswarm.netboot.kexec.plan import Answering, Known, Step, choose_step, fit_task, from_rescue
+from metalswarm.netboot.kexec.ram_system import is_ram_system, login_archive, old_survey
+from metalswarm.netboot.kexec.survey import Survey, take_survey
+from metalswarm.netboot.kexec.tunnel import serve_task
+from metalswarm.netboot.task import PORT, Event, InstallTask
+from metalswarm.settings.installation import LOOPBACK, BootMethod, BootSpec
+from metalswarm.ssh.keys import authorized_keys
+from metalswarm.ssh.session import Ssh
+
+__all__ = ["FIRST_LOGIN_SECONDS", "SshInstall", "is_over_ssh"]
+
+FIRST_LOGIN_SECONDS = 45.0
+"""A first boot may install the login key this long after sshd has started."""
+
+
+def is_over_ssh(ctx: Context, spec: MachineSpec) -> bool:
+    """Return True if the host is installed from its running system."""
+    boot = ctx.fleet.boot_service(spec.access) if spec.install and spec.generation else None
+    return boot is not None and boot.method is BootMethod.SSH
+
+
+class _Begun(dict[str, InstallTask | str]):
+    """By host: the task that this run has given a RAM system, or the host key of a new system that it has found."""
+
+    def close(self) -> None:
+        self.clear()
+
+
+@dataclass(frozen=True)
+class SshInstall:
+    """The installation of one host by a running boot service.
+
+    :ivar task: from the settings; the running system completes it.
+    """
+
+    ctx: Context
+    spec: MachineSpec
+    boot: BootSpec
+    task: InstallTask
+
+    def check(self) -> None:
+        """Go through all refusals while the host is in service. Leaves nothing on it.
+
+        :raises PlanRefused: the installation would be refused.
+        """
+        ssh = self._connect()
+        # The marker asks for an installation only once the host is released.
+        if self._choose(ssh, again=ssh.host_key == self.ctx.saved_host_key(self.spec.host)) is Step.START:
+            survey = take_survey(ssh)
+            checks = rehearse(self.ctx, self.boot, self._fitted(survey), survey)
+            load_ram_system(self.ctx, self.boot, ssh, survey, checks, start_with=None)
+
+    def begin(self, *, again: bool = False) -> None:
+        """Start the RAM system, unless it runs or has finished.
+
+        :param again: also install a system of this stack that has the wanted generation.
+        :raises PlanRefused: the installation is refused; the host is unchanged.
+        """
+        ctx, host, ssh = self.ctx, self.spec.host, self._connect()
+        step, begun = self._choose(ssh, again=again), ctx.shared(_Begun)
+        if step is Step.NOTHING:
+            begun[host] = ssh.host_key
+            return
+        if step is Step.START:
+            begun[host] = self._start(ssh)
+        else:
+            ctx.run.progress(f"{host}: its installation continues in the RAM system")
+            begun[host] = (step is Step.RESUME and read_task(ctx, self.boot, host)) or self._repeat(ssh)
+        ctx.run.record(Action(Verb.INSTALL, host))
+
+    def finish(self) -> tuple[Report, ...]:
+        """Wait until the system is installed, and return the reports. Begins if an earlier run has decided on it."""
+        host, begun = self.spec.host, self.ctx.shared(_Begun)
+        if host not in begun:
+            self.begin()
+        found = begun.pop(host)
+        if isinstance(found, str):
+            return (Report(Event.INSTALLED, found),)
+        return serve_task(self.ctx, self.boot, self.spec.access, found)
+
+    def _connect(self) -> Ssh:
+        """Log in to whichever system answers. :func:`choose_step` judges its host key."""
+        ctx, host, limits = self.ctx, self.spec.host, self.ctx.fleet.deadlines
+        may_boot = read_task(ctx, self.boot, host) is not None
+        deadline = ctx.run.deadline(limits.boot if may_boot else limits.ssh)
+        grace = FIRST_LOGIN_SECONDS if may_boot else 0
+        ctx.ssh.forget(host)
+        try:
+            return ctx.ssh.connect(self.spec.access, deadline=deadline, auth_grace=grace)
+        except HostError as error:
+            if error.fault in SILENT:
+                error.next_step = f"make SSH work, because {host} is installed over it. Or {from_rescue(host)}"
+            elif error.fault is HostFault.AUTH:
+                error.next_step = f"{error.next_step}. Most rescue systems accept only the user root"
+            raise
+
+    def _choose(self, ssh: Ssh, *, again: bool) -> Step:
+        found = _answering(self.spec, ssh.host_key, read_marker(ssh), again=again)
+        return choose_step(self.spec.host, found, self._known())
+
+    def _known(self) -> Known:
+        ctx, spec = self.ctx, self.spec
+        pinned = ctx.access(spec.host).host_key if ctx.fleet.facts(spec.host) else None
+        known = Known({*filter(None, (pinned, ctx.expected_host_key(spec.host)))}, given_up=spec.blank or spec.lost)
+        if (task := read_task(ctx, self.boot, spec.host)) is None:
+            return known
+        said = {report.event: report.text for report in read_reports(ctx, self.boot, spec.host)}
+        has_begun = task.incarnation == spec.incarnation and Event.STARTED in said and Event.FAILED not in said
+        return replace(known, ram_key=task.ram_key, installed_key=said.get(Event.INSTALLED, ""), has_begun=has_begun)
+
+    def _fitted(self, survey: Survey) -> InstallTask:
+        assert self.spec.install is not None
+        has_own = "network" in (yaml.safe_load(self.spec.install.user_data) or {})
+        try:
+            task = fit_task(self.task, survey, self.spec.access.address, has_own_network=has_own)
+        except PlanRefused as refused:
+            refused.host = self.spec.host
+            raise
+        url = "" if self.boot.interface == LOOPBACK else f"http://{service_address(self.ctx, self.boot)}:{PORT}"
+        return replace(task, secret=new_secret(), secret_from="its SSH login", image_url=url)  # noqa: S106
+
+    def _start(self, ssh: Ssh) -> InstallTask:
+        ctx, spec, survey = self.ctx, self.spec, take_survey(ssh)
+        task = self._fitted(survey)
+        checks = rehearse(ctx, self.boot, task, survey)
+        # A rescue system does not see the volumes on the disks.
+        ctx.before_erase(ctx, spec.host, replace(spec.access, host_key=ssh.host_key) if read_marker(ssh) else None)
+        keys = "\n".join(authorized_keys(ctx.credentials.ssh_login(spec.access.key)))
+        archive, ram_key = login_archive(spec.owner, task, survey, spec.access.user, keys)
+        # Before the start, so that the next run knows the RAM system's host key.
+        task = self._arm(task, ram_key)
+        try:
+            load_ram_system(ctx, self.boot, ssh, survey, checks, start_with=archive)
+        except PlanRefused:
+            forget_task(ctx, self.boot, spec.host)
+            raise
+        return task
+
+    def _repeat(self, ssh: Ssh) -> InstallTask:
+        return self._arm(self._fitted(old_survey(ssh)), ssh.host_key)
+
+    def _arm(self, task: InstallTask, ram_key: str) -> InstallTask:
+        task = replace(task, ram_key=ram_key)
+        arm_task(self.ctx, self.boot, task, self.spec.access.address)
+        return task
+
+
+def _answering(spec: MachineSpec, host_key: str, marker: Marker | None, *, again: bool) -> Answering:
+    if marker is None:
+        return Answering(host_key)
+    is_ours = marker.owner == spec.owner
+    if marker.state is MarkerState.CLAIMED and not (is_ours and marker.host == spec.host):
+        return Answering(host_key, claimed_as=f"{marker.host} of the stack {marker.owner}")
+    is_wanted = is_ours and marker.generation >= spec.generation and not (again or marker.wipe)
+    return Answering(host_key, is_ram_system(marker), is_ours, is_wanted)

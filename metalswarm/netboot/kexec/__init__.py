@@ -1,0 +1,1 @@
+"""The way into the RAM system from a running system, over SSH."""

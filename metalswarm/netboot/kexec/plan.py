@@ -1,0 +1,140 @@
+"""Decisions of an installation over SSH. No BMC vouches for the server, so they rest on the system that answers."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Collection
+from dataclasses import dataclass, replace
+from enum import Enum
+
+from metalswarm.errors import PlanRefused
+from metalswarm.host.network_plan import network_document
+from metalswarm.netboot.kexec.network import copied_network, ram_link, refuse_lockout
+from metalswarm.netboot.kexec.survey import Survey
+from metalswarm.netboot.server.machine import parse_machine
+from metalswarm.netboot.task import InstallTask
+
+__all__ = ["Answering", "Known", "Step", "choose_step", "fit_task", "from_rescue"]
+
+_SSH_PORT = 22
+
+
+class Step(Enum):
+    START = "start the RAM system"
+    REPEAT = "give the RAM system a new task"
+    RESUME = "let the RAM system finish its task"
+    NOTHING = "the new system answers"
+
+
+@dataclass(frozen=True)
+class Answering:
+    """The system at the host's address.
+
+    :ivar is_ram: a RAM system.
+    :ivar is_ours: it has an ownership marker of this stack.
+    :ivar is_wanted: that marker has the wanted generation, and nothing asks for an installation.
+    :ivar claimed_as: the other host or stack whose valid marker it has; empty for none.
+    """
+
+    host_key: str
+    is_ram: bool = False
+    is_ours: bool = False
+    is_wanted: bool = False
+    claimed_as: str = ""
+
+
+@dataclass(frozen=True)
+class Known:
+    """What the stack and the boot service know of the host.
+
+    :ivar system_keys: SSH host keys of the systems that this stack has set up; none before the first contact.
+    :ivar ram_key, installed_key: host keys of the last task's RAM system, and of the system that it has installed.
+    :ivar has_begun: that task is for the wanted incarnation, has begun, and has not failed.
+    :ivar given_up: the inventory has `blank` or `lost`.
+    """
+
+    system_keys: Collection[str] = ()
+    ram_key: str = ""
+    installed_key: str = ""
+    has_begun: bool = False
+    given_up: bool = False
+
+
+def from_rescue(host: str) -> str:
+    """Return the advice for a server whose own system cannot start the installation."""
+    return (
+        f"start the rescue system of {host} with your SSH key, and set `hosts.{host}.blank: true` in the inventory, "
+        "which erases its disks"
+    )
+
+
+def choose_step(host: str, found: Answering, known: Known) -> Step:
+    """Decide how an installation continues.
+
+    :raises PlanRefused: nothing allows erasing the machine that answers.
+    """
+    if found.claimed_as:
+        step = f"correct `hosts.{host}.address` in the inventory, or remove that server from its pool first"
+        raise PlanRefused(f"the server at its address is {found.claimed_as}", host=host, next_step=step)
+    if found.host_key == known.ram_key:
+        return Step.RESUME if known.has_begun else Step.REPEAT
+    is_installed = found.host_key == known.installed_key
+    if found.is_wanted or (is_installed and known.has_begun and not found.is_ours):
+        return Step.NOTHING
+    if not (is_installed or known.given_up):
+        _refuse_stranger(host, found, known.system_keys)
+    return Step.REPEAT if found.is_ram else Step.START
+
+
+def _refuse_stranger(host: str, found: Answering, keys: Collection[str]) -> None:
+    if found.is_ram:
+        what = "runs the RAM system of an installation that another boot host has begun"
+    elif not found.is_ours:
+        what = "is running without our ownership marker"
+    elif keys and found.host_key not in keys:
+        what = "has another SSH host key than its last system"
+    else:
+        return
+    step = f"if this is the right server, set `hosts.{host}.blank: true` in the inventory, which erases its disks"
+    raise PlanRefused(what, host=host, seen=f"host key {found.host_key}", next_step=step)
+
+
+def fit_task(task: InstallTask, survey: Survey, address: str, *, has_own_network: bool) -> InstallTask:
+    """Return the task with the card and the network of the running system.
+
+    :param address: in the inventory.
+    :param has_own_network: the pool's `user_data` has the key `network`, which is taken as it is.
+    :raises PlanRefused: the RAM system or the new system would not run, or not be reachable.
+    """
+    _refuse_machine(task, survey)
+    link = ram_link(survey)
+    if task.network:
+        # The RAM system chooses the cards. Only their number matters here.
+        cards = link.macs * (1 + sum(each.nics.count.exactly or 0 for each in task.network.links))
+        refuse_lockout(survey, link, network_document(task.network, cards), address)
+    elif not has_own_network:
+        document = copied_network(survey)
+        refuse_lockout(survey, link, document, address)
+        task = replace(task, network_config=json.dumps(document, indent=2))
+    return replace(task, macs=link.macs)
+
+
+def _refuse_machine(task: InstallTask, survey: Survey) -> None:
+    host = task.host
+    if survey.is_container or survey.cpu != "x86_64":
+        what = "it is a container" if survey.is_container else f"its CPU is {survey.cpu}"
+        step = f"keep {host} in a pool without `system` and `generation`, and install it by other means"
+        raise PlanRefused(f"{what}, and the boot service installs only x86-64 servers", next_step=step)
+    present = parse_machine(survey.hardware).macs
+    if task.macs and not set(task.macs) & set(present):
+        raise PlanRefused(
+            "the server at its address has none of its `macs`",
+            seen=", ".join(present),
+            next_step=f"correct `hosts.{host}.address` or `hosts.{host}.macs` in the inventory",
+        )
+    if survey.port != _SSH_PORT and not re.search(rf"(Port |ListenStream=){survey.port}\b", task.user_data):
+        raise PlanRefused(
+            f"its sshd has port {survey.port}, and that of the new system would have {_SSH_PORT}",
+            next_step=f"let the pool's `user_data` write `Port {survey.port}` to /etc/ssh/sshd_config.d/port.conf",
+        )

@@ -1,0 +1,83 @@
+"""What a running system knows of its machine and its network."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass
+from ipaddress import ip_address
+from typing import Any
+
+from metalswarm.host.hardware import SCRIPT
+from metalswarm.script_files import read_script
+from metalswarm.ssh.session import Ssh
+
+__all__ = ["Entry", "Survey", "parse_survey", "take_survey"]
+
+Entry = Mapping[str, Any]
+"""An interface, an address or a route, as `ip -json` prints it."""
+
+_SURVEY = read_script(__package__, "survey.sh")
+_DRIVERS = read_script("metalswarm.netboot", "ram/drivers.sh")
+_NETWORK = ("links=", "routes=", "reply=")
+
+
+@dataclass(frozen=True)
+class Survey:
+    """Parsed output of survey.sh, hardware.sh and drivers.sh.
+
+    :ivar text: the output itself.
+    :ivar client, address, port: of the SSH connection, as the server sees it.
+    :ivar memory, available: in bytes.
+    :ivar links: by name.
+    :ivar reply: the route to `client`.
+    :ivar wireless: names of cards.
+    """
+
+    text: str
+    client: str
+    address: str
+    port: int
+    cpu: str
+    is_container: bool
+    memory: int
+    available: int
+    links: Mapping[str, Entry]
+    routes: tuple[Entry, ...]
+    reply: Entry
+    dns: tuple[str, ...]
+    wireless: tuple[str, ...]
+
+    @property
+    def hardware(self) -> str:
+        """The lines for the boot service, without those about the interfaces of containers."""
+        return "\n".join(line for line in self.text.splitlines() if not (line.startswith(_NETWORK) or "=veth" in line))
+
+
+def take_survey(ssh: Ssh) -> Survey:
+    """Ask a running system. Changes nothing."""
+    return parse_survey(ssh.script(f"(\n{_SURVEY}\n)\nset +e\n{SCRIPT}\n{_DRIVERS}", timeout=120).stdout)
+
+
+def parse_survey(text: str) -> Survey:
+    found: dict[str, list[str]] = {}
+    for line in text.splitlines():
+        key, _, value = line.partition("=")
+        found.setdefault(key, []).append(value)
+    client, _, address, port = found["login"][0].split()
+    dns = (each for each in found.get("dns", ()) if "%" not in each and not ip_address(each).is_loopback)
+    return Survey(
+        text=text,
+        client=client,
+        address=address,
+        port=int(port),
+        cpu=found["cpu"][0],
+        is_container="container" in found,
+        memory=int(found["memory"][0]) * 1024,
+        available=int(found["available"][0]) * 1024,
+        links={link["ifname"]: link for link in json.loads(found["links"][0])},
+        routes=tuple(route for table in found["routes"] for route in json.loads(table or "[]")),
+        reply=json.loads(found["reply"][0])[0],
+        dns=tuple(dict.fromkeys(dns)),
+        wireless=tuple(found.get("wireless", ())),
+    )
