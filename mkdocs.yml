@@ -53,6 +53,7 @@ nav:
       - bare-metal/installation.md
       - bare-metal/boot-network.md
       - bare-metal/over-ssh.md
+      - bare-metal/virtual-media.md
       - bare-metal/systems.md
       - bare-metal/disks.md
       - bare-metal/network.md

@@ -11,7 +11,7 @@ from metalswarm.cluster.preview import names_in_short
 from metalswarm.machine.plan import DiskLoss, disk_loss
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.rollout.change import Change, Installed, Operation
-from metalswarm.settings.installation import InstallSpec
+from metalswarm.settings.installation import BootMethod, InstallSpec
 from metalswarm.settings.spec import Fleet, HostSpec, OnLeave
 
 __all__ = [
@@ -143,6 +143,7 @@ def describe_disks(
     yield from _first_installs(erased.first, wanted)
     yield from _repeated_installs(erased.repeated, begun)
     yield from _over_ssh(new, erased)
+    yield from _from_media(new, erased)
     yield from _spared_disks({name: wanted.get(name) for name in (*erased.again, *erased.first)} | begun)
     for name in sorted(unfinished_hosts(changes, installed).difference(erased.repeated)):
         yield _abandoned_install(name, installed[name].begun, new.hosts[name].generation)
@@ -180,6 +181,14 @@ def _repeated_installs(names: Collection[str], installs: Mapping[str, InstallSpe
 def _over_ssh(new: Fleet, erased: Erased) -> Iterator[Line]:
     if hosts := [name for names in erased for name in names if new.installs_over_ssh(name)]:
         yield _line(hosts, "installed over SSH by kexec; after a power cut during it, only a rescue system helps")
+
+
+def _from_media(new: Fleet, erased: Erased) -> Iterator[Line]:
+    services = {
+        name: new.boot_service(facts.access) for names in erased for name in names if (facts := new.facts(name))
+    }
+    if hosts := [name for name, boot in services.items() if boot and boot.method is BootMethod.MEDIA]:
+        yield _line(hosts, "installed from a virtual CD; the BMC's other CDs are ejected")
 
 
 def _spared_disks(installs: Mapping[str, InstallSpec | None]) -> Iterator[Line]:

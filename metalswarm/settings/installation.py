@@ -70,7 +70,7 @@ class BootSpec:
         isolated = "; installed systems get no gateway" if self.subnet and not self.gateway else ""
         if self.method is BootMethod.MEDIA:
             where = f"at {self.media_url}" if self.media_url else f"on {self.interface}"
-            return f"{self.place} serves virtual CDs {where}; an installation ejects its BMC's other CDs{isolated}"
+            return f"{self.place} serves virtual CDs {where}{isolated}"
         does = {
             Dhcp.PROXY: "adds the boot loader to your DHCP server's answers",
             Dhcp.FULL: "answers DHCP requests",

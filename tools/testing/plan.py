@@ -14,7 +14,7 @@ _LONGEST = 600
 """Seconds that a job should take at most, because an interrupted job starts over."""
 PRODUCTION = "lab/production (long)"
 """Job whose two emulated servers fill both processors, and need longer than that for their installation alone."""
-_EMULATED = ("boot_host", "boot_parts", "console", "first_rack", "netboot", "over_ssh", "production")
+_EMULATED = ("boot_host", "boot_parts", "console", "first_rack", "media", "netboot", "over_ssh", "production")
 
 
 def is_too_long(job: str, seconds: float) -> bool:
