@@ -223,8 +223,10 @@ class RedfishConnection:
         sent = clock()
         answer = self._http.exchange(method, path, headers=headers, body=body, limit=limit)
         self._answer_seconds = clock() - sent
-        if answer.ok and self._answer_seconds >= _SLOW and "deadlines.bmc" in self._granted.setting:
-            self._extend_deadline()
+        if answer.ok and self._answer_seconds >= _SLOW:
+            self._login.delay = self._answer_seconds
+            if "deadlines.bmc" in self._granted.setting:
+                self._extend_deadline()
         if self._concealed and method != "GET":
             return replace(answer, body=answer.body.replace(self._concealed, b"(hidden)"))
         return answer
@@ -235,7 +237,6 @@ class RedfishConnection:
         end = min(granted.run.clock() + _PATIENCE * self._answer_seconds, start + _PATIENCE * granted.seconds)
         if end > self.deadline.at:
             self.deadline = Deadline(end, end - start, granted.run, f"{granted.setting}, extended")
-        self._login.delay = self._answer_seconds
 
     @contextmanager
     def cleaning_up(self) -> Iterator[None]:
