@@ -51,7 +51,7 @@ def doctor(
 
     --record takes a host, or a BMC's IP address. An address needs no stack if METALSWARM_BMC_DEFAULT has user:password.
 
-    Exit codes: 0 no findings or only certificates that expire soon, 1 findings, 2 invalid arguments or settings.
+    Exit codes: 0 no findings or only warnings, 1 findings, 2 invalid arguments or settings.
     """
     if record:
         from metalswarm.cli.record import DirectAccess, save_recording
