@@ -255,8 +255,8 @@ def test_a_slow_bmc_gets_more_time_while_it_answers(make_pool, redfish, at):
 
 def test_a_slow_bmc_gets_time_for_the_logout_after_a_power_command(make_pool, redfish, at):
     responder, lines = redfish(), []
-    run = Run(clock=lambda: 4.0 * len(responder.log), progress=lines.append)
-    responder.fault({"match": {"method": "DELETE"}, "action": "serve", "latency": 0.5})
+    run = Run(clock=lambda: time.monotonic() + 8.0 * responder.asked("POST", "Reset"), progress=lines.append)
+    responder.fault({"match": {"method": "DELETE"}, "action": "serve", "latency": 3.5})
     with make_pool(interval=0).open(at(responder), deadline=run.deadline(Limit(120, "deadlines.power"))) as bmc:
         bmc.power_on()
     assert ([line for line in lines if "session" in line], responder.open_sessions) == ([], 0)
