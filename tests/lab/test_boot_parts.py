@@ -2,31 +2,43 @@
 
 from __future__ import annotations
 
+import gzip
 import hashlib
 import json
 import os
 import re
+import socket
 import subprocess
 import sys
 import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from functools import partial
+from http.server import BaseHTTPRequestHandler, SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
+import asyncssh
 import pytest
 
 from lab.machine.cloud_image import ensure_cloud_image
 from lab.spec import LabSpec
+from metalswarm.host.marker import read_marker
 from metalswarm.netboot.archive import boot_program
+from metalswarm.netboot.kexec import ram_system
 from metalswarm.netboot.server.image import DiskImage, read_image
 from metalswarm.netboot.server.machine import parse_machine
 from metalswarm.netboot.server.packages import fetch_packages
 from metalswarm.netboot.server.prepare import system_files
+from metalswarm.netboot.task import InstallTask
+from metalswarm.settings.access import Access
 from metalswarm.settings.codec import decode, encode
+from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.installation import System
+from metalswarm.ssh.pool import SshPool
 from metalswarm.wait import Run
+from tests.unit.netboot.surveys import ADDRESS, CLIENT, survey
 
 pytestmark = pytest.mark.lab
 COVERS = ("metalswarm/netboot",)
@@ -131,6 +143,8 @@ def test_the_ram_system_has_the_drivers_of_all_disks_and_only_their_firmware(boo
     files = run("sh", "-c", 'zstd -dc "$1" | cpio --quiet -t', "sh", boot_host.folder / "ram/ram")
     for driver in ("vmd", "nvme", "hpsa", "mpi3mr", "megaraid_sas", "bnxt_en", "ice"):
         assert f"/{driver}.ko\n" in files
+    for driver in ("bonding", "8021q", "r8152", "mmc_block", "sdhci-pci"):
+        assert f"/{driver}.ko\n" in files, "for rented servers and small PCs"
     assert "firmware/isci/isci_firmware.bin\n" in files
     assert "carl9170" not in files, "firmware of a wireless card, from the same package"
 
@@ -178,6 +192,37 @@ def run_inside(ram: Path, script: str, *arguments: str) -> str:
     alone = ("unshare", "--mount", "--propagation", "private", "--pid", "--fork", "--kill-child")
     inside = (*alone, "sh", "-euc", IN_RAM_SYSTEM, "sh")
     return run(*inside, ram, "sh", script, *arguments)
+
+
+def test_the_ram_system_takes_the_hosts_usual_login_and_opens_a_tunnel(ram: Path, tmp_path: Path) -> None:
+    key, task = asyncssh.generate_private_key("ssh-ed25519"), InstallTask("1", "n1", secret="ab12")
+    with socket.create_server(("127.0.0.1", 0)) as one, socket.create_server(("127.0.0.1", 0)) as other:
+        port, far_port = one.getsockname()[1], other.getsockname()[1]
+    old = survey(login=f"{CLIENT} 1 {ADDRESS} {port}")
+    archive, host_key = ram_system.login_archive("a/b", task, old, "admin", key.export_public_key().decode())
+    subprocess.run(["cpio", "--quiet", "-iu"], input=gzip.decompress(archive), cwd=ram, check=True)
+    serve = """echo 'ListenAddress 127.0.0.1' >>/task/sshd_config; . /steps/over_ssh.sh
+        start_sshd || cat /run/sshd.log >&2
+        timeout 60 sh -c 'until [ -e /task/leave ]; do sleep 1; done' && sleep 3"""
+    access = Access("n1", "127.0.0.1", port, "admin", sudo=True, host_key=host_key)
+    (tmp_path / "ping").write_text("ok")
+    with (
+        ThreadPoolExecutor() as background,
+        ThreadingHTTPServer(("127.0.0.1", 0), partial(SimpleHTTPRequestHandler, directory=tmp_path)) as service,
+        SshPool(Credentials({"metalswarm:ssh-default": key.export_private_key().decode()}, {})) as pool,
+    ):
+        running = background.submit(run_inside, ram, serve)
+        threading.Thread(target=service.handle_request, daemon=True).start()
+        ssh = pool.connect(access, deadline=Run().deadline(30))
+        assert ram_system.is_ram_system(read_marker(ssh))
+        assert (ram_system.old_survey(ssh), ram_system.has_written(ssh)) == (old, False)
+        with ssh.tunnel_back(far_port, service.server_address) as is_open:
+            assert ssh.run(["wget", "-qO-", f"http://127.0.0.1:{far_port}/ping"]).stdout == "ok"
+            assert is_open()
+        ram_system.give_task(ssh, task)
+        assert (ram / "task/secret").read_text() == "ab12\n"
+        ram_system.restart(ssh)
+        running.result()
 
 
 class Interrupted(BaseHTTPRequestHandler):
