@@ -8,7 +8,7 @@ import yaml
 
 from metalswarm.actions import Action, Verb
 from metalswarm.bmc.mailbox import new_secret
-from metalswarm.context import Context
+from metalswarm.context import Context, FencedHost
 from metalswarm.errors import SILENT, HostError, HostFault, PlanRefused
 from metalswarm.host.marker import Marker, MarkerState, read_marker
 from metalswarm.machine.spec import MachineSpec
@@ -59,12 +59,16 @@ class SshInstall:
 
         :raises PlanRefused: the installation would be refused.
         """
-        ssh = self._connect()
+        ctx, ssh = self.ctx, self._connect()
+        is_in_state = ssh.host_key == ctx.saved_host_key(self.spec.host)
         # The marker asks for an installation only once the host is released.
-        if self._choose(ssh, again=ssh.host_key == self.ctx.saved_host_key(self.spec.host)) is Step.START:
+        if self._choose(ssh, again=is_in_state) is Step.START:
             survey = take_survey(ssh)
-            checks = rehearse(self.ctx, self.boot, self._fitted(survey), survey)
-            load_ram_system(self.ctx, self.boot, ssh, survey, checks, start_with=None)
+            checks = rehearse(ctx, self.boot, self._fitted(survey), survey)
+            load_ram_system(ctx, self.boot, ssh, survey, checks, start_with=None)
+        if not is_in_state and read_marker(ssh) is None:
+            # Nothing can be removed from the old system while a rescue system runs.
+            ctx.fencing.note(self.spec.host, FencedHost("runs another system", proven=False, other_system=True))
 
     def begin(self, *, again: bool = False) -> None:
         """Start the RAM system, unless it runs or has finished.

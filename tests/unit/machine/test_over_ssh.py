@@ -1,0 +1,200 @@
+"""Installations of a host without a BMC, from the settings to the reports. The boot host is a directory."""
+
+import json
+from contextlib import nullcontext
+from dataclasses import replace
+from pathlib import Path
+
+import asyncssh
+import pytest
+
+from metalswarm.commands.cluster_backup.plan import edits_after
+from metalswarm.context import Context
+from metalswarm.errors import HostError, HostFault, PlanRefused, SettingsError
+from metalswarm.host.marker import MARKER_PATH, Marker, MarkerState
+from metalswarm.machine import install, over_ssh
+from metalswarm.machine.boot import arm_boot
+from metalswarm.machine.power import release_power
+from metalswarm.machine.preflight import check_install
+from metalswarm.machine.spec import MachineSpec
+from metalswarm.netboot import boot_host
+from metalswarm.netboot.kexec import tunnel
+from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.spec import OnLeave
+from metalswarm.ssh.pool import SshPool
+from tests.unit.netboot.surveys import ADDRESS, survey
+from tests.unit.small_fleet import OWNER, small_fleet
+from tests.waiting import hurried
+
+SSH = {"host": "here", "method": "ssh"}
+
+
+def fleet_of(root: Path, boot: object = SSH, *, blank: bool = False, **pool: object):
+    web = {"purpose": "ready", "hosts": ["n1"], "generation": 1, "system": "debian-13", **pool}
+    wanted = {"inventory": ["inventory.yaml"], "boot": boot, "pools": {"web": web}, "deadlines": {"boot": 60}}
+    return small_fleet(root, wanted, n1={"address": ADDRESS, "bmc": "none", "blank": blank})
+
+
+class Server:
+    """The host's SSH sessions.
+
+    :ivar host_key: of the system that runs; empty while none answers.
+    :ivar after_kexec: host keys that the next logins meet instead of that of the RAM system.
+    :ivar ends: last report of a task.
+    """
+
+    def __init__(self, folder: Path) -> None:
+        self.folder, self.host_key, self.acts = folder, "old", []
+        self.files = {MARKER_PATH: Marker(OWNER, "n1", 0, "g0", MarkerState.CLAIMED, False, "1").to_json().encode()}
+        self.read, self.after_kexec, self.ends = self.files.get, [], "installed"
+
+    def connect(self, access, **_):
+        if "kexec" in self.acts and self.after_kexec:
+            self.host_key = self.after_kexec.pop(0)
+        if not self.host_key or access.host_key not in (None, self.host_key):
+            raise HostError("no login", fault=HostFault.HOST_KEY if self.host_key else HostFault.UNREACHABLE)
+        self.access = access
+        return self
+
+    def load(self, *_, start_with):
+        self.acts.append("kexec" if start_with else "trial")
+        if start_with:
+            self.host_key = json.loads((self.folder / "tasks/n1.json").read_text())["ram_key"]
+
+    def take_task(self, *_):
+        self.acts.append("task")
+        with (self.folder / "logs/n1").open("a") as log:
+            log.writelines(json.dumps({"time": 0, "event": e, "text": "new"}) + "\n" for e in ("started", self.ends))
+
+    def restart(self, _):
+        self.acts.append("restart")
+        self.host_key = "new"
+        self.files.clear()
+
+    def tunnel_back(self, *_):
+        return nullcontext(lambda: True)
+
+    def run(self, argv, **_):
+        assert argv == ["sync"]
+
+
+@pytest.fixture
+def server(tmp_path, monkeypatch):
+    server = Server(tmp_path / "shop.prod.lo")
+    for name in ("tasks", "logs", "machines"):
+        (server.folder / name).mkdir(parents=True)
+    (server.folder / "address").write_text("127.0.0.1")
+    for owner, replaced in {
+        boot_host: {"_ROOT": str(tmp_path)},
+        boot_host.os: {"geteuid": lambda: 0},
+        SshPool: {"connect": server.connect},
+        install: {"ensure_service": lambda *_: None},
+        over_ssh: {"rehearse": lambda *_: "", "load_ram_system": server.load}
+        | dict.fromkeys(("take_survey", "old_survey"), lambda _: survey()),
+        tunnel: {"give_task": server.take_task, "restart": server.restart},
+    }.items():
+        for name, value in replaced.items():
+            monkeypatch.setattr(owner, name, value)
+    return server
+
+
+@pytest.fixture
+def new_run(tmp_path, server):
+    key = asyncssh.generate_private_key("ssh-ed25519").export_private_key().decode()
+
+    def begin(**settings):
+        ctx = Context.open(
+            fleet_of(tmp_path, **settings), Credentials({"metalswarm:ssh-default": key}, {}), hurried(20)
+        )
+        return replace(ctx, saved_host_key=lambda _: "old"), MachineSpec.of(ctx.fleet, "n1")
+
+    return begin
+
+
+def test_a_host_with_its_first_system_is_tried_and_installed_once(new_run, server, records):
+    ctx, spec = new_run()
+    check_install(ctx, "n1")
+    assert arm_boot(ctx, spec, records).installed == 1
+    assert install.await_install(ctx, spec).host_key == "new"
+    assert install.await_install(*new_run(blank=True)).host_key == "new", "after a kill during its first boot"
+    assert server.acts == ["trial", "kexec", "task", "restart"]
+
+
+def test_a_lost_host_is_installed_from_its_rescue_system_once_it_is_blank(new_run, server, records):
+    server.host_key = "rescue"
+    server.files.clear()
+    with pytest.raises(PlanRefused, match=r"set `hosts.n1.blank: true`"):
+        check_install(new_run()[0], "n1")
+    ctx, spec = new_run(blank=True)
+    check_install(ctx, "n1")
+    assert ctx.fencing.known("n1").other_system, "its old resources are dropped"
+    arm_boot(ctx, spec, records)
+    assert server.acts == ["trial", "kexec"]
+
+
+def test_the_guard_of_volumes_comes_before_the_ram_system(new_run, server, records):
+    def refuse(*_):
+        raise PlanRefused("has the only copy")
+
+    ctx, spec = new_run()
+    with pytest.raises(PlanRefused, match="only copy"):
+        arm_boot(replace(ctx, before_erase=refuse), spec, records)
+    assert (server.acts, records.read("n1")) == ([], None)
+
+
+def test_a_refusal_of_the_ram_system_restarts_the_old_system(new_run, server):
+    server.ends = "failed"
+    with pytest.raises(HostError, match="restarts its old system"):
+        install.await_install(*new_run())
+    assert server.acts == ["kexec", "task", "restart"]
+
+
+def test_a_failure_after_the_first_write_is_repeated_in_the_ram_system(new_run, server):
+    server.ends, server.files["/run/written"] = "failed", b""
+    with pytest.raises(HostError, match="stays in the RAM system"):
+        install.await_install(*new_run())
+    server.ends = "installed"
+    install.await_install(*new_run())
+    assert server.acts == ["kexec", "task", "task", "restart"]
+
+
+@pytest.mark.parametrize(
+    ("answers", "advice"),
+    [(["old", ""], "reset n1 .* disks were not changed"), (["old", "", "old"], "it has restarted")],
+)
+def test_a_kexec_that_hangs_is_told_from_one_that_returns(new_run, server, answers, advice):
+    server.after_kexec = [*answers]
+    with pytest.raises(HostError, match=advice):
+        install.await_install(*new_run())
+
+
+def test_a_host_that_leaves_is_erased_if_its_pool_says_so(new_run, server):
+    server.files[MARKER_PATH] = Marker(OWNER, "n1", 1, "g1", MarkerState.RELEASED, False, "1").to_json().encode()
+    release_power(*new_run(on_leave="reinstall"), OnLeave.REINSTALL)
+    assert server.acts == ["kexec", "task", "restart"]
+    assert not (server.folder / "tasks/n1.json").exists()
+
+
+def test_rented_servers_can_stand_beside_a_rack(tmp_path):
+    fleet = fleet_of(tmp_path, [SSH, {"host": "here", "interface": "eno2", "subnet": "10.0.0.0/24"}])
+    assert [fleet.installs_over_ssh(host) for host in ("n1", "n2")] == [True, False]
+
+
+@pytest.mark.parametrize(
+    ("settings", "problem"),
+    [
+        ({"boot": {"host": "here", "interface": "eno2"}}, "has no BMC, which generation: 1 needs.*method: ssh"),
+        ({"boot": SSH | {"dhcp": "none"}}, "has no effect with method: ssh"),
+        ({"purpose": "free", "power": "off"}, "is installed over SSH, so it must run"),
+        ({"on_leave": "off"}, "has no BMC, which on_leave: off needs"),
+    ],
+)
+def test_settings_that_need_more_than_ssh_are_refused(tmp_path, settings, problem):
+    with pytest.raises(SettingsError, match=problem):
+        fleet_of(tmp_path, **settings)
+
+
+def test_a_recovery_sends_dead_managers_without_a_bmc_to_their_rescue_system():
+    advice = edits_after("blue", {"n2": 0}, ["n2"])
+    assert advice.startswith("start the rescue system of n2")
+    assert "set `hosts.n2.blank: true` in the inventory, set `hosts.n2.generation: 1`" in advice
