@@ -7,7 +7,7 @@ TOOLS := $(PYTHON) -m tools
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help venv test test-integration test-long test-full test-lab test-histories lint docs demo demo-metal demo-down bench bench-ansible bench-bmc bench-floating bench-https bench-lifecycle bench-netboot bench-scale bench-simulated bench-volumes lock
+.PHONY: help venv test test-integration test-long test-full test-lab test-histories lint docs demo demo-metal demo-down bench bench-ansible bench-bmc bench-daily bench-floating bench-https bench-lifecycle bench-netboot bench-scale bench-simulated bench-volumes lock
 
 help:  ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -72,6 +72,9 @@ bench-ansible: venv  ## measure changes of a cluster beside an Ansible playbook 
 
 bench-bmc: venv  ## measure 300 BMCs beside ipmitool and Ansible into docs/benchmarks.md (as root)
 	@$(VENV)/python -m bench.bmc
+
+bench-daily: venv  ## measure a release, its preview and its image transfer into docs/benchmarks.md (as root)
+	@$(VENV)/python -m bench.daily
 
 bench-lifecycle: venv  ## measure changes of a cluster into docs/benchmarks.md (as root)
 	@$(VENV)/python -m bench.lifecycle
