@@ -12,7 +12,7 @@ from metalswarm.context import Context
 from metalswarm.errors import SILENT, HostError, HostFault, SettingsError
 from metalswarm.machine.bios import stage_bios
 from metalswarm.machine.boot_device import remove_network_boot, request_installer
-from metalswarm.machine.media import check_medium, medium_service, remove_medium
+from metalswarm.machine.media import check_medium, medium_service, removal_advice, remove_medium
 from metalswarm.machine.over_ssh import SshInstall, is_over_ssh
 from metalswarm.machine.reports import await_report
 from metalswarm.machine.spec import MachineSpec
@@ -235,7 +235,10 @@ def await_install(ctx: Context, spec: MachineSpec) -> Installed:
         nonlocal may_last
         if may_last and any(report.event == Event.STARTED for report in reports):
             may_last = not _remove_lasting_boot(ctx, spec)
-        return _outcome(spec, reports)
+        outcome = _outcome(spec, reports)
+        if outcome and may_last and medium_service(ctx, spec):
+            return replace(outcome, warnings=(*outcome.warnings, f"{spec.host}: {removal_advice(spec)}"))
+        return outcome
 
     try:
         boot, what = _service(ctx, spec), "its system is installed"

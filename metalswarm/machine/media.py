@@ -15,7 +15,7 @@ from ipaddress import ip_network
 from metalswarm.bmc.errors import OTHER_METHOD, advice, failure
 from metalswarm.bmc.interface import Bmc, BootTarget, HasVirtualMedia, Power
 from metalswarm.context import Context
-from metalswarm.errors import BmcError, BmcFault, HostError, HostFault
+from metalswarm.errors import BmcError, BmcFault, HostError, HostFault, MetalError
 from metalswarm.machine.boot_device import booted_by_uefi, request_boot
 from metalswarm.machine.console_log import showing_console
 from metalswarm.machine.identity import refuse_other_machine
@@ -28,9 +28,7 @@ from metalswarm.settings.installation import BootMethod, BootSpec
 from metalswarm.settings.layout import Bond
 from metalswarm.settings.spec import LastingBoot
 
-__all__ = ["booting_from_medium", "check_medium", "medium_service", "remove_medium", "try_medium"]
-
-_BY_HAND = "Eject the virtual CD and remove its boot override on the BMC's web page {page}"
+__all__ = ["booting_from_medium", "check_medium", "medium_service", "removal_advice", "remove_medium", "try_medium"]
 
 
 def medium_service(ctx: Context, spec: MachineSpec) -> BootSpec | None:
@@ -107,8 +105,11 @@ def booting_from_medium(ctx: Context, boot: BootSpec, spec: MachineSpec) -> Iter
         with showing_console(ctx, spec.bmc):
             what = "has booted from the virtual CD"
             await_report(ctx, boot, spec.host, what, _has_booted, bmc=spec.bmc, macs=spec.macs, access=spec.access)
-    finally:
-        remove_medium(ctx, boot, spec)
+    except BaseException as error:
+        if not remove_medium(ctx, boot, spec) and isinstance(error, MetalError):
+            error.next_step += f". {removal_advice(spec)}"
+        raise
+    remove_medium(ctx, boot, spec)
 
 
 def remove_medium(ctx: Context, boot: BootSpec, spec: MachineSpec) -> bool:
@@ -119,6 +120,12 @@ def remove_medium(ctx: Context, boot: BootSpec, spec: MachineSpec) -> bool:
         ctx.run.progress(f"{spec.host}: its virtual CD stays on {boot.place}: {error.brief}")
     is_ejected = _clean_up(ctx, spec, _eject)
     return _clean_up(ctx, spec, _restore_boot) and is_ejected
+
+
+def removal_advice(spec: MachineSpec) -> str:
+    """Return the next step after :func:`remove_medium` has failed."""
+    assert spec.bmc is not None
+    return advice("A virtual CD or its boot override may be left: remove both on the BMC's web page {page}", spec.bmc)
 
 
 def _has_booted(reports: tuple[Report, ...]) -> bool | None:
@@ -169,11 +176,10 @@ def _restore_boot(ctx: Context, spec: MachineSpec) -> None:
 
 def _clean_up(ctx: Context, spec: MachineSpec, step: Callable[[Context, MachineSpec], None]) -> bool:
     """Run a step also after Ctrl-C. Its failure is only a warning, so that it hides no other error."""
-    assert spec.bmc is not None
     try:
         step(_uncancelled(ctx), spec)
     except (BmcError, HostError) as error:
-        cure = f". {advice(_BY_HAND, spec.bmc)}" if isinstance(error, BmcError) else ""
+        cure = f". {removal_advice(spec)}" if isinstance(error, BmcError) else ""
         ctx.run.progress(f"{spec.host}: {error.brief}{cure}")
         return False
     return True

@@ -203,7 +203,17 @@ def test_a_cd_that_cannot_be_ejected_is_named_and_does_not_boot_again(make_site)
     site.bmc.fault({"match": {"path": "EjectMedia"}, "action": "answer"})
     site.install()
     assert site.leftovers() == [site.booted[0]["cd"]]
-    assert "Eject the virtual CD" in "".join(site.lines)
+    with (site.folder / "logs/n1").open("a") as log:
+        log.write('{"time": 0, "event": "installed", "text": "ssh-ed25519 AAAA"}\n')
+    assert "virtual CD or its boot override may be left" in await_install(site.ctx, site.spec).warnings[0]
+
+
+def test_a_failure_names_the_cd_that_cannot_be_ejected(make_site):
+    site = make_site()
+    site.bmc.fault({"match": {"path": "EjectMedia"}, "action": "answer"})
+    site.bmc.fault(NO_POWER)
+    with pytest.raises(BmcError, match="virtual CD or its boot override may be left"):
+        site.install()
 
 
 def test_the_run_after_a_killed_one_lets_the_server_install_and_ejects_its_cd(killed):
