@@ -11,6 +11,7 @@ from metalswarm.compose.history import LastPlans
 from metalswarm.compose.names import HTTPS, PORTAINER, WORKLOADS
 from metalswarm.compose.output_cache import OutputCache
 from metalswarm.compose.portainer import portainer_stack
+from metalswarm.compose.program import find_compose
 from metalswarm.compose.project import Workspace, read_project
 from metalswarm.compose.proxy import proxy_stack
 from metalswarm.compose.routes import may_have_routes
@@ -72,6 +73,8 @@ def _read_projects(cluster: ClusterSpec, workspace: Workspace, problems: Problem
         stack, place = cluster.stacks[name], ("clusters", cluster.name, "stacks", name)
         return read_project(name, stack, workspace, problems_of[name], place)
 
+    if problems_of:
+        find_compose()  # otherwise each thread would start Compose to test it
     sources = in_parallel(read, problems_of, limit=_COMPOSE_PROCESSES)
     problems.lines += [line for own in problems_of.values() for line in own.lines]
     return sources

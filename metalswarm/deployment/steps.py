@@ -82,7 +82,7 @@ class Steps:
             if rebound(entry, bound):
                 await_runs_of(self.ctx, self.cluster, [entry])
                 update_service(self.ctx, self.managers, name, lambda current: rebound(current, bound))
-        self._note_digests(self._intact)
+        self._note_digests(self._entries(self._intact))
         return sorted(untouched - self._intact)
 
     @property
@@ -149,9 +149,11 @@ class Steps:
         for action in service_actions(cluster, [stack], self.before, after, seed, self.digests):
             ctx.run.record(action)
         # Taken now, so that a change by hand during the wait does not become part of the record.
-        self._note_digests(stage.services)
+        self._note_digests(after)
 
     def _await(self, services: Collection[str], step: str) -> None:
+        if not services:
+            return
         ids = [id_of(entry) for entry in self._entries(services)]
         failures = await_services(self.ctx, self.cluster, self.managers, ids, self.give_way, step, self.masks)
         removed = {*services} - {name_of(entry) for entry in self._entries(services)}
@@ -159,9 +161,9 @@ class Steps:
         for release in self.releases:
             release.note_failures(failures)
 
-    def _note_digests(self, services: Collection[str]) -> None:
+    def _note_digests(self, entries: Sequence[Entry]) -> None:
         seed = self.ctx.credentials.seed()
-        self.digests |= {name_of(entry): digest_service(entry, seed) for entry in self._entries(services)}
+        self.digests |= {name_of(entry): digest_service(entry, seed) for entry in entries}
 
     def _entries(self, services: Collection[str]) -> list[Entry]:
         with self.managers() as api:

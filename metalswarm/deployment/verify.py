@@ -92,6 +92,8 @@ def failed_updates(api: DockerApi, entries: Sequence[Entry]) -> set[str]:
 
 def await_rollbacks(ctx: Context, managers: Managers, services: Collection[str]) -> None:
     """Wait while Swarm rolls these services back, or may still do so. One that hangs does not hold up its repair."""
+    if not services:
+        return
 
     def undecided(api: DockerApi) -> list[Entry]:
         return [entry for entry in api.services() if name_of(entry) in services and _may_roll_back(entry)]

@@ -28,7 +28,7 @@ from metalswarm.volumes.spec import Binding, Group, Host
 from metalswarm.volumes.takeover import prepare_restore, restore_lost
 from metalswarm.wait import Pending
 
-__all__ = ["place_group", "place_new", "prepare_restores", "stranded"]
+__all__ = ["place_groups", "place_new", "prepare_restores", "stranded"]
 
 _NOWHERE = (
     "no other active host meets the placement and has room for the services",
@@ -144,21 +144,31 @@ def prepare_restores(record: Record, now: Review, groups: Sequence[Group]) -> No
         prepare_restore(record, times)
 
 
-def place_group(record: Record, now: Review, group: Group, *, leaving: str = "") -> Pending | None:
-    """Move the existing volumes of a group to one host that fits, unless they are on one.
+def place_groups(record: Record, now: Review, groups: Sequence[Group], *, leaving: str = "") -> Pending | None:
+    """Move the existing volumes of each group to one host that fits, unless they are on one.
 
     :param leaving: host that must not keep them.
     :returns: Pending if this update has to finish a host first.
     :raises PlanRefused: they cannot move, and the settings do not give them up.
     :raises ImageMissing: the new host cannot get the image of a service, which keeps running.
     """
-    ctx, seen = record.ctx, record.look()
+    seen = None
+    for group in groups:
+        seen = seen or record.look()
+        homes = _by_host(seen, group)
+        targets = choose_hosts(group, seen.bindings, list_hosts(record.ctx, record.cluster, seen), leaving=leaving)
+        is_in_place = bool(targets) and homes.keys() == {targets[0].name}
+        if not homes or is_in_place:
+            continue
+        if pending := _relocate(record, now, seen, group, targets):
+            return pending
+        seen = None  # the move has changed the bindings and the room on the hosts
+    return None
+
+
+def _relocate(record: Record, now: Review, seen: Seen, group: Group, targets: Sequence[Host]) -> Pending | None:
     homes = _by_host(seen, group)
-    targets = choose_hosts(group, seen.bindings, list_hosts(ctx, record.cluster, seen), leaving=leaving)
-    is_in_place = bool(targets) and homes.keys() == {targets[0].name}
-    if not homes or is_in_place:
-        return None
-    if reason := _reason_to_wait(ctx, now.census, homes, targets):
+    if reason := _reason_to_wait(record.ctx, now.census, homes, targets):
         return Pending(f"{group.describe()}: {reason}")
     sources = [_read_source(record, now, group, volumes, host) for host, volumes in homes.items()]
     return _Relocation(record, seen, now.census, group, sources).to_one_of(targets)
@@ -325,9 +335,9 @@ def _give_up_rest(record: Record, census: Census, group: Group, target: Host) ->
             await_running(record, record.look().bound_to([name]), target.name)
 
 
-def place_new(record: Record, groups: Sequence[Group]) -> None:
+def place_new(record: Record, seen: Seen, groups: Sequence[Group]) -> None:
     """Choose hosts for the volumes that do not exist yet. Without one that fits, their services stay pending."""
-    ctx, seen = record.ctx, record.look()
+    ctx = record.ctx
     hosts, bindings = {host.name: host for host in list_hosts(ctx, record.cluster, seen)}, dict(seen.bindings)
     for group in groups:
         new = [name for name in group.volumes if name not in bindings]

@@ -34,7 +34,7 @@ from metalswarm.volumes.hosts import RunNotes, is_busy, list_hosts, loses_member
 from metalswarm.volumes.known import Known, write_known
 from metalswarm.volumes.move import await_running
 from metalswarm.volumes.observe import Seen, read_bindings
-from metalswarm.volumes.placing import place_group, place_new, prepare_restores
+from metalswarm.volumes.placing import place_groups, place_new, prepare_restores
 from metalswarm.volumes.plan import released
 from metalswarm.volumes.record import Record
 from metalswarm.volumes.review import Review, explain, groups_of, refuse, review
@@ -109,12 +109,12 @@ class ClusterVolumes:
                     return Pending(f"{silent} is being changed, and cannot say whether it still has its volumes")
             refuse_redefined(record, now)
             refuse(self._ctx, [doubt for name, doubt in now.doubts.items() if now.group_of(name).consumers])
-            return next(filter(None, (place_group(record, now, group) for group in now.groups)), None)
+            return place_groups(record, now, now.groups)
 
         with self._after(step):
             seen = record.look()
             groups = self._groups(seen)
-            place_new(record, groups)
+            place_new(record, seen, groups)
             self._reopen(seen, wanted)
             yield {one.name: {*one.volumes} & {*group.volumes} for group in groups for one in group.consumers}
             seen = record.look()
@@ -365,7 +365,7 @@ class ClusterVolumes:
             groups = [group for group in (self._groups(now.seen) if here else ()) if here & {*group.volumes}]
             if leaving:
                 before_departure(record, now, groups, host)
-            if pending := next(filter(None, (place_group(record, now, one, leaving=leaving) for one in groups)), None):
+            if pending := place_groups(record, now, groups, leaving=leaving):
                 return pending
             if leaving in self._notes.erased:
                 seen = record.look()

@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from metalswarm.deployment import drift, steps
-from tests.simulator import test_guards
+from tests.simulator import docker, test_guards
 from tests.simulator.site import MIGRATE, WEB, image_in, site
 from tests.simulator.test_guards import Start, User
 
@@ -238,3 +238,22 @@ def test_a_killed_release_can_be_reverted(user: User, boundary: int) -> None:
     user.simulation.stacks["site"] = site("app:1")
     user.succeeds("up; status")
     assert (running(user), states(user)["site"]) == (["app:1"] * 2, "applied")
+
+
+def test_other_stacks_with_volumes_add_no_requests_to_a_release(user: User, monkeypatch: pytest.MonkeyPatch) -> None:
+    answer, paths = docker.answer, []
+
+    def counted(world, host, method, path, *request):
+        paths.append(path)
+        return answer(world, host, method, path, *request)
+
+    def readings_of_the_swarm() -> int:
+        paths.clear()
+        user.succeeds("version; up")
+        return paths.count("/swarm")
+
+    monkeypatch.setattr(docker, "answer", counted)
+    few, stacks = readings_of_the_swarm(), user.simulation.stacks
+    stacks |= {f"shop{number}": copy.deepcopy(stacks["shop"]) for number in range(4)}
+    user.succeeds("up")
+    assert readings_of_the_swarm() == few > 0
