@@ -36,6 +36,7 @@ from metalswarm.machine.plan import (
 from metalswarm.machine.power import keep_power, power_off_seconds, reach_power, switch_off, switch_on
 from metalswarm.machine.records import Entry, HostRecords
 from metalswarm.machine.spec import MachineSpec
+from metalswarm.machine.unsaved import continue_installation
 from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.spec import FirmwareMode, HostFacts, PowerState
 from metalswarm.wait import Pending, wait_until
@@ -227,6 +228,14 @@ def refuse_lower_generation(ctx: Context, spec: MachineSpec, records: HostRecord
     wanted = ctx.fleet.hosts.get(spec.host)
     if wanted is None or wanted.generation >= spec.generation:
         return
+    if is_over_ssh(ctx, spec):  # its task stays, because only that knows the RAM system
+        raise HostError(
+            f"generation {spec.generation} was begun over SSH, but the configuration has {wanted.generation}",
+            fault=HostFault.NOT_READY,
+            host=spec.host,
+            next_step=f"{continue_installation(spec.host, spec.generation)}. Do not restart a server that waits in the "
+            f"RAM system. If its old system runs, you can instead remove {spec.host} from its pool for one update",
+        )
     if spec.bmc:
         with ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(ctx.fleet.deadlines.bmc)) as bmc:
             bmc.set_boot_device(BootTarget.DEFAULT, once=False, efi=None)

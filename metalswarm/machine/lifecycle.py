@@ -87,7 +87,7 @@ class _FirstBoot:
 
     def await_ready(self, access: Access) -> ReadyResult:
         ctx, chassis = self.ctx, self.chassis
-        installing = self._repeat_missed_boot()
+        installing = self._may_be_unfinished() if is_over_ssh(ctx, chassis) else self._repeat_missed_boot()
         installed = None
         with showing_console(ctx, chassis.bmc):
             if installing and chassis.install:
@@ -101,16 +101,20 @@ class _FirstBoot:
             return replace(report, identified_by=installed.identified_by, warnings=installed.warnings + report.warnings)
         return report
 
+    def _may_be_unfinished(self) -> bool:
+        """Return False if the record has the new system. Another workstation may have begun it and left none here."""
+        before = self.before
+        if before and before.installed >= self.spec.generation and not (before.armed or before.wipe):
+            return False
+        refuse_lower_generation(self.ctx, self.chassis, self.records)
+        return True
+
     def _repeat_missed_boot(self) -> bool:
         """Boot again if an earlier run has waited in vain. Return True if an installation is under way."""
         ctx, chassis = self.ctx, self.chassis
         if self.before is None:
             return False
         installing = self.before.armed == self.spec.incarnation
-        if is_over_ssh(ctx, chassis):
-            if installing:
-                refuse_lower_generation(ctx, chassis, self.records)
-            return installing  # The wait continues from the system that answers.
         if installing and is_dropped(ctx, chassis):
             # Also for the next run, if this one ends before the machine boots.
             self._note_missed()

@@ -14,7 +14,7 @@ from metalswarm.host.marker import Marker, MarkerState, read_marker
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.netboot.boot_host import Report, arm_task, forget_task, read_reports, read_task, service_address
 from metalswarm.netboot.kexec.load import load_ram_system, rehearse
-from metalswarm.netboot.kexec.plan import Answering, Known, Step, choose_step, fit_task, from_rescue
+from metalswarm.netboot.kexec.plan import Answering, Known, Step, choose_step, fit_task, from_rescue, is_same_work
 from metalswarm.netboot.kexec.ram_system import is_ram_system, login_archive, old_survey
 from metalswarm.netboot.kexec.survey import Survey, take_survey
 from metalswarm.netboot.kexec.tunnel import serve_task
@@ -126,10 +126,12 @@ class SshInstall:
             return known
         said = {report.event: report.text for report in read_reports(ctx, self.boot, spec.host)}
         has_begun = task.incarnation == spec.incarnation and Event.STARTED in said and Event.FAILED not in said
+        known = replace(known, is_outdated=not is_same_work(task, self.task))
         return replace(known, ram_key=task.ram_key, installed_key=said.get(Event.INSTALLED, ""), has_begun=has_begun)
 
     def _fitted(self, survey: Survey) -> InstallTask:
         assert self.spec.install is not None
+        _refuse_boot_host(self.spec, self.boot, survey)
         has_own = "network" in (yaml.safe_load(self.spec.install.user_data) or {})
         try:
             task = fit_task(self.task, survey, self.spec.access.address, has_own_network=has_own)
@@ -163,6 +165,15 @@ class SshInstall:
         task = replace(task, ram_key=ram_key)
         arm_task(self.ctx, self.boot, task, self.spec.access.address)
         return task
+
+
+def _refuse_boot_host(spec: MachineSpec, boot: BootSpec, survey: Survey) -> None:
+    """Refuse a server that the installation itself needs, under another name."""
+    place = (spec.access.login_address, spec.access.port)
+    is_boot_host = boot.access is not None and (boot.access.login_address, boot.access.port) == place
+    if is_boot_host or any(address["local"] == survey.client for _, address in survey.addresses):
+        what = "is its own boot host, jump host or workstation, and cannot install itself"
+        raise PlanRefused(what, host=spec.host, next_step="use another machine for that")
 
 
 def _answering(spec: MachineSpec, host_key: str, marker: Marker | None, *, again: bool) -> Answering:

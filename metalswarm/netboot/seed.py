@@ -16,6 +16,9 @@ __all__ = ["answers", "find_disk", "network_config", "user_data"]
 _MAC = "{mac}"
 """Placeholder for the MAC of the card that booted."""
 
+# Images have groups of these names, so useradd would refuse such a user without its primary group.
+_GROUPS = ("admin", "lxd", "netdev", "operator", "staff", "sudo", "users", "wheel")
+
 # Some installers have only one of the two programs. Without quotes, it fits into every answer file.
 _REPORT = "(curl -fsS {url}/installed/{id} || wget -q -O - {url}/installed/{id}) | sh"
 
@@ -29,6 +32,8 @@ def user_data(access: Access, public_key: str, own: str) -> str:
     login: dict[str, Any] = {"name": access.user, "ssh_authorized_keys": public_key.splitlines()}
     if access.user != "root":
         login |= {"sudo": "ALL=(ALL) NOPASSWD:ALL", "shell": "/bin/bash", "lock_passwd": True}
+    if access.user in _GROUPS:
+        login["primary_group"] = access.user
     theirs = yaml.safe_load(own) or {}
     theirs.pop("network", None)
     document = {

@@ -56,6 +56,7 @@ class InstallTask:
     :ivar secret_from: how the machine gets the secret, for reports.
     :ivar ram_key: SSH host key of a RAM system that is started by kexec.
     :ivar image_url: of the boot service, if such a system fetches the image beside its tunnel.
+    :ivar needs_netplan: other images would set up only a part of `network_config`.
     """
 
     id: str
@@ -78,3 +79,4 @@ class InstallTask:
     secret_from: str = "its BMC"  # noqa: S105
     ram_key: str = ""
     image_url: str = ""
+    needs_netplan: bool = False

@@ -42,7 +42,9 @@ _UPLOADS = 4
 
 _AROUND_CHECKS = """\
 fail() {{ echo "$1"; exit 1; }}
-report() {{ :; }}
+report() {{ # the only warning is that of a legacy BIOS, whose setup nobody may be able to open
+    fail "$other has a boot loader too, which the BIOS could start. Next: erase that disk with \\`wipe\\`"
+}}
 {checks}
 [ ! "$image_url" ] || timeout 20 wget -q -O /dev/null "$image_url/ping" ||
     fail "it does not reach $image_url. Next: open that port on the boot host, or remove \\`boot.interface\\`"

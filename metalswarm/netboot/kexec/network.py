@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from ipaddress import ip_address, ip_interface
+from ipaddress import ip_interface
 from typing import Any
 
 from metalswarm.errors import PlanRefused
-from metalswarm.host.network_plan import sections
 from metalswarm.netboot.kexec.survey import Entry, Survey
 from metalswarm.netboot.server.task_archive import RamLink
 
-__all__ = ["copied_network", "ram_link", "refuse_lockout"]
+__all__ = ["copied_network", "needs_netplan", "ram_link"]
 
 _LACP = "802.3ad"
 _SECTIONS = {"card": "ethernets", "bond": "bonds", "vlan": "vlans"}
@@ -33,6 +32,9 @@ def ram_link(survey: Survey) -> RamLink:
     if survey.reply["dev"] != name or "via" in survey.reply:
         what = f"SSH arrives at {name}, but the replies to {survey.client} take no gateway of that network"
         raise PlanRefused(what, seen=f"they leave through {survey.reply['dev']}", next_step=_RESCUE)
+    if "master" not in cards[0] and _own_mac(cards[0]) != cards[0]["address"]:
+        what = f"{cards[0]['ifname']} uses the MAC {cards[0]['address']}, and the RAM system would use the card's own"
+        raise PlanRefused(what, next_step="give the card its own MAC again, or start the server's rescue system")
     is_tagged = _kind(survey, link) == "vlan"
     lacp = _details(survey.links[link["link"]] if is_tagged else link).get("mode") == _LACP
     macs = tuple(map(_own_mac, cards))
@@ -60,51 +62,15 @@ def copied_network(survey: Survey) -> dict[str, Any]:
     return document
 
 
-def refuse_lockout(survey: Survey, link: RamLink, document: Mapping[str, Any], inventory_address: str) -> None:
-    """Refuse a new system that would not answer where the running one does.
-
-    :param document: its network, for netplan.
-    :raises PlanRefused: with the difference.
-    """
-    found = {address: _section_with(survey, document, address) for address in (survey.address, inventory_address)}
-    lacking = [f"the address {address}" for address, section in found.items() if section is None]
-    if (section := found[survey.address]) is not None:
-        lacking += _differences(survey, link, document, section)
-    if lacking:
-        raise PlanRefused(
-            f"the new system would be unreachable, because its network lacks {' and '.join(lacking)}",
-            seen=f"the running system answers {survey.client} from {link.address} on {survey.reply['dev']}",
-            next_step="correct `network` of its pool in the stack file. Without `network`, the new system gets the "
-            "addresses of the running system's cards, bonds and VLANs",
-        )
-
-
-def _section_with(survey: Survey, document: Mapping[str, Any], address: str) -> Entry | None:
-    parts = sections(document).values()
-    static = [part for part in parts if any(each.partition("/")[0] == address for each in part.get("addresses", ()))]
-    is_leased = any(each["local"] == address and each.get("dynamic") for _, each in _all_addresses(survey))
-    return next(iter(static or (part for part in parts if part.get("dhcp4") and is_leased)), None)
-
-
-def _differences(survey: Survey, link: RamLink, document: Mapping[str, Any], section: Entry) -> Iterator[str]:
-    if section.get("id", 0) != link.vlan:
-        yield f"VLAN {link.vlan}" if link.vlan else "an untagged address"
-    below = sections(document)[section["link"]] if "link" in section else section
-    if link.lacp and below.get("parameters", {}).get("mode") != _LACP:
-        yield "the LACP bond"
-    gateways = {route.get("via") for route in section.get("routes", ())}
-    is_near = any(ip_address(survey.client) in ip_interface(each).network for each in section.get("addresses", ()))
-    is_direct = "gateway" not in survey.reply and (is_near or None in gateways)
-    if not (section.get("dhcp4") or is_direct or link.gateway in gateways):
-        yield f"the gateway {link.gateway}" if link.gateway else f"a route to {survey.client}"
-
-
-def _all_addresses(survey: Survey) -> Iterator[tuple[Entry, Entry]]:
-    return ((link, address) for link in survey.links.values() for address in link.get("addr_info", ()))
+def needs_netplan(document: Mapping[str, Any]) -> bool:
+    """Return True unless a copied network has only cards with gateways in their subnets, which each image sets up."""
+    routes = [route for card in document.get("ethernets", {}).values() for route in card.get("routes", ())]
+    is_unusual = any("via" not in each or ("on-link" in each and ":" not in each["via"]) for each in routes)
+    return is_unusual or "bonds" in document or "vlans" in document
 
 
 def _holder(survey: Survey, address: str) -> tuple[Entry, Entry]:
-    for link, each in _all_addresses(survey):
+    for link, each in survey.addresses:
         if each["local"] == address:
             return link, each
     raise PlanRefused(f"SSH arrives at {address}, which none of its interfaces has", next_step=_RESCUE)
@@ -187,15 +153,22 @@ def _addressing(survey: Survey, link: Entry) -> dict[str, Any]:
         return {}
     own = (each for each in survey.routes if each.get("dev") == link["ifname"] and "via" not in each)
     routes = [_route(each, addresses) for each in own if each.get("protocol") in _CONFIGURED]
+    routes = [each for each in routes if "via" in each or not _is_near(each["to"], addresses)]
     made = {"addresses": addresses, "routes": routes, "nameservers": survey.dns and {"addresses": [*survey.dns]}}
     return {key: value for key, value in made.items() if value}
 
 
+def _is_near(target: str, addresses: list[str]) -> bool:
+    """Return True if an address or a network lies in the network of one of the addresses."""
+    network = ip_interface(target).network
+    return any(all(end in ip_interface(each).network for end in (network[0], network[-1])) for each in addresses)
+
+
 def _route(route: Entry, addresses: list[str]) -> dict[str, Any]:
     via = route.get("gateway", "")
-    anywhere = "::/0" if ":" in via else "0.0.0.0/0"
+    anywhere = "::/0" if ":" in via or "pref" in route else "0.0.0.0/0"
     made: dict[str, Any] = {"to": anywhere if route["dst"] == "default" else str(ip_interface(route["dst"]))}
     made |= {"via": via} if via else {"scope": "link"}
-    if via and not any(ip_address(via) in ip_interface(each).network for each in addresses):
+    if via and not _is_near(via, addresses):
         made["on-link"] = True
     return made | ({"metric": route["metric"]} if "metric" in route else {})

@@ -7,15 +7,17 @@ import re
 from collections.abc import Collection
 from dataclasses import dataclass, replace
 from enum import Enum
+from operator import attrgetter
 
 from metalswarm.errors import PlanRefused
 from metalswarm.host.network_plan import network_document
-from metalswarm.netboot.kexec.network import copied_network, ram_link, refuse_lockout
+from metalswarm.netboot.kexec.lockout import refuse_lockout
+from metalswarm.netboot.kexec.network import copied_network, needs_netplan, ram_link
 from metalswarm.netboot.kexec.survey import Survey
 from metalswarm.netboot.server.machine import parse_machine
 from metalswarm.netboot.task import InstallTask
 
-__all__ = ["Answering", "Known", "Step", "choose_step", "fit_task", "from_rescue"]
+__all__ = ["Answering", "Known", "Step", "choose_step", "fit_task", "from_rescue", "is_same_work"]
 
 _SSH_PORT = 22
 
@@ -51,6 +53,7 @@ class Known:
     :ivar system_keys: SSH host keys of the systems that this stack has set up; none before the first contact.
     :ivar ram_key, installed_key: host keys of the last task's RAM system, and of the system that it has installed.
     :ivar has_begun: that task is for the wanted incarnation, has begun, and has not failed.
+    :ivar is_outdated: the settings have changed since that task was armed.
     :ivar given_up: the inventory has `blank` or `lost`.
     """
 
@@ -58,6 +61,7 @@ class Known:
     ram_key: str = ""
     installed_key: str = ""
     has_begun: bool = False
+    is_outdated: bool = False
     given_up: bool = False
 
 
@@ -78,7 +82,7 @@ def choose_step(host: str, found: Answering, known: Known) -> Step:
         step = f"correct `hosts.{host}.address` in the inventory, or remove that server from its pool first"
         raise PlanRefused(f"the server at its address is {found.claimed_as}", host=host, next_step=step)
     if found.host_key == known.ram_key:
-        return Step.RESUME if known.has_begun else Step.REPEAT
+        return Step.RESUME if known.has_begun and not known.is_outdated else Step.REPEAT
     is_installed = found.host_key == known.installed_key
     if found.is_wanted or (is_installed and known.has_begun and not found.is_ours):
         return Step.NOTHING
@@ -100,6 +104,12 @@ def _refuse_stranger(host: str, found: Answering, keys: Collection[str]) -> None
     raise PlanRefused(what, host=host, seen=f"host key {found.host_key}", next_step=step)
 
 
+def is_same_work(one: InstallTask, other: InstallTask) -> bool:
+    """Return True if two tasks erase the same disks and install the same system."""
+    work = attrgetter("system", "disk", "wipe", "storage", "data_root", "network", "user_data")
+    return bool(work(one) == work(other))
+
+
 def fit_task(task: InstallTask, survey: Survey, address: str, *, has_own_network: bool) -> InstallTask:
     """Return the task with the card and the network of the running system.
 
@@ -116,7 +126,7 @@ def fit_task(task: InstallTask, survey: Survey, address: str, *, has_own_network
     elif not has_own_network:
         document = copied_network(survey)
         refuse_lockout(survey, link, document, address)
-        task = replace(task, network_config=json.dumps(document, indent=2))
+        task = replace(task, network_config=json.dumps(document, indent=2), needs_netplan=needs_netplan(document))
     return replace(task, macs=link.macs)
 
 
@@ -133,8 +143,11 @@ def _refuse_machine(task: InstallTask, survey: Survey) -> None:
             seen=", ".join(present),
             next_step=f"correct `hosts.{host}.address` or `hosts.{host}.macs` in the inventory",
         )
-    if survey.port != _SSH_PORT and not re.search(rf"(Port |ListenStream=){survey.port}\b", task.user_data):
+    if survey.port != _SSH_PORT and not re.search(
+        rf"(?<!#)(?<!# )(Port |ListenStream=){survey.port}\b", task.user_data
+    ):
         raise PlanRefused(
             f"its sshd has port {survey.port}, and that of the new system would have {_SSH_PORT}",
-            next_step=f"let the pool's `user_data` write `Port {survey.port}` to /etc/ssh/sshd_config.d/port.conf",
+            next_step=f"let the pool's `user_data` write `Port {survey.port}` to /etc/ssh/sshd_config.d/port.conf. "
+            "With SELinux, it must also label that port",
         )

@@ -19,6 +19,7 @@ Entry = Mapping[str, Any]
 
 _SURVEY = read_script(__package__, "survey.sh")
 _DRIVERS = read_script("metalswarm.netboot", "ram/drivers.sh")
+_STUB, _TAILSCALE = "127.0.0.53", "100.100.100.100"
 _NETWORK = ("links=", "routes=", "reply=")
 
 
@@ -31,6 +32,7 @@ class Survey:
     :ivar memory, available: in bytes.
     :ivar links: by name.
     :ivar reply: the route to `client`.
+    :ivar dns: servers that outlive this system. `has_dns` also counts those that run on it.
     :ivar wireless: names of cards.
     """
 
@@ -46,7 +48,13 @@ class Survey:
     routes: tuple[Entry, ...]
     reply: Entry
     dns: tuple[str, ...]
+    has_dns: bool
     wireless: tuple[str, ...]
+
+    @property
+    def addresses(self) -> list[tuple[Entry, Entry]]:
+        """Each link with each of its addresses."""
+        return [(link, address) for link in self.links.values() for address in link.get("addr_info", ())]
 
     @property
     def hardware(self) -> str:
@@ -65,7 +73,8 @@ def parse_survey(text: str) -> Survey:
         key, _, value = line.partition("=")
         found.setdefault(key, []).append(value)
     client, _, address, port = found["login"][0].split()
-    dns = (each for each in found.get("dns", ()) if "%" not in each and not ip_address(each).is_loopback)
+    resolvers = [each for each in found.get("dns", ()) if each != _STUB and "%" not in each]
+    dns = (each for each in resolvers if each != _TAILSCALE and not ip_address(each).is_loopback)
     return Survey(
         text=text,
         client=client,
@@ -79,5 +88,6 @@ def parse_survey(text: str) -> Survey:
         routes=tuple(route for table in found["routes"] for route in json.loads(table or "[]")),
         reply=json.loads(found["reply"][0])[0],
         dns=tuple(dict.fromkeys(dns)),
+        has_dns=bool(resolvers),
         wireless=tuple(found.get("wireless", ())),
     )

@@ -73,9 +73,8 @@ class _Tunnel:
         deadline = self.ctx.run.deadline(_LOGIN_SECONDS).look(_LOGIN_SECONDS)
         self.ssh, self.has_left = self.ctx.ssh.connect(self.access, deadline=deadline), True
         service = self.opened.enter_context(reach_service(self.ctx, self.boot))
-        is_open = self.opened.enter_context(self.ssh.tunnel_back(PORT, service))
-        give_task(self.ssh, self.task)
-        self.is_open = is_open
+        give_task(self.ssh, self.task)  # first, or an earlier task would go on through the tunnel
+        self.is_open = self.opened.enter_context(self.ssh.tunnel_back(PORT, service))
         return self.ssh
 
     def _without_tunnel(self, error: HostError) -> Pending:

@@ -49,6 +49,8 @@ fail() { # REASON
     reboot -f
 }
 
+before_writing() { :; } # see over_ssh.sh
+
 find_card() { # MAC: name its network card
     for path in /sys/class/net/*; do
         if [ "$(cat "$path/address" 2>/dev/null)" = "$1" ]; then

@@ -14,11 +14,11 @@ start_link() { # gives the address to the card with the MAC $mac, or to its bond
         ip link set lan up
     fi
     case $address in *:*) family=-6 ;; *) family=-4 ;; esac
-    ip $family address add "$address" dev "$link" || return
+    ip "$family" address add "$address" dev "$link" || return
     [ "$gateway" ] || return 0
     # The gateway may be outside the address's network.
-    ip $family route add "$gateway" dev "$link"
-    ip $family route add default via "$gateway" dev "$link"
+    ip "$family" route add "$gateway" dev "$link"
+    ip "$family" route add default via "$gateway" dev "$link"
 }
 
 start_bond() { # of $link and the cards of $members
@@ -37,8 +37,8 @@ start_bond() { # of $link and the cards of $members
 }
 
 stop_link() { # a single card stays on, so that a slow switch port forwards in the next round
-    ip $family route flush dev "$link"
-    ip $family address del "$address" dev "$link"
+    ip "$family" route flush dev "$link"
+    ip "$family" address del "$address" dev "$link"
     [ ! "$vlan" ] || ip link delete lan
     [ ! "$lacp" ] || ip link delete bond0
 }

@@ -1,11 +1,11 @@
-# A RAM system that was started by kexec. Runs in init.sh after /task/settings, and replaces `report` and `fail`.
+# A RAM system that was started by kexec. Runs in init.sh after /task/settings, and replaces some of its functions.
 # The workstation logs in, forwards $url to the boot service, and writes a task's secret to /task/secret. It creates
 # /task/leave when it has read the result. Once /run/written exists, the old system is lost and this one is the only
 # way into the server, so nothing but /task/leave restarts it.
 # shellcheck shell=sh disable=SC2154 # the variables of init.sh
 
 # Seconds in which the workstation must come, and in which it must read a refusal.
-FIRST_WAIT=600 LAST_WAIT=60
+FIRST_WAIT=600 LAST_WAIT=120
 
 start_sshd() {
     mkdir -p /run/sshd /dev/pts
@@ -32,6 +32,13 @@ fail() { # REASON
     exit 0
 }
 
+before_writing() { # an update with other settings may have replaced the task while it fetched its image
+    ! has_other_task || exit 0
+    touch /run/written
+}
+
+has_tunnel() { timeout 10 wget -q -O /dev/null "$url/ping" 2>/dev/null; }
+
 release_disks() { # from a task that has failed
     cut -d ' ' -f 2 /proc/mounts | grep -e '^/run/new' -e '^/run/old' -e '^/seed' | sort -r | xargs -r -n 1 umount
     mdadm --stop --scan >/dev/null 2>&1
@@ -41,7 +48,7 @@ release_disks() { # from a task that has failed
 serve_tasks() { # returns when the server may restart
     patience=$FIRST_WAIT
     until [ -e /task/leave ]; do
-        if has_other_task; then
+        if has_other_task && has_tunnel; then
             secret=$(cat /task/secret) patience=$LAST_WAIT
             new_nonce
             release_disks

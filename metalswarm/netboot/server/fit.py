@@ -152,6 +152,9 @@ def refuse_image(image: DiskImage, task: InstallTask) -> None:
     step = "take Debian's image, or an installer with an answer file"
     if task.storage and (image.release.id != "debian" or not image.root):
         raise _refusal("`storage` needs an image of Debian with its system on ext4", step)
+    if task.needs_netplan and not image.netplan:
+        why = "the running system's bond, VLAN or gateway outside its subnet needs an image with netplan"
+        raise _refusal(why, "take Debian or Ubuntu as `system`, or write `network` in the pool's `user_data`")
     if task.network and not image.netplan:
         raise _refusal("`network` needs an image with netplan", step)
 

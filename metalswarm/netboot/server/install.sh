@@ -5,7 +5,7 @@
 write_image() {
     fetch "$folder/disk.zst" "$digest" /run/image
     fetch_packages
-    touch /run/written
+    before_writing
     keep_apart $others
     erase_disks $wipe
     report writing "$disk"

@@ -54,7 +54,7 @@ modprobe -q raid1
 # The first copy of each mirror continues after the boot.
 echo 0 >/proc/sys/dev/raid/speed_limit_min
 echo 1 >/proc/sys/dev/raid/speed_limit_max
-touch /run/written
+before_writing
 keep_apart $others
 erase_disks $wipe
 

@@ -14,6 +14,7 @@ from metalswarm.errors import HostError, HostFault, PlanRefused, SettingsError
 from metalswarm.host.marker import MARKER_PATH, Marker, MarkerState
 from metalswarm.machine import install, over_ssh
 from metalswarm.machine.boot import arm_boot
+from metalswarm.machine.lifecycle import begin_incarnation
 from metalswarm.machine.power import release_power
 from metalswarm.machine.preflight import check_install
 from metalswarm.machine.spec import MachineSpec
@@ -22,6 +23,7 @@ from metalswarm.netboot.kexec import tunnel
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.spec import OnLeave
 from metalswarm.ssh.pool import SshPool
+from tests.unit.machine.test_life import READY
 from tests.unit.netboot.surveys import ADDRESS, survey
 from tests.unit.small_fleet import OWNER, small_fleet
 from tests.waiting import hurried
@@ -166,6 +168,31 @@ def test_a_kexec_that_hangs_is_told_from_one_that_returns(new_run, server, answe
     server.after_kexec = [*answers]
     with pytest.raises(HostError, match=advice):
         install.await_install(*new_run())
+
+
+@pytest.mark.parametrize(("wipe", "is_resumed"), [("all", True), (None, False)])
+def test_an_interrupted_task_is_resumed_only_with_the_same_settings(new_run, server, wipe, is_resumed):
+    storage, task = {"system": {"count": 2, "size": {"at_least": "1GB"}}}, server.folder / "tasks/n1.json"
+    install.begin_over_ssh(*new_run(wipe="all", storage=storage))
+    server.ends, before = "fetching", task.read_text()
+    server.take_task()
+    install.begin_over_ssh(*new_run(wipe=wipe, storage=storage))
+    assert (task.read_text() == before) is is_resumed
+
+
+def test_another_workstation_does_not_take_an_unknown_system_for_the_new_one(new_run, server, records):
+    server.files.clear()
+    ctx, spec = new_run()
+    with pytest.raises(PlanRefused, match="without our ownership marker"):
+        begin_incarnation(ctx, spec.access, READY, records, spec)
+
+
+def test_a_generation_that_is_taken_back_keeps_the_way_into_the_ram_system(new_run, server, records):
+    ctx, spec = new_run()
+    arm_boot(ctx, spec, records)
+    with pytest.raises(HostError, match="Do not restart"):
+        begin_incarnation(new_run(generation=0)[0], spec.access, READY, records, spec)
+    assert install.await_install(*new_run()).host_key == "new"
 
 
 def test_a_host_that_leaves_is_erased_if_its_pool_says_so(new_run, server):

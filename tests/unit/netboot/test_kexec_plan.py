@@ -8,18 +8,21 @@ import pytest
 from metalswarm.errors import PlanRefused
 from metalswarm.netboot.kexec.network import ram_link
 from metalswarm.netboot.kexec.plan import Answering, Known, Step, choose_step, fit_task
+from metalswarm.netboot.seed import user_data
+from metalswarm.netboot.server.fit import refuse_image
 from metalswarm.netboot.server.image import DiskImage, Release
 from metalswarm.netboot.server.rehearsal import Rehearsal, rehearse
 from metalswarm.netboot.server.task_archive import RamLink
 from metalswarm.netboot.task import InstallTask
+from metalswarm.settings.access import Access
 from metalswarm.settings.codec import encode
 from metalswarm.settings.installation import System
-from metalswarm.settings.layout import Bond, NetworkSpec, StorageSpec
+from metalswarm.settings.layout import Bond, NetworkSpec, Route, StorageSpec
 from metalswarm.settings.requirements import Amount, DiskKind, DiskSpec, NicSpec
 from tests.unit.netboot.surveys import ADDRESS, CLIENT, GATEWAY, HARDWARE, MAC, OWN, SECOND, bonded, link, survey
 
 TASK = InstallTask("n1-1", "n1", system=System("https://files/a.qcow2", "sha256:0"))
-NETWORK = NetworkSpec(1500, f"{ADDRESS}/32", GATEWAY)
+NETWORK = NetworkSpec(1500, f"{ADDRESS}/32", GATEWAY, ("192.0.2.53",))
 RAM = Answering("ram", is_ram=True, is_ours=True)
 WRITING = Known(ram_key="ram", has_begun=True)
 WRITTEN = replace(WRITING, installed_key="new")
@@ -79,6 +82,17 @@ def test_the_new_system_gets_the_lasting_addresses_and_a_gateway_outside_their_n
     ]
 
 
+def test_an_image_without_netplan_gets_only_a_plain_network():
+    plain = survey(link("eno1", OWN, OWN | {"local": "198.51.100.2", "prefixlen": 24}))
+    refuse_image(DiskImage(1, 1, True, True, True), fit_task(TASK, plain, ADDRESS, has_own_network=False))
+    with pytest.raises(ValueError, match="needs an image with netplan"):
+        refuse_image(DiskImage(1, 1, True, True, True), fit_task(TASK, survey(), ADDRESS, has_own_network=False))
+
+
+def test_a_user_with_the_name_of_a_group_can_be_created():
+    assert "primary_group: admin" in user_data(Access("n1", ADDRESS, user="admin"), "key", "")
+
+
 def test_bonds_and_vlans_are_carried_over():
     single = RamLink((SECOND,), f"{ADDRESS}/32", GATEWAY, vlan=7, mtu=1500)
     assert ram_link(survey(*bonded("active-backup"))) == single
@@ -100,8 +114,12 @@ def test_bonds_and_vlans_are_carried_over():
         (survey(login=f"{CLIENT} 1 {ADDRESS} 2222"), {}, "its sshd has port 2222"),
         (survey(), {"macs": (SECOND,)}, "none of its `macs`"),
         (survey(), {"network": NetworkSpec(1500)}, f"lacks the address {ADDRESS}"),
-        (survey(), {"network": replace(NETWORK, gateway="")}, f"lacks the gateway {GATEWAY}"),
-        (survey(*bonded("802.3ad")), {"network": NETWORK}, "lacks VLAN 7 and the LACP bond"),
+        (survey(), {"network": replace(NETWORK, gateway="")}, "lacks a default route"),
+        (survey(), {"network": replace(NETWORK, static_routes=(Route("192.0.2.0/24", "10.0.0.1"),))}, "the route to"),
+        (survey(), {"network": replace(NETWORK, bond=Bond.LACP, mtu=9000)}, "untried bond .* raises the MTU"),
+        (survey(dns="127.0.0.1"), {}, "lacks DNS servers"),
+        (survey(link("eno1", OWN, permaddr=SECOND)), {}, "would use the card's own"),
+        (survey(*bonded("802.3ad")), {"network": NETWORK}, "lacks VLAN 7 and lacks the LACP bond"),
     ],
 )
 def test_a_server_that_would_not_come_back_is_refused(running, changes, why):

@@ -62,7 +62,7 @@ console=/dev/null END=3 secret='' FIRST_WAIT=20 LAST_WAIT=10
 echo 0 >clock
 sleep() { read -r now <clock; echo $((now + 1)) >clock; [ "$now" != 100 ] || { echo 'still up'; eval "$later"; }; }
 send_report() { [ -e tunnel ] && echo "$1 $secret" && { [ "$1" != installed ] || touch leave; }; }
-new_nonce() { :; }; release_disks() { :; }
+new_nonce() { :; }; has_tunnel() { :; }; release_disks() { :; }
 run_task() { if [ "$secret" = first ]; then eval "$task"; else report installed key $END; fi; }
 task=$1 later=$2
 [ ! "$task" ] || echo first >secret
@@ -77,8 +77,9 @@ AGAIN = "touch tunnel; echo second >secret"
     [
         ("", "exit", ""),
         ("touch tunnel; fail refused", "exit", "failed first"),
+        (f"{AGAIN}; before_writing; echo erased", "exit", "installed second"),
         ("fail 'no tunnel'", "exit", ""),
-        ("touch written; report writing a; report installed key $END", "touch tunnel", "still up, installed first"),
+        ("before_writing; report writing a; report installed key $END", "touch tunnel", "still up, installed first"),
         ("touch tunnel written; fail broken", AGAIN, "failed first, still up, installed second"),
         ("touch tunnel written; exit 2", AGAIN, "failed first, still up, installed second"),
     ],
