@@ -17,11 +17,14 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-__all__ = ["WAITING", "Job", "run_jobs", "seconds_left"]
+__all__ = ["SEEDS", "WAITING", "Job", "run_jobs", "seconds_left"]
 
 _COUNT = re.compile(r"(\d+)(?: of (\d+)|%)")
 WAITING = "waiting for another build"
 """Output of a job while another one fills the processors."""
+SEEDS = "playing seeds"
+_SHOWN = ("installing Debian packages:", SEEDS)
+"""Lines of a job that begin like this go to the screen as well as to its log."""
 _CLEANUP = 90
 """Seconds that a job has to clean up when its time is over."""
 _EVERY = 60.0
@@ -105,7 +108,7 @@ class Job:
             with log.open("w", encoding="utf-8", buffering=1) as file:
                 for line in process.stdout:
                     file.write(line)
-                    if line.startswith("installing Debian packages:"):
+                    if line.startswith(_SHOWN):
                         print("\r\x1b[K" * sys.stdout.isatty() + line, end="", flush=True)
                     self.read(line, time.monotonic())
             code = process.wait()

@@ -10,6 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from tools.jobs import SEEDS
+
 COVERS = ("metalswarm/volumes", "metalswarm/deployment", "metalswarm/rollout", "tests/simulator")
 ROOT = Path(__file__).parents[2]
 
@@ -33,5 +35,5 @@ def test_new_seeds(capsys):
     source = b"".join(path.read_bytes() for path in sorted((ROOT / "metalswarm").rglob("*.py")))
     first_seed = zlib.crc32(source) * 400 + 75  # each hundred has other steps, and these seeds touch three
     with capsys.disabled():
-        print(f"\nplaying seeds {first_seed} to {first_seed + 149}")
+        print(f"\n{SEEDS} {first_seed} to {first_seed + 149}")
     assert_histories_pass(first_seed, 150)

@@ -14,7 +14,7 @@ from tools.cache import ROOT, ToolError
 from tools.testing import commands
 from tools.testing.checkout import fingerprint, written_within
 from tools.testing.plan import Group, groups_of
-from tools.testing.results import counting_flaky, is_success, summary
+from tools.testing.results import is_success, summary
 from tools.testing.run import Check, Run, read_results
 
 PYTEST = [sys.executable, "-m", "pytest", "-p", "tests.suites"]
@@ -74,16 +74,43 @@ def test_a_second_run_tells_flaky_tests_from_broken_ones(run):
     ]
 
 
-def test_a_flaky_test_fails_a_run_without_a_time_budget(run):
-    checks = [module("def test_a(): assert os.path.exists('ran') or os.mkdir('ran')\ndef test_b(): ...")]
-    run.check(checks, lanes=1)
-    run.retry(checks)
-    counted = counting_flaky(run.results)
-    assert not is_success(counted)
-    assert summary(counted)[::2] == [
+@pytest.fixture
+def full_run(run, tmp_path, monkeypatch):
+    """Give `make test-full` on a prepared machine, with one module as its only job."""
+    for name in ("_require", "_quick", "_integration"):
+        monkeypatch.setattr(commands, name, lambda _: None)
+    for name in ("_RESULTS", "_DURATIONS", "LOGS"):
+        monkeypatch.setattr(commands, name, tmp_path / name)
+    monkeypatch.setattr(commands, "fingerprint", lambda _: "")
+    monkeypatch.setattr(commands, "_prepared", lambda *_: True)
+    monkeypatch.setattr(commands, "_groups", lambda *_: [Group("long", "a", "test_a.py")])
+    monkeypatch.setenv("PATH", os.environ["PATH"])  # the run extends it
+
+    def run_all(text):
+        check = module(text)
+        monkeypatch.setattr(commands, "_of_group", lambda _: check)
+        return commands.run_tests(commands.SUITES)
+
+    return run_all
+
+
+def test_a_flaky_test_fails_the_full_run(full_run, capsys):
+    assert full_run("def test_a(): assert os.path.exists('ran') or os.mkdir('ran')\ndef test_b(): ...") == 1
+    assert capsys.readouterr().out.splitlines()[-3::2] == [
         "failed: test_a.py::test_a (flaky: passed at a second attempt)",
         "1 passed, 1 failed, 0 skipped",
     ]
+
+
+def test_the_full_run_prints_the_new_seeds_that_it_plays(full_run, capsys):
+    text = (
+        "import tests.simulator.test_random_histories as histories\n"
+        "histories.assert_histories_pass = lambda first, count: os.mkdir(f'{first} to {first + count - 1}')\n"
+        "test_new_seeds = histories.test_new_seeds"
+    )
+    assert full_run(text) == 0
+    (played,) = Path().glob("* to *")
+    assert f"playing seeds {played}\n" in capsys.readouterr().out
 
 
 def test_a_failure_stands_if_there_is_no_time_for_a_second_run(run):
