@@ -6,11 +6,13 @@ from pathlib import Path
 
 import pytest
 
+from tests.engine.project import CHECKOUT
 from tests.lab.backups import backup_stack, configure, says
 from tests.lab.database import DATA, DB, IDLE, VOLUME, Database
 from tests.lab.floating import add_floating, holders
 from tests.lab.labs import small_lab
 from tests.lab.other_commit import use_checkout, use_commit
+from tests.lab.stack import LabStack
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
 COVERS = ("metalswarm/compat", "metalswarm/compose", "metalswarm/deployment", "metalswarm/features")
@@ -30,6 +32,28 @@ SERVICES = {
     },
 }
 UNITS = "systemctl show -p InvocationID docker consul metalswarm-floating"
+CORRECTED_SCRIPTS = {
+    "backups/backup.sh": "/etc/metalswarm-backup/backup.sh",
+    "backups/repository.sh": "/etc/metalswarm-backup/repository.sh",
+    "backups/save.sh": "/etc/metalswarm-backup/save.sh",
+    "firewall/firewall.sh": "/etc/metalswarm-firewall/firewall.sh",
+    "floating/floating.sh": "/etc/metalswarm-floating/floating.sh",
+    "images/remove-images.sh": "/var/lib/metalswarm/docker/remove-images",
+}
+
+
+def outdated_scripts(stack: LabStack, host: str) -> set[str]:
+    return {
+        source
+        for source, installed in CORRECTED_SCRIPTS.items()
+        if stack.ssh(host, f"cat {installed}") != (CHECKOUT / "metalswarm/features" / source).read_text().strip()
+    }
+
+
+def migration_runs(stack: LabStack) -> dict[str, str]:
+    """Return the state of each task of the migration."""
+    tasks = stack.docker("/tasks", params={"filters": '{"service": ["shop_migrate"]}'})
+    return {task["ID"]: task["Status"]["State"] for task in tasks}
 
 
 def test_the_upgrade_brings_new_scripts_and_restarts_nothing(pulumi_bin: Path, compose_bin: Path, tmp_path: Path):
@@ -50,22 +74,30 @@ def test_the_upgrade_brings_new_scripts_and_restarts_nothing(pulumi_bin: Path, c
         time = stack.ssh("n2", f"date -u +%FT%TZ; echo after >{DATA}/release")
 
         def running() -> list:
-            tasks = {task["ID"] for task in stack.docker("/tasks")}
+            tasks = {task["ID"]: task["Status"]["State"] for task in stack.docker("/tasks")}
             return [tasks, holders(stack, *HOSTS), *(stack.ssh(host, UNITS) for host in HOSTS)]
 
         use_checkout(stack)
-        before = running()
+        before, migrated = running(), migration_runs(stack)
+        assert [*migrated.values()] == ["complete"]
+        assert len(holders(stack, *HOSTS)) == 1
+        assert all(outdated_scripts(stack, host) == {*CORRECTED_SCRIPTS} for host in HOSTS)
         said = stack.preview().expect().output
         stack.up().expect()
         for feature in ("backups", "firewall", "floating", "images"):
             assert f"`{feature}` is updated to revision" in said
         assert "adapt" in said
-        assert running() == before
+        for host in HOSTS:
+            assert outdated_scripts(stack, host) == set()
+            stack.ssh(host, "nft list table inet metalswarm")
         says(stack, "status")
         assert set(stack.preview("--refresh").expect().changes) == {"same"}
+        assert running() == before
 
         says(stack, f"volume restore {VOLUME} --time {time}")
         assert stack.ssh("n2", f"cat {DATA}/release") == "before"
+        assert db.host() == "n2"
+        assert migration_runs(stack).keys() <= migrated.keys(), "the restore has run the migration again"
 
         file = stack.project.folder / "shop.yml"
         file.write_text(file.read_text().replace("sleep 1d", "sleep 2d"))
