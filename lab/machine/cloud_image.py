@@ -54,8 +54,11 @@ p1 : start={root}, size={root_size}, type=4F68BCE3-E8CD-4DB1-96E7-FBCAF984B709, 
 """
 
 # An emulated processor does not speculate, so it needs no mitigations. With random addresses, the emulator would
-# translate each program anew at every start.
-_OPTIONS = "quiet mitigations=off norandmaps console=tty0 console=ttyS0,115200"
+# translate each program anew at every start. On a busy machine, udev needs more than systemd's 90 s to find the disk.
+_OPTIONS = (
+    "quiet mitigations=off norandmaps console=tty0 console=ttyS0,115200 "
+    "systemd.default_device_timeout_sec=600 systemd.default_timeout_start_sec=600"
+)
 _FILES = {
     # Only virtio drivers, so that the emulated processor unpacks little.
     "etc/initramfs-tools/conf.d/lab": "MODULES=list\nCOMPRESS=zstd\nCOMPRESSLEVEL=1\nFSTYPE=ext4\n",
