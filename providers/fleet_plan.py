@@ -116,6 +116,7 @@ class FleetPlanProvider(HostResource):
         from metalswarm.deployment.deploy import check_stacks, remove_stacks
         from metalswarm.features.service import used_features
         from metalswarm.machine.fencing import fence_evicted
+        from metalswarm.machine.preflight import check_leavers
         from metalswarm.settings.credentials import secret_names
         from metalswarm.swarm.contents import observe_contents
         from metalswarm.volumes.update import ClusterVolumes
@@ -125,6 +126,7 @@ class FleetPlanProvider(HostResource):
         new = decode(Plan, props)
         last = read_plan(before, new.fleet)
         old = _formed(last, new, judge_clusters(last, new))
+        check_leavers(ctx, last.fleet)
         if not old.fleet.clusters:
             return {"contents": {}, "observed": {}}
         check_stacks(ctx, old.fleet.clusters, Path.cwd())

@@ -19,7 +19,7 @@ from metalswarm.machine.install import (
     is_installed,
     is_underway,
 )
-from metalswarm.machine.media import medium_service
+from metalswarm.machine.media import medium_service, remove_left_medium
 from metalswarm.machine.observe import is_off, observe_marker, observe_power
 from metalswarm.machine.over_ssh import is_over_ssh
 from metalswarm.machine.plan import (
@@ -239,6 +239,7 @@ def refuse_lower_generation(ctx: Context, spec: MachineSpec, records: HostRecord
     if spec.bmc:
         with ctx.bmcs.open(spec.bmc, deadline=ctx.run.deadline(ctx.fleet.deadlines.bmc)) as bmc:
             bmc.set_boot_device(BootTarget.DEFAULT, once=False, efi=None)
+    remove_left_medium(ctx, spec, records)
     cancel_install(ctx, spec)
     records.note_missed(spec.host, spec.incarnation)
     raise HostError(
@@ -324,6 +325,7 @@ def disarm_boot(
                 ctx.run.progress(f"{spec.host}: the BMC at {spec.bmc.address} belongs to another machine; left alone")
             else:
                 bmc.set_boot_device(BootTarget.DEFAULT, once=False, efi=None)
+        remove_left_medium(ctx, spec, records)
     if superseded:
         records.note_installed(spec.host, installed)
     else:
@@ -368,6 +370,8 @@ def _set_device(
     installing = isinstance(decision, Install)
     what = f": installing {spec.install or ''}".rstrip() if installing else ""
     ctx.run.progress(f"{spec.host}: {decision.reason}{what}")
+    if installing and state.armed:
+        remove_left_medium(ctx, spec, records)
     if installing and state.over_ssh:
         begin_over_ssh(ctx, spec)
         records.note_start(spec.host)

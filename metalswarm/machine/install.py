@@ -31,7 +31,6 @@ from metalswarm.netboot.task import Event, InstallTask
 from metalswarm.settings.access import Access, BmcAddress, BmcProtocol
 from metalswarm.settings.credentials import correction
 from metalswarm.settings.installation import BootMethod, BootSpec, InstallSpec, System
-from metalswarm.settings.spec import LastingBoot
 from metalswarm.ssh.keys import authorized_keys
 
 __all__ = [
@@ -325,8 +324,6 @@ def cancel_install(ctx: Context, spec: MachineSpec) -> None:
     if spec.install is None or boot is None:
         return
     try:
-        if medium_service(ctx, spec) and not spec.lost and is_armed(ctx, spec):
-            remove_medium(ctx, boot, replace(spec, boot_device=LastingBoot.DEFAULT))
         forget_task(ctx, boot, spec.host, leaves=True)
     except HostError as error:
         if error.fault not in SILENT:

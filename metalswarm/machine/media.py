@@ -10,7 +10,6 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import replace
-from ipaddress import ip_network
 
 from metalswarm.bmc.errors import OTHER_METHOD, advice, failure
 from metalswarm.bmc.interface import Bmc, BootTarget, HasVirtualMedia, Power
@@ -19,16 +18,33 @@ from metalswarm.errors import BmcError, BmcFault, HostError, HostFault, MetalErr
 from metalswarm.machine.boot_device import booted_by_uefi, request_boot
 from metalswarm.machine.console_log import showing_console
 from metalswarm.machine.identity import refuse_other_machine
+from metalswarm.machine.media_link import check_route, plan_link
+from metalswarm.machine.records import HostRecords
 from metalswarm.machine.reports import await_report
 from metalswarm.machine.spec import MachineSpec
-from metalswarm.netboot.boot_host import Report, keep_serving, make_medium, read_task, revoke_medium, service_address
-from metalswarm.netboot.server.task_archive import RamLink, task_archive
-from metalswarm.netboot.task import MEDIUM_PREFIX, PORT, TEST_MEDIUM, Event, InstallTask
+from metalswarm.netboot.boot_host import (
+    Report,
+    has_task_of,
+    keep_serving,
+    make_medium,
+    read_task,
+    revoke_medium,
+    service_address,
+)
+from metalswarm.netboot.server.task_archive import task_archive
+from metalswarm.netboot.task import MEDIUM_PREFIX, PORT, TEST_MEDIUM, Event
 from metalswarm.settings.installation import BootMethod, BootSpec
-from metalswarm.settings.layout import Bond
 from metalswarm.settings.spec import LastingBoot
 
-__all__ = ["booting_from_medium", "check_medium", "medium_service", "removal_advice", "remove_medium", "try_medium"]
+__all__ = [
+    "booting_from_medium",
+    "check_medium",
+    "medium_service",
+    "removal_advice",
+    "remove_left_medium",
+    "remove_medium",
+    "try_medium",
+]
 
 
 def medium_service(ctx: Context, spec: MachineSpec) -> BootSpec | None:
@@ -77,6 +93,7 @@ def try_medium(ctx: Context, boot: BootSpec, spec: MachineSpec) -> None:
     :raises BmcError, HostError: the host could not be installed.
     """
     check_medium(ctx, spec)
+    check_route(ctx, boot, spec)
     url = _url_of(ctx, boot, TEST_MEDIUM)
     ctx.run.progress(f"{spec.host}: testing its BMC with an empty virtual CD")
     try:
@@ -112,14 +129,35 @@ def booting_from_medium(ctx: Context, boot: BootSpec, spec: MachineSpec) -> Iter
     remove_medium(ctx, boot, spec)
 
 
-def remove_medium(ctx: Context, boot: BootSpec, spec: MachineSpec) -> bool:
-    """Revoke and eject the CD, and remove its override, also after Ctrl-C. Warn and return False if that fails."""
-    try:
-        revoke_medium(_uncancelled(ctx), boot, spec.host)
-    except HostError as error:
-        ctx.run.progress(f"{spec.host}: its virtual CD stays on {boot.place}: {error.brief}")
+def remove_medium(ctx: Context, boot: BootSpec | None, spec: MachineSpec) -> bool:
+    """Revoke and eject the CD, and remove its override, also after Ctrl-C. Warn and return False if that fails.
+
+    :param boot: None if the configuration no longer has the service.
+    """
+    if boot:
+        try:
+            revoke_medium(_uncancelled(ctx), boot, spec.host)
+        except HostError as error:
+            ctx.run.progress(f"{spec.host}: its virtual CD stays on {boot.place}: {error.brief}")
     is_ejected = _clean_up(ctx, spec, _eject)
     return _clean_up(ctx, spec, _restore_boot) and is_ejected
+
+
+def remove_left_medium(ctx: Context, spec: MachineSpec, records: HostRecords) -> None:
+    """Remove the CD of an unfinished installation, also if `boot.method` has changed since its run was killed."""
+    if spec.bmc and _may_have_medium(ctx, spec, records):
+        remove_medium(ctx, ctx.fleet.boot_service(spec.access), replace(spec, boot_device=LastingBoot.DEFAULT))
+
+
+def _may_have_medium(ctx: Context, spec: MachineSpec, records: HostRecords) -> bool:
+    record, boot = records.read(spec.host), medium_service(ctx, spec)
+    if record and record.medium:
+        return True
+    try:
+        # Another workstation may have begun it.
+        return boot is not None and has_task_of(ctx, boot, spec.host, spec.incarnation)
+    except HostError:
+        return True
 
 
 def removal_advice(spec: MachineSpec) -> str:
@@ -143,15 +181,9 @@ def _build(ctx: Context, boot: BootSpec, spec: MachineSpec) -> str:
             host=spec.host,
             next_step="run the same command again, which prepares it anew",
         )
-    archive = task_archive(_service_url(ctx, boot), task.secret, _link(boot, task, spec.access.address))
+    link = plan_link(boot, spec, task.network, service_address(ctx, boot))
+    archive = task_archive(_service_url(ctx, boot), task.secret, link)
     return _url_of(ctx, boot, make_medium(ctx, boot, spec.host, archive))
-
-
-def _link(boot: BootSpec, task: InstallTask, address: str) -> RamLink:
-    """Return the network of the RAM system: that of the inventory's address in the installed system."""
-    if network := task.network:
-        return RamLink(task.macs, network.address, network.gateway, network.vlan, lacp=network.bond is Bond.LACP)
-    return RamLink(task.macs, f"{address}/{ip_network(boot.subnet).prefixlen}", boot.gateway)
 
 
 def _service_url(ctx: Context, boot: BootSpec) -> str:

@@ -132,6 +132,7 @@ def reach_power(ctx: Context, spec: MachineSpec, records: HostRecords) -> str:
 
 def _start_from_medium(ctx: Context, boot: BootSpec, spec: MachineSpec, records: HostRecords) -> None:
     assert spec.bmc is not None
+    records.note_medium(spec.host)
     try:
         with (
             booting_from_medium(ctx, boot, spec),

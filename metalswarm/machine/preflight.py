@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from metalswarm.context import Context
 from metalswarm.errors import PlanRefused
 from metalswarm.machine.install import prepare_over_ssh
-from metalswarm.machine.media import try_medium
+from metalswarm.machine.media import medium_service, try_medium
+from metalswarm.machine.observe import observe_marker
+from metalswarm.machine.plan import MissingMarker
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.netboot.boot_host import ensure_service, read_kernels
 from metalswarm.netboot.server.fit import OTHER_BOOT_HOST, unstartable_mirror
 from metalswarm.settings.installation import BootMethod, BootSpec, InstallSpec
+from metalswarm.settings.spec import Fleet, OnLeave
 
-__all__ = ["check_install"]
+__all__ = ["check_install", "check_leavers"]
 
 
 class _Checked(set[str]):
@@ -39,6 +44,21 @@ def check_install(ctx: Context, host: str) -> None:
         ensure_service(ctx, boot, ctx.fleet.images(boot))
         try_medium(ctx, boot, spec)
     checked.add(host)
+
+
+def check_leavers(ctx: Context, old: Fleet) -> None:
+    """Test the virtual CD of each running host that is reinstalled as it leaves the stack.
+
+    :param old: settings of the last update. A boot service that they do not have may not run yet.
+    """
+    for host, facts in ctx.fleet.unmanaged.items():
+        if host not in old.hosts or old.hosts[host].on_leave is not OnLeave.REINSTALL or facts.hold or facts.lost:
+            continue
+        spec = replace(MachineSpec.of(old, host), access=facts.access, bmc=facts.bmc)
+        boot = medium_service(ctx, spec)
+        if boot and boot in old.boot and not isinstance(observe_marker(ctx, spec.access), MissingMarker):
+            ensure_service(ctx, boot, ctx.fleet.images(boot))
+            try_medium(ctx, boot, spec)
 
 
 def _check_mirror(ctx: Context, host: str, boot: BootSpec, install: InstallSpec) -> None:

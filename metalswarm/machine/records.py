@@ -33,6 +33,7 @@ class Entry:
     :ivar former: SSH host keys of its earlier systems. The stack's state has one of them if a later run was killed.
     :ivar hardware: as its last ready system reported it; see :func:`metalswarm.host.plan.hardware`.
     :ivar withdrawn: its network boot was removed unused, so a system that answers is the old one.
+    :ivar medium: its unfinished installation has used a virtual CD.
     """
 
     installed: int
@@ -47,6 +48,7 @@ class Entry:
     former: tuple[str, ...] = ()
     hardware: Mapping[str, Any] = field(default_factory=dict)
     withdrawn: bool = False
+    medium: bool = False
 
     def after(self, before: Entry | None) -> Entry:
         """Return this record with what stays known of the systems before."""
@@ -152,6 +154,7 @@ class HostRecords:
                 former=tuple(map(str, data.get("former", ()))),
                 hardware=dict(data.get("hardware", {})),
                 withdrawn=bool(data.get("withdrawn", False)),
+                medium=bool(data.get("medium", False)),
             )
         except (ValueError, KeyError, TypeError):
             raise HostError(
@@ -189,6 +192,10 @@ class HostRecords:
     def note_prepared(self, host: str) -> None:
         """Record that a network boot was set in the BMC."""
         self._change(host, prepared=True, started=False, withdrawn=False)
+
+    def note_medium(self, host: str) -> None:
+        """Record that the BMC is about to get a virtual CD."""
+        self._change(host, medium=True)
 
     def note_start(self, host: str) -> None:
         """Record that the host is off and gets the command to switch on. Call this right before the command."""

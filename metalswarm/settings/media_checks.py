@@ -9,7 +9,7 @@ from metalswarm.settings.access import BmcProtocol
 from metalswarm.settings.boot_model import BootModel
 from metalswarm.settings.installation import BootMethod
 from metalswarm.settings.problems import Path, Problems, spell
-from metalswarm.settings.spec import FirmwareMode, HostFacts
+from metalswarm.settings.spec import FirmwareMode, HostFacts, OnLeave
 
 if TYPE_CHECKING:
     from metalswarm.settings.parse import Intent
@@ -46,5 +46,7 @@ def check_media_host(where: Path, facts: HostFacts, pool: PoolModel, intent: Int
         add("needs `macs` in the inventory", "the MACs of its cards in the servers' network")
     if ((own and own.boot_mode) or pool.boot_mode) is FirmwareMode.LEGACY:
         add("needs UEFI", "boot_mode: uefi")
+    if pool.network and pool.network.vlan and OnLeave.REINSTALL in (pool.on_leave, pool.on_destroy):
+        add("lacks `network.vlan` when the host leaves", "`keep` or `off` for `on_leave` and `on_destroy`")
     if system and system.installer:
         add(f"cannot run the installer of {pool.system}", "a `system` with a disk image")

@@ -70,6 +70,12 @@ def _demanded(answer: Answer, url: str) -> dict[str, object]:
     return {name: value for group in named for name, value in group.items()}
 
 
+def _has_several_servers(manager: Mapping[str, Any]) -> bool:
+    links = manager.get("Links")
+    servers = links.get("ManagerForServers") if isinstance(links, dict) else None
+    return isinstance(servers, list) and len(servers) > 1
+
+
 class RedfishMedia:
     """Implementation of :class:`metalswarm.bmc.interface.VirtualMedia`."""
 
@@ -84,7 +90,7 @@ class RedfishMedia:
             raise failure(
                 self._address,
                 BmcFault.COMMAND,
-                "has no virtual CD drive",
+                "has no virtual CD drive for this server",
                 next_step=advice(
                     f"enable virtual media on the BMC's web page {{page}}, which may need a license. {OTHER_METHOD}",
                     self._address,
@@ -128,9 +134,10 @@ class RedfishMedia:
         return [drive.path for drive in drives if drive.is_optical]
 
     def _listed(self) -> Iterator[str]:
-        """Yield the drives of the system, then those of its manager."""
-        manager = link_to(self._system, "Links", "ManagedBy")
-        owners = [self._system, *([self._connection.get(manager).json()] if manager else [])]
+        """Yield the drives of the system, then those of its manager, unless other servers share them."""
+        path = link_to(self._system, "Links", "ManagedBy")
+        manager = self._connection.get(path).json() if path else {}
+        owners = [self._system] if _has_several_servers(manager) else [self._system, manager]
         for collection in filter(None, (link_to(owner, "VirtualMedia") for owner in owners)):
             try:
                 yield from sorted(member_paths(self._connection, collection))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import gzip
 import re
 import secrets
+import subprocess
 import threading
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
@@ -18,7 +19,7 @@ from lab.redfish.media import FIRST_DEVICE, MANAGER, SYSTEM, VirtualMedia
 from lab.redfish.resources import TARGETS, SystemSpec, documents
 from lab.redfish.responder import Responder
 from metalswarm.context import Context
-from metalswarm.machine import install, media, preflight
+from metalswarm.machine import install, media, media_link, preflight
 from metalswarm.machine.boot import arm_boot, power_first
 from metalswarm.machine.records import HostRecords
 from metalswarm.machine.spec import MachineSpec
@@ -27,6 +28,7 @@ from metalswarm.netboot.server import service
 from metalswarm.netboot.server.answers import prove
 from metalswarm.netboot.task import MEDIUM_PREFIX, TEST_MEDIUM
 from metalswarm.settings.credentials import Credentials
+from metalswarm.ssh.process import Completed
 from metalswarm.wait import Run
 from tests.bmc.ipmi.conftest import PASSWORD, USER
 from tests.bmc.ipmi.test_first_boot import System
@@ -47,6 +49,16 @@ class _Leaping(Run):
     def pause(self, seconds: float, *, host: str | None = None) -> None:
         super().pause(0, host=host)
         self.clock.ahead += max(0.0, seconds)
+
+
+class _RunningSystem(System):
+    """Runs the test of its connection on this machine."""
+
+    def run(self, argv: list[str], **how: object) -> Completed:
+        if argv[0] == "test":
+            return super().run(argv, **how)
+        done = subprocess.run(argv, capture_output=True, text=True, check=False)
+        return Completed(done.returncode, done.stdout, done.stderr)
 
 
 @dataclass
@@ -122,7 +134,8 @@ def boot_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Pat
         monkeypatch.setattr(module, "ensure_service", lambda *_: None)
     monkeypatch.setattr(service, "PORT", 0)
     with service._Server(folder, "127.0.0.1") as server:
-        monkeypatch.setattr(media, "PORT", server.server_address[1])
+        for module in (media, media_link):
+            monkeypatch.setattr(module, "PORT", server.server_address[1])
         threading.Thread(target=server.serve_forever, args=(0.01,)).start()
         yield folder
         server.shutdown()
@@ -133,7 +146,7 @@ def make_site(boot_folder, redfish, tmp_path, monkeypatch) -> Callable[..., Site
     """Give a function that makes the site. Its other keywords are those of VirtualMedia."""
     make_key(tmp_path / "key")
     config = {"metalswarm:ssh-default": (tmp_path / "key").read_text(), "metalswarm:bmc-default": f"{USER}:{PASSWORD}"}
-    monkeypatch.setattr(Context, "ssh", System())
+    monkeypatch.setattr(Context, "ssh", _RunningSystem())
 
     def make(maker="Lab", firmware="1.2", targets=TARGETS, boot=(), pool=(), entry=None, **how: Any) -> Site:
         tree = documents([SystemSpec(manufacturer=maker)])

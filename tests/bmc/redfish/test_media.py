@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 import re
+from dataclasses import replace
 
 import pytest
 
@@ -12,17 +13,19 @@ from lab.redfish.resources import TARGETS
 from metalswarm.commands.doctor.examine import examine
 from metalswarm.commands.doctor.record import record_bmc
 from metalswarm.errors import BmcError, Cancelled, HostError, MetalError
-from metalswarm.machine import media, power
+from metalswarm.machine import media, media_link, power, preflight
 from metalswarm.machine.boot import disarm_boot
 from metalswarm.machine.install import await_install
 from metalswarm.machine.preflight import check_install
 from metalswarm.netboot.task import TEST_MEDIUM
+from metalswarm.settings.installation import BootMethod
 from metalswarm.settings.spec import OnLeave
 from tests.bmc.redfish.media_site import HTTP, ISO, Site
 from tests.bmc.redfish.media_site import boot_folder as boot_folder  # the fixtures
 from tests.bmc.redfish.media_site import make_site as make_site
 from tests.bmc.redfish.test_auto import ipmi as ipmi
 from tests.bmc.redfish.test_first_contact import ENABLED, MODE, NO_LICENSE, NO_POWER, TARGET, always_lasting
+from tests.unit.machine.machine import marker
 
 OTHER_CD = "http://files.test/rescue.iso"
 NOWHERE = {"media_url": "http://127.0.0.1:1"}
@@ -145,6 +148,32 @@ def test_a_bmc_that_answers_only_ipmi_is_refused_before_the_drain(make_site, ipm
         check_install(site.ctx, "n1")
 
 
+def test_a_host_that_would_not_reach_the_boot_service_is_refused_before_the_drain(make_site, monkeypatch):
+    with pytest.raises(HostError, match="would have no route to the boot service"):
+        check_install(make_site(boot={"gateway": None}).ctx, "n1")
+    site = make_site()
+    site.ctx.ssh.uefi = True
+    monkeypatch.setattr(media_link, "PORT", 1)
+    with pytest.raises(HostError, match="does not reach the boot service"):
+        check_install(site.ctx, "n1")
+
+
+def test_the_cd_takes_the_static_route_to_the_boot_service_and_all_cards_of_the_bond(make_site):
+    routes = [{"to": "10.5.0.0/16", "via": "10.0.0.253"}]
+    site = make_site(pool={"network": {"nics": {"count": 2}, "bond": "lacp", "static_routes": routes}})
+    fleet, spec = site.ctx.fleet, replace(site.spec, macs=("a", "b"))
+    link = media_link.plan_link(fleet.boot[0], spec, fleet.hosts["n1"].network, "10.5.0.2")
+    assert (link.gateway, link.members) == ("10.0.0.253", ("a", "b"))
+
+
+def test_a_drive_that_other_servers_share_is_left_alone(make_site):
+    site = make_site(drives=[Drive(owner=MANAGER, image=OTHER_CD)])
+    site.bmc.tree[MANAGER]["Links"] = {"ManagerForServers": [{"@odata.id": SYSTEM}, {"@odata.id": f"{SYSTEM}0"}]}
+    with pytest.raises(BmcError, match="has no virtual CD drive for this server"):
+        check_install(site.ctx, "n1")
+    assert site.leftovers() == [OTHER_CD]
+
+
 def test_another_cd_that_stays_in_its_drive_is_refused(make_site):
     site = make_site(drives=[Drive("1"), Drive("2", image=OTHER_CD)])
     site.bmc.fault({"match": {"path": "EjectMedia"}, "action": "ignore"})
@@ -232,6 +261,28 @@ def test_a_host_that_leaves_after_a_killed_run_keeps_only_other_cds(killed):
     killed.bmc.media.add_to(killed.bmc.tree)
     disarm_boot(killed.ctx, killed.spec, killed.records, installed=0, superseded=False)
     assert killed.leftovers() == [OTHER_CD]
+
+
+@pytest.mark.parametrize("change", ["nothing", "method", "workstation"])
+def test_a_killed_installation_that_is_taken_back_cannot_erase_the_server(killed, change):
+    ctx, records = killed.ctx, killed.records
+    if change == "method":
+        ctx = replace(ctx, fleet=replace(ctx.fleet, boot=(replace(ctx.fleet.boot[0], method=BootMethod.PXE),)))
+    elif change == "workstation":
+        records.forget("n1")
+    disarm_boot(ctx, killed.spec, records, installed=0, superseded=True)
+    assert (killed.leftovers(), killed.ask_for_task()) == ([], 403)
+
+
+def test_a_leaver_without_a_license_is_refused_before_the_drain_unless_it_is_dead(make_site, monkeypatch):
+    site = make_site(pool={"on_leave": "reinstall"})
+    site.bmc.fault({"match": INSERT, **NO_LICENSE})
+    old = site.ctx.fleet
+    ctx = replace(site.ctx, fleet=replace(old, hosts={}, unmanaged=old.hosts))
+    preflight.check_leavers(ctx, old)
+    monkeypatch.setattr(preflight, "observe_marker", lambda *_: marker())
+    with pytest.raises(BmcError, match="needs a license"):
+        preflight.check_leavers(ctx, old)
 
 
 def test_a_leaver_is_reinstalled_from_its_cd(make_site, monkeypatch):

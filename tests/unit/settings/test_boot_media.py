@@ -37,6 +37,7 @@ def test_the_preview_names_the_url(tmp_path):
         ({"host": HOST | {"bmc": "none"}}, "BMC"),
         ({"host": HOST | {"macs": []}}, "needs `macs`"),
         ({"hosts": {"n1": {"boot_mode": "legacy"}}}, "needs UEFI"),
+        ({"pools": {"web": POOL | {"network": {"vlan": 20}, "on_leave": "reinstall"}}}, "when the host leaves"),
         ({"systems": {"debian-13": PRESEED}}, "cannot run the installer"),
     ],
 )
