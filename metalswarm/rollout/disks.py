@@ -181,6 +181,8 @@ def _repeated_installs(names: Collection[str], installs: Mapping[str, InstallSpe
 def _over_ssh(new: Fleet, erased: Erased) -> Iterator[Line]:
     if hosts := [name for names in erased for name in names if new.installs_over_ssh(name)]:
         yield _line(hosts, "installed over SSH by kexec; after a power cut during it, only a rescue system helps")
+    if copied := [name for name in hosts if not (name in new.hosts and new.hosts[name].network)]:
+        yield _line(copied, "the new system gets the network of the running one, unless `user_data` has one")
 
 
 def _from_media(new: Fleet, erased: Erased) -> Iterator[Line]:
@@ -212,8 +214,8 @@ def _unknown_servers(new: Fleet, erased: Erased, changes: Collection[Change]) ->
         yield _line(erased.returned, text, may=[Verb.INSTALL, *_POWER])
     unknown = arriving.difference(erased.first, erased.again, erased.returned)
     if running := {name for name in unknown if new.installs_over_ssh(name)}:
-        only = "if it runs a system that this stack has used with generation 0"
-        text = f"WILL BE INSTALLED {only}; other data is not erased without `blank: true`"
+        only = "only if this stack has used its system with generation 0"
+        text = f"WILL BE INSTALLED over SSH {only}; a rescue or unknown system is refused without `blank: true`"
         yield _line(running, text, may=[Verb.INSTALL, Verb.POWER_ON])
     if unknown := unknown - running:
         text = "boots from disk so that its system can be identified; nothing is erased without `blank: true`"

@@ -217,6 +217,8 @@ def _check_pool(path: Path, pool: PoolModel, intent: Intent, inventory: Inventor
             problems.add((*path, "system"), "is missing, and `boot` installs this pool", known)
         return
     _check_pool_system(path, pool, pool.system, intent, problems)
+    if not intent.boot:
+        _ask_for_service((*path, "system"), pool, inventory, problems)
     _refuse_disk_counts({path: pool.disk, **disks}, problems)
     for at, host in enumerate(pool.hosts):
         if host in to_install and host in inventory.facts:
@@ -238,7 +240,7 @@ def _refuse_install_keys(path: Path, pool: PoolModel, disks: Mapping[Path, DiskM
 
 
 def _check_pool_system(path: Path, pool: PoolModel, system: str, intent: Intent, problems: Problems) -> None:
-    """Check that the system is known and allowed, has the Docker package, and has a boot service."""
+    """Check that the system is known and allowed, and has the Docker package."""
     known = {**SYSTEMS, **intent.systems}
     if system not in known:
         problems.unknown((*path, "system"), system, known, "system")
@@ -248,14 +250,14 @@ def _check_pool_system(path: Path, pool: PoolModel, system: str, intent: Intent,
     if system.startswith(_RPM) and package == "docker.io" and (pool.cluster or pool.purpose in _WITH_ENGINE):
         what = f"is docker.io, which {system} does not have"
         problems.add(("docker", "package"), what, "docker-ce")
-    if not intent.boot:
-        problems.add(
-            (*path, "system"),
-            "needs a boot service",
-            "boot, with a host in the servers' network and the host's interface there",
-            value=system,
-            edit="if eth0 of this workstation leads to the servers, set `boot: {host: here, interface: eth0}`",
-        )
+
+
+def _ask_for_service(path: Path, pool: PoolModel, inventory: Inventory, problems: Problems) -> None:
+    allowed = "boot, with a host in the servers' network and the host's interface there"
+    edit = "if eth0 of this workstation leads to the servers, set `boot: {host: here, interface: eth0}`"
+    if any(host in inventory.facts and not inventory.facts[host].bmc for host in pool.hosts):
+        allowed, edit = "boot, with method: ssh for hosts without a BMC", "set `boot: {host: here, method: ssh}`"
+    problems.add(path, "needs a boot service", allowed, value=pool.system, edit=edit)
 
 
 def _refuse_disk_counts(disks: Mapping[Path, DiskModel | None], problems: Problems) -> None:

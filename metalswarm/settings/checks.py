@@ -268,7 +268,7 @@ def _check_metal(
     generation = max(pool.generation, spec.generation if spec else 0)
     leaving = {"on_leave": pool.on_leave, "on_destroy": pool.on_destroy}
     if facts and not facts.bmc:
-        if not is_installed_over_ssh(facts.access, intent):
+        if all(intent.boot.values()) and not is_installed_over_ssh(facts.access, intent):
             _refuse_installs(path, host, generation, leaving, problems)
         asked = ["power: off"] if pool.power is PowerState.OFF else []
         asked += [f"{key}: {value}" for key, value in leaving.items() if value is OnLeave.OFF]

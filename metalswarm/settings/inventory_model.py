@@ -156,7 +156,7 @@ class Defaults(Model):
 
     :ivar ssh: SSH login.
     :ivar bmc: BMC access.
-    :ivar blank: the first installation may erase the disks.
+    :ivar blank: an installation may erase disks with unknown content.
     """
 
     ssh: SshDefaults = SshDefaults()
@@ -177,7 +177,7 @@ class HostModel(Model):
     """A server.
 
     :ivar address: its own IPv4 or IPv6 address, for Swarm, Consul and by default SSH.
-    :ivar bmc: address of the BMC, a map, or `none`. Without a BMC, a host cannot be installed or powered on and off.
+    :ivar bmc: address of the BMC, a map, or `none`. Without one, a host has no power control; SSH can install it.
     :ivar ssh: SSH login.
     :ivar serial: serial number, checked against the host. Placeholders such as `Default string` do not count.
     :ivar uuid: system UUID, checked against the host.
@@ -189,7 +189,7 @@ class HostModel(Model):
     :ivar fence: with `evict`: `bmc` cuts the host's power, and `confirmed` says that you have done so.
     :ivar lost: the host will never return: it is removed from its cluster, and may be wiped. Excludes `hold`.
     :ivar protected: refuse to remove or reinstall the host; turn it off in a separate update.
-    :ivar blank: the first installation may erase the disks; default: false.
+    :ivar blank: an installation may erase disks with unknown content; default: false.
     """
 
     address: Address

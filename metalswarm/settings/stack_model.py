@@ -260,7 +260,7 @@ class PoolModel(PoolFeatures):
     :ivar user_data: cloud-config file for the first boot, without secrets. Its key `network` replaces the network
         configuration (version 2), and may use `{address}` and `{mac}`.
     :ivar storage: mirrors and a disk for Docker; replaces `disk`.
-    :ivar network: bonds, MTU and VLANs; default: only the card that booted.
+    :ivar network: bonds, MTU and VLANs; default: only the card that booted, or over SSH the present network.
     :ivar upgrade: any text; a change upgrades each host's packages.
     :ivar bios: BIOS settings by the vendor's names; needs Redfish.
     """

@@ -19,7 +19,6 @@ from tests.lab.labs import small_lab
 from tests.lab.running_up import RunningUp, unlock
 from tests.lab.stack import LabStack
 from tests.lab.test_netboot import booting_stack, folder_of
-from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
 COVERS = ("metalswarm/machine", "metalswarm/netboot")
@@ -65,7 +64,6 @@ def stack(pulumi_bin: Path) -> Iterator[LabStack]:
             "deadlines": {"boot": "25m", "ssh": "10m", "ready": "10m", "packages": "10m"},
             "pools": {"web": {"purpose": "ready", "hosts": ["n1"], "system": "ours", "generation": 1}},
         }
-        wait_for("the provider's system answers", lambda: stack.ssh("n1", BOOT_ID, check=False), seconds=900)
         yield stack
 
 
@@ -83,9 +81,9 @@ def assert_same_network(stack: LabStack) -> None:
 
 def test_an_unknown_system_is_replaced_only_if_it_is_declared_blank(stack: LabStack) -> None:
     stack.fleet["pools"]["web"]["disk"] = {"id": "*DISK-1*"}
-    assert "[integrity]" in stack.ssh("n1", "touch /root/old; cat /sys/kernel/security/lockdown"), "Secure Boot"
     assert "set `hosts.n1.blank: true`" in stack.up(timeout=1500).expect(ok=False).output
     assert stack.ssh("n1", "hostname") == "rented"
+    assert "[integrity]" in stack.ssh("n1", "touch /root/old; cat /sys/kernel/security/lockdown"), "Secure Boot"
 
     stack.inventory["hosts"]["n1"]["blank"] = True
     stack.up(timeout=2400).expect()

@@ -33,8 +33,8 @@ def refuse_lockout(survey: Survey, link: RamLink, document: Mapping[str, Any], i
         raise PlanRefused(
             f"the new system could be cut off, because its network {' and '.join(faults)}",
             seen=f"the running system answers {survey.client} from {link.address} on {survey.reply['dev']}",
-            next_step="describe the running system's network in `network` of the host's pool. Change it after the "
-            "installation, when a faulty change is rolled back",
+            next_step="install the host in a pool whose `network` describes the running one. Change the network "
+            "afterwards, when a faulty change is rolled back",
         )
 
 

@@ -20,6 +20,7 @@ from metalswarm.machine.preflight import check_install
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.netboot import boot_host
 from metalswarm.netboot.kexec import tunnel
+from metalswarm.rollout.disks import Erased, describe_disks
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.spec import OnLeave
 from metalswarm.ssh.pool import SshPool
@@ -200,6 +201,13 @@ def test_a_host_that_leaves_is_erased_if_its_pool_says_so(new_run, server):
     release_power(*new_run(on_leave="reinstall"), OnLeave.REINSTALL)
     assert server.acts == ["kexec", "task", "restart"]
     assert not (server.folder / "tasks/n1.json").exists()
+
+
+def test_the_preview_names_the_loss_first_and_then_the_way(tmp_path):
+    loss, way, network = describe_disks(fleet_of(tmp_path), Erased(["n1"], [], [], []), [], {})
+    assert loss.startswith("n1: WILL BE REINSTALLED")
+    assert way.startswith("n1: installed over SSH by kexec")
+    assert network.startswith("n1: the new system gets the network of the running one")
 
 
 def test_rented_servers_can_stand_beside_a_rack(tmp_path):
