@@ -43,7 +43,7 @@ def check_media_host(where: Path, facts: HostFacts, pool: PoolModel, intent: Int
     if facts.bmc and facts.bmc.protocol is BmcProtocol.IPMI:
         add("needs Redfish", "`bmc.protocol: redfish` or `auto` in the inventory")
     if not facts.macs:
-        add("needs `macs` in the inventory", "the MACs of its cards in the servers' network")
+        add("needs `macs` in the inventory", "its cards' MACs, from `metalswarm discover` or by hand")
     if ((own and own.boot_mode) or pool.boot_mode) is FirmwareMode.LEGACY:
         add("needs UEFI", "boot_mode: uefi")
     if pool.network and pool.network.vlan and OnLeave.REINSTALL in (pool.on_leave, pool.on_destroy):

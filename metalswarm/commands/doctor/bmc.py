@@ -113,7 +113,8 @@ def _is_open(seen: BmcStatus) -> bool:
 def _boot(seen: BmcStatus) -> Check:
     if seen.boot_trouble is not None:
         return Check("no answer", False)
-    return Check(str(seen.boot), True) if seen.boot else _NOTHING
+    drive = ", has CD drive" if seen.boots_media else ""
+    return Check(f"{seen.boot}{drive}", True) if seen.boot else _NOTHING
 
 
 def bmc_findings(machine: Machine, seen: BmcStatus | None) -> Iterator[Finding]:

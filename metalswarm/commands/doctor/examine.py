@@ -410,4 +410,5 @@ def _observe_bmc(ctx: Context, facts: HostFacts, budget: SessionLimits) -> BmcSt
             check_medium(ctx, spec)
         except (BmcError, HostError, SettingsError) as error:
             return replace(seen, media_trouble=Trouble.of(error))
+        return replace(seen, boots_media=True)
     return seen

@@ -97,7 +97,7 @@ class BmcStatus:
     :ivar trouble: problem that prevented the examination.
     :ivar hardware: None if the BMC was not asked about it.
     :ivar unlicensed: the reason if IPMI is used because Redfish needs a license.
-    :ivar media_trouble: why `boot.method: media` cannot install its server.
+    :ivar boots_media, media_trouble: `boot.method: media` can install its server, or why not.
     """
 
     protocol: str = "ipmi"
@@ -118,6 +118,7 @@ class BmcStatus:
     stands_in: bool = False
     hardware: HardwareStatus | None = None
     unlicensed: str = ""
+    boots_media: bool = False
     media_trouble: Trouble | None = None
 
     @property

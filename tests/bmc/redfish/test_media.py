@@ -314,7 +314,9 @@ def test_a_recording_has_the_drives_without_the_secret_url(killed):
 @pytest.mark.parametrize(("drives", "codes"), [([Drive(image=OTHER_CD)], []), ([], ["no-virtual-cd"])])
 def test_doctor_looks_for_a_drive_instead_of_the_mailbox_and_changes_nothing(make_site, drives, codes):
     site = make_site(drives=drives)
-    assert [finding.code for finding in examine(site.ctx).hosts["n1"].findings] == codes
+    seen = examine(site.ctx).hosts["n1"]
+    assert [finding.code for finding in seen.findings] == codes
+    assert ("has CD drive" in str(seen.checks["boot"])) is bool(drives)
     assert [path for method, path, _ in site.bmc.log if method != "GET" and "Sessions" not in path] == []
 
 
