@@ -12,6 +12,7 @@ from lab.redfish.resources import BMC_MAC, SystemSpec, documents
 from metalswarm.bmc.interface import BootTarget, Power
 from metalswarm.bmc.ipmi.commands import decode_device_id
 from metalswarm.cli.doctor import app
+from metalswarm.commands.doctor.anonymize import anonymize
 from metalswarm.wait import Run
 from tests.bmc.ipmi.conftest import PASSWORD, USER
 from tests.bmc.ipmi.test_quirks import RECORDED
@@ -88,6 +89,25 @@ def test_an_unknown_certificate_gets_no_password_and_a_wrong_password_is_tried_o
     done = record(file, f"--redfish-port={responder.port}", f"--fingerprint={certificate.fingerprint}")
     assert "set METALSWARM_BMC_DEFAULT" in str(done.exception)
     assert (responder.bad_logins, file.exists()) == (1, False)
+
+
+@pytest.mark.parametrize(
+    ("resource", "private"),
+    [
+        ({"Name": "db7", "HostName": "db7.example.net"}, "db7"),
+        ({"Name": "idrac-7XK2Q53", "SerialNumber": ".7XK2Q53.CNFCP0012."}, "7XK2Q53"),
+        ({"Name": "BMC 10.9.4.4"}, "10.9"),
+        ({"Name": "BMC 2001:db8::4"}, "db8"),
+        ({"Name": "payroll", "@odata.id": f"{SYSTEM}/Storage/1/Volumes/0"}, "payroll"),
+    ],
+)
+def test_a_name_reveals_nothing(resource, private):
+    assert private not in json.dumps(anonymize({"resource": resource}, ()))
+
+
+def test_the_model_and_a_vendors_placeholders_stay():
+    kept = {"Model": "X12DPi", "SerialNumber": "To be filled by O.E.M.", "UUID": "00000000-0000-0000-0000-000000000000"}
+    assert anonymize(kept | {"SKU": "X12DPi"}, ()).items() >= kept.items()
 
 
 def test_a_fingerprint_may_be_written_as_in_the_inventory(redfish, certificate, file):

@@ -10,6 +10,8 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import Any
 
+from metalswarm.settings.identifiers import own_uuid
+
 __all__ = ["anonymize"]
 
 _REMOVED = "removed"
@@ -27,8 +29,10 @@ _PRIVATE = re.compile(
 _HARMLESS = frozenset({"", "enabled", "disabled", "on", "off", "auto", "none", "uefi", "legacy", "unknown"})
 _MAC = r"(?:[0-9a-f]{2}[:-]){5}[0-9a-f]{2}"
 _UUID = r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}"
-# A shorter value, like "1" or "N/A", would be found in unrelated texts.
-_SHORTEST = 4
+_IP = re.compile(r"\d{1,3}(?:\.\d{1,3}){3}|(?:[0-9a-f]{0,4}:){2,7}[0-9a-f]{1,4}", re.IGNORECASE)
+# Other values, like "1" or "N/A", would be found in unrelated texts.
+_DISTINCT = re.compile(r".{4,}|[a-z]\w\d")
+_NAMED_BY_OWNER = re.compile(r"/(Volumes|LogicalDrives)/", re.IGNORECASE)
 
 
 def anonymize(document: dict[str, Any], secrets: Iterable[str]) -> dict[str, Any]:
@@ -36,7 +40,7 @@ def anonymize(document: dict[str, Any], secrets: Iterable[str]) -> dict[str, Any
 
     :param secrets: further texts to remove wherever they occur.
     """
-    identifiers = {text for text in _private_texts("", document) if len(text) >= _SHORTEST}
+    identifiers = set(filter(_DISTINCT.fullmatch, _identifiers(document)))
     identifiers |= {re.sub("[:-]", "", text) for text in identifiers if re.fullmatch(f"{_MAC}|{_UUID}", text)}
     # A private property may hold a word like "Storage", which must stay in paths and as the name of a link.
     link_names = set(re.findall(r'"([a-z]+)": \{"@odata\.id"', json.dumps(document).lower()))
@@ -44,15 +48,35 @@ def anonymize(document: dict[str, Any], secrets: Iterable[str]) -> dict[str, Any
     return {key: aliases.clean(key, value) for key, value in document.items()}
 
 
-def _private_texts(key: str, value: object) -> Iterator[str]:
+def _identifiers(document: dict[str, Any]) -> Iterator[str]:
+    """Yield the private texts, and those of their parts that vendors also use alone."""
+    texts = list(_texts("", document))
+    models = {text for key, text in texts if key in ("Model", "Manufacturer")}
+    for key, text in texts:
+        # Dell's SKU is the service tag, while other vendors repeat the model there.
+        if not _PRIVATE.search(key) or _is_placeholder(key, text) or (key == "SKU" and text in models):
+            continue
+        yield text
+        if "serial" in key.lower():
+            yield from text.split(".")
+        elif key.lower().endswith(("hostname", "fqdn")):
+            yield text.partition(".")[0]
+
+
+def _texts(key: str, value: object) -> Iterator[tuple[str, str]]:
     if isinstance(value, dict):
         for name, inner in value.items():
-            yield from _private_texts(name, inner)
+            yield from _texts(name, inner)
     elif isinstance(value, list):
         for inner in value:
-            yield from _private_texts(key, inner)
-    elif isinstance(value, str) and _PRIVATE.search(key):
-        yield value.strip().lower()
+            yield from _texts(key, inner)
+    elif isinstance(value, str):
+        yield key, value.strip().lower()
+
+
+def _is_placeholder(key: str, text: str) -> bool:
+    """Return True for a value like "To be filled by O.E.M.", which may be the very fault that is reported."""
+    return key in ("SerialNumber", "SKU", "UUID") and not own_uuid(text)
 
 
 class _Aliases:
@@ -67,6 +91,8 @@ class _Aliases:
 
     def clean(self, key: str, value: object) -> object:
         if isinstance(value, dict):
+            if "Name" in value and _NAMED_BY_OWNER.search(str(value.get("@odata.id", key))):
+                value = value | {"Name": _REMOVED}
             return {self._replace(name): self.clean(name, inner) for name, inner in value.items()}
         if isinstance(value, list):
             return [self.clean(key, inner) for inner in value]
@@ -76,7 +102,9 @@ class _Aliases:
 
     def _text(self, key: str, text: str) -> str:
         if _PRIVATE.search(key):
-            return self._alias(text.strip()) if text.strip() else text
+            return text if not text.strip() or _is_placeholder(key, text) else self._alias(text.strip())
+        if key == "Name":
+            text = _IP.sub(_REMOVED, text)
         if _PUBLIC.fullmatch(key) or text.lower() in _HARMLESS:
             return self._replace(text)
         return _REMOVED
