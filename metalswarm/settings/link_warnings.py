@@ -49,7 +49,15 @@ def network_warnings(intent: Intent, fleet: Fleet) -> list[str]:
             if pool.network or any(part.name == interface for several in made.values() for part in several):
                 for what, allowed in _of_interface(interface, name, pool.network or HostNetworkModel(), parts):
                     found.add(where, what, allowed, value=interface)
+    _warn_of_missing_dns(fleet, found)
     return found.lines
+
+
+def _warn_of_missing_dns(fleet: Fleet, found: Problems) -> None:
+    hosts = (host for host in fleet.hosts.values() if host.network and host.network.prefix and not host.network.dns)
+    for pool in dict.fromkeys(host.pool for host in hosts):
+        what = "is missing, so the installed systems cannot resolve the names of package sources"
+        found.add(("pools", pool, "network", "dns"), what, "the addresses of DNS servers")
 
 
 def _has_address(host: HostSpec | None, address: str) -> bool:

@@ -161,6 +161,7 @@ SECOND_POOL = {"pools": {"engines": {"purpose": "swarm", "cluster": "blue", "sys
 @pytest.mark.parametrize(
     ("network", "edit", "said"),
     [
+        ({"prefix": 24}, {}, "network.dns: is missing"),
         (ON_BRIDGE, {}, "links.a.subnet = 172.17.5.0/24: overlaps Docker's bridge docker0 (172.17.0.0/16)"),
         ({"vlans": {"a": VLAN | {"subnet": "172.18.0.0/24"}}}, {}, "docker_gwbridge (172.18.0.0/16)"),
         ({"links": {"a": BACK}}, {"docker": {"daemon": {"bip": "10.5.0.254/16"}}}, "their routes conflict"),
@@ -188,6 +189,7 @@ def test_a_probable_mistake_is_valid_with_a_warning(tmp_path, network, edit, sai
         ({"vlans": {"a": PUBLIC | {"addresses": {"n2": "203.0.113.6"}}}}, swarm(interface="a")),
         ({"links": {"a": BACK}}, swarm(interface="enp65s0f1np1")),
         ({"bond": "lacp"}, swarm(interface="bond0")),
+        ({"prefix": 24, "dns": ["10.0.0.53"]}, {}),
     ],
 )
 def test_a_corrected_network_has_no_warning(tmp_path, network, edit):
