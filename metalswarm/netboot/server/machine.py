@@ -13,6 +13,8 @@ __all__ = ["Driver", "Machine", "parse_machine"]
 
 # The kernel shows these parts of an eMMC as disks.
 _EMMC_AREA = re.compile(r"mmcblk\d+(boot|rpmb|gp)")
+# The installed system needs no driver for the virtual CD.
+_CD_DRIVE = re.compile(r"sr\d+\|")
 
 
 @dataclass(frozen=True)
@@ -85,7 +87,7 @@ def parse_machine(text: str, booted: str = "") -> Machine:
         booted=booted,
         card=cards.get(booted.lower(), ""),
         uefi=mode[0] == "uefi" if mode else None,
-        drivers=tuple(Driver(*value.split("|", 2)) for value in found.get("driver", ())),
+        drivers=tuple(Driver(*value.split("|", 2)) for value in found.get("driver", ()) if not _CD_DRIVE.match(value)),
         firmware=tuple(found.get("firmware", ())),
         nics=_parse_cards(found),
         lacks_avx2="avx2" in found.get("cpu_lacks", ()),

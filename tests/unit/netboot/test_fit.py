@@ -40,6 +40,11 @@ def script(image: DiskImage, task: InstallTask = TASK, *, uefi: bool = True) -> 
     return machine_script(task, replace(MACHINE, uefi=uefi), "http://b", {"disk.zst": "d"}, image)
 
 
+def test_a_virtual_cd_brings_no_further_kernel_into_the_image() -> None:
+    machine = parse_machine("driver=sr0|usb_storage|usb:v46F4p0001\ndriver=sda|uas|usb:v0BC2p2322")
+    assert lacks(DRIVERS, machine.drivers, ()) == ("uas",)
+
+
 def test_an_image_that_fits_is_written() -> None:
     assert "disk=/dev/nvme0n1" in script(IMAGE)
     assert "disk=/dev/nvme0n1" in script(IMAGE, uefi=False)
