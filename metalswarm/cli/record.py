@@ -21,7 +21,7 @@ from metalswarm.errors import BmcError, BmcFault, InputError
 from metalswarm.local_files import write_file
 from metalswarm.project.stack import Stack, open_context, open_stack
 from metalswarm.settings.access import BmcAddress, BmcProtocol
-from metalswarm.settings.fields import Fingerprint
+from metalswarm.settings.fields import Fingerprint, is_name
 from metalswarm.settings.spec import Deadlines
 from metalswarm.settings.validate import named_hosts
 
@@ -41,8 +41,9 @@ class DirectAccess:
 
 def save_recording(file: Path, targets: list[str], direct: DirectAccess, stack: str | None) -> None:
     """Record the BMC at an IP address, or that of a host in the stack's inventory."""
-    if len(targets) != 1:
-        raise InputError([f"--record = {file}: has {len(targets)} BMCs; allowed: one host, or one BMC's IP address"])
+    if len(targets) != 1 or not (_is_address(targets[0]) or is_name(targets[0])):
+        allowed = "one BMC's IP address or one host of the inventory, as in `--record bmc.json 10.9.1.11`"
+        raise InputError([f"--record = {file}: is followed by {' '.join(targets) or 'no BMC'}; allowed: {allowed}"])
     check_writable(file, "--record")
     if file.exists() and file.stat().st_size and ORIGIN.encode() not in file.read_bytes():
         raise InputError([f"--record = {file}: would be overwritten; allowed: a new file, or an earlier recording"])
@@ -51,8 +52,10 @@ def save_recording(file: Path, targets: list[str], direct: DirectAccess, stack: 
     write_file(file, json.dumps(recording, indent=2) + "\n")
     if "resources" in recording:
         read, refused = len(recording["resources"]), len(recording["refused"])
-        typer.echo(f"Redfish resources: {read} recorded, {refused} refused, {recording['unread']} beyond the limits")
+        unread = f"; {recording['unread']} more were left out to save time" if recording["unread"] else ""
+        typer.echo(f"Recorded {read} Redfish resources, and the BMC's errors for {refused} others{unread}.")
     typer.echo(f"Wrote {file}, without credentials, serial numbers and addresses. Read it before you publish it.")
+    typer.echo('Attach it to a "Hardware report" in the project\'s issues, with the failing command and its output.')
 
 
 def _is_address(text: str) -> bool:
@@ -88,10 +91,12 @@ def _of_address(address: str, direct: DirectAccess, stack: str | None) -> dict[s
 
 
 def _parse_fingerprint(text: str) -> str:
+    # Browsers show only the digits.
+    named = text if text.lower().startswith("sha") else f"sha256:{text}"
     try:
-        return text and str(TypeAdapter(Fingerprint).validate_python(text))
+        return text and str(TypeAdapter(Fingerprint).validate_python(named))
     except ValidationError:
-        allowed = "sha256: and 64 hexadecimal digits, with or without colons between"
+        allowed = "the 64 hexadecimal digits of SHA-256, with or without colons between"
         raise InputError([f"--fingerprint = {text}: is not a certificate's fingerprint; allowed: {allowed}"]) from None
 
 

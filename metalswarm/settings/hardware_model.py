@@ -279,6 +279,9 @@ class HostNetworkModel(Model):
         if isinstance(value, list):
             allowed = "a map for the cards with the inventory's address, with further cards and bonds under `links`"
             raise problem("is a list", allowed, shown=False)
+        routes = value.get("routes") if isinstance(value, dict) else None
+        if isinstance(routes, list) and any(isinstance(route, dict) for route in routes):
+            raise problem("has a map in `routes`", "`static_routes` for entries with `to` and `via`", shown=False)
         return value
 
 

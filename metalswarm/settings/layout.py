@@ -154,6 +154,10 @@ class NetworkSpec:
         return (*self.vlans, *(link for link in self.links if link.address), *tagged)
 
     @property
+    def all_static_routes(self) -> tuple[Route, ...]:
+        return (*self.static_routes, *(route for part in self.further for route in part.static_routes))
+
+    @property
     def has_ipv6(self) -> bool:
         return bool(self.ipv6) or any(part.ipv6 for part in self.further)
 
@@ -184,12 +188,11 @@ class NetworkSpec:
 
     def _values(self) -> dict[str, str]:
         routes = f"{' and '.join(self.routes)} via {self.gateway}" if self.routes else ""
-        static = [*self.static_routes, *(route for part in self.further for route in part.static_routes)]
         return {
             "gateway": self.default_gateway,
             "DNS servers": " and ".join(self.dns),
             "routes": routes,
-            "static routes": " and ".join(map(str, static)),
+            "static routes": " and ".join(map(str, self.all_static_routes)),
         }
 
 

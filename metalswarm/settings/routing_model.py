@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from contextlib import suppress
 from ipaddress import IPv6Interface, ip_address, ip_network
-from typing import Annotated
+from typing import Annotated, Any
+
+from pydantic import model_validator
 
 from metalswarm.settings.fields import Address, Name
 from metalswarm.settings.inventory_model import Model
@@ -81,3 +83,10 @@ class Ipv6Model(Model):
 
     addresses: dict[Name, Annotated[str, Rules(_ipv6_with_prefix)]]
     gateway: Annotated[Address, Rules(_ipv6)] | None = None
+
+    @model_validator(mode="before")
+    @classmethod
+    def _is_map(cls, value: Any) -> Any:
+        if isinstance(value, str | list | bool):
+            raise problem("is not a map", '{addresses: {HOST: "2001:db8::2/64"}, gateway: "fe80::1"}')
+        return value

@@ -114,6 +114,12 @@ def test_a_fingerprint_may_be_written_as_in_the_inventory(redfish, certificate, 
     port, pairs = f"--redfish-port={redfish().port}", bytes.fromhex(certificate.fingerprint[7:]).hex(":").upper()
     assert "is not a certificate's fingerprint" in str(record(file, port, "--fingerprint=AB:CD").exception)
     assert record(file, port, f"--fingerprint=sha256 Fingerprint={pairs}").exit_code == 0
+    assert record(file, port, f"--fingerprint={pairs}").exit_code == 0
+
+
+@pytest.mark.parametrize("targets", [[], ["https://127.0.0.1"], ["n1", "n2"]])
+def test_a_wrong_target_gets_an_example(file, targets):
+    assert "`--record bmc.json 10.9.1.11`" in str(CliRunner().invoke(app, ["--record", str(file), *targets]).exception)
 
 
 def test_only_a_recording_is_overwritten(redfish, file):

@@ -63,7 +63,8 @@ class Network(Feature[NetworkSpec, Seen]):
             return Line("the network is no longer managed and stays as it is")
         text = f"the network changes ({'; '.join([str(new), *new.changes(old)])}; rolled back unless it works)"
         # An installation configures the network itself, except an earlier one.
-        installed = f"the network becomes {new}, unless the host has it already"
+        routes = "".join(f", route {route}" for route in new.all_static_routes)
+        installed = f"the network becomes {new}{routes}, unless the host has it already"
         return Line(installed if first else text, may=[Action(Verb.CHANGE_NETWORK)])
 
     def plan(self, spec: NetworkSpec | None, seen: Seen) -> Plan:

@@ -96,6 +96,7 @@ def test_the_preview_names_each_change(tmp_path):
     assert "prefix length default to 32" in said
     assert "static routes none to 10.8.0.0/16 via 10.77.20.254" in said
     assert "IPv6 address none to 2001:db8:2::2/64 via fe80::1" in said
+    assert "route 10.8.0.0/16 via 10.77.20.254" in FEATURE.describe(None, new.hosts["n1"].network, first=True)
 
 
 def swarm_on(interface):
@@ -129,6 +130,8 @@ def swarm_on(interface):
         ({"static_routes": [ROUTE6 | {"to": "::/0"}], "ipv6": IPV6}, {}, "is the default route"),
         ({"static_routes": [ROUTE6 | {"via": "2001:db8:1::2"}], "ipv6": IPV6}, {}, "is the address of a host"),
         ({"static_routes": [{"to": "10.77.20.0/25", "via": "10.0.0.9"}], "vlans": {"a": VLAN}}, {}, "subnet of a"),
+        ({"routes": [ROUTE]}, {}, "allowed: `static_routes`"),
+        ({"ipv6": "2001:db8::2/64"}, {}, "allowed: .addresses: .HOST"),
         ({"prefix": 25}, {}, "gateway = 10.0.0.254: is outside of 10.0.0.0/25"),
         ({"prefix": 8, "vlans": {"a": VLAN}}, {}, "overlaps the network of n1's inventory address"),
         ({"static_routes": [ROUTE]}, {}, "via = 10.77.20.254: is outside of 10.0.0.0/24"),
