@@ -60,9 +60,7 @@ nav:
       - bare-metal/reinstall.md
       - bare-metal/boot-process.md
       - bare-metal/boot-server.md
-      - bare-metal/console.md
       - bare-metal/hardware.md
-      - bare-metal/change-bios.md
       - bare-metal/bmc-jump-host.md
       - bare-metal/quirks.md
   - Operations:

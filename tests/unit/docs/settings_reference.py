@@ -23,7 +23,7 @@ _GUIDES = {
     "FirewallModel": "[Firewall](../security/firewall.md)",
     "FloatingModel": "[Floating address](../applications/floating-address.md)",
     "HookModel": "[Run your own commands](../servers/run-commands.md)",
-    "HostNetworkModel": "[Bonds and VLANs](../bare-metal/network.md)",
+    "HostNetworkModel": "[Bonds, VLANs and routes](../bare-metal/network.md)",
     "Identity": "[Rotate secrets](../security/rotate-secrets.md)",
     "Limits": "[Consents](../settings.md#consents)",
     "StorageModel": "[Disks and mirrors](../bare-metal/disks.md)",
