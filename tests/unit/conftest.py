@@ -12,6 +12,24 @@ from tests.unit.ssh.loopback_sshd import Sshd, need_sshd
 
 
 @pytest.fixture(scope="module")
+def registered_once() -> Iterator[None]:
+    """Register equal settings once in a module, whose resources must not depend on files or variables."""
+    from tests.unit import previewing
+
+    register, fleets, resources = previewing.register, [], []
+
+    def remembered(fleet):
+        if fleet not in fleets:
+            resources.append(register(fleet))
+            fleets.append(fleet)
+        return resources[fleets.index(fleet)]
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(previewing, "register", remembered)
+        yield
+
+
+@pytest.fixture(scope="module")
 def sshd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Sshd]:
     """A running server, shared by a module's tests; not to be stopped by them."""
     need_sshd()

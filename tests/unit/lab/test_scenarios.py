@@ -15,6 +15,8 @@ from tests.engine.project import Outcome
 from tests.lab.scenario import Scenario, Sequence, base, broken_orders, layout, patched, scenarios, write_inventory
 from tests.unit.previewing import preview_of
 
+pytestmark = pytest.mark.usefixtures("registered_once")
+
 ALL = scenarios()
 
 

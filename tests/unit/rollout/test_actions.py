@@ -25,6 +25,8 @@ from tests.unit.previewing import preview_of, registered
 from tests.unit.rollout.test_summary import plan_of, three_managers
 from tests.unit.small_fleet import small_fleet
 
+pytestmark = pytest.mark.usefixtures("registered_once")
+
 JOIN = {"pools": {"web": {"hosts": ["n4", "n5"]}, "spare": {"hosts": []}}}
 HOOK = {"pools": {"web": {"hooks": {"agent": {"after": "join", "run": "install", "delete": "remove"}}}}}
 

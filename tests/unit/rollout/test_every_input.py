@@ -20,10 +20,11 @@ from metalswarm.settings.layout import NetworkSpec, VlanSpec
 from metalswarm.settings.spec import Fleet
 from tests.lab.scenario import patched
 from tests.unit import previewing
-from tests.unit.components.registration import Registered
 from tests.unit.previewing import preview_of
 from tests.unit.rollout.test_summary import three_managers
 from tests.unit.small_fleet import small_fleet
+
+pytestmark = pytest.mark.usefixtures("registered_once")
 
 # What makes a resource the one that it is, or comes from other resources.
 FIXED = {"host", "owner", "hook", "moment"}
@@ -76,22 +77,6 @@ def edits(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Fleet]:
     return {"nothing": small_fleet(folder, old), "a promotion": small_fleet(folder, patched(old, promotion))}
 
 
-@pytest.fixture(autouse=True)
-def registered_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Register the settings once, which takes most of the time."""
-
-    def registered(fleet: Fleet) -> dict[str, Registered]:
-        if id(fleet) not in REGISTERED:
-            REGISTERED[id(fleet)] = previewing_registered(fleet)
-        return REGISTERED[id(fleet)]
-
-    monkeypatch.setattr(previewing, "registered", registered)
-
-
-REGISTERED: dict[int, dict[str, Registered]] = {}
-previewing_registered = previewing.registered
-
-
 @pytest.mark.parametrize("beside", ["nothing", "a promotion"])
 @pytest.mark.parametrize(("kind", "key"), inputs_of_hosts())
 def test_no_input_of_a_host_changes_silently(edits, kind, key, beside) -> None:
@@ -141,6 +126,7 @@ def with_part(fleet: Fleet, part: str, value: Any) -> Fleet:
     return replace(fleet, clusters={"blue": value if part == "cluster" else replace(blue, **{part: value})})
 
 
+@pytest.mark.integration
 def test_no_setting_changes_silently(edits, monkeypatch) -> None:
     monkeypatch.setenv("METALSWARM_SEED", "QUJD" * 10 + "QUI=")  # for the digest of the Docker stack that `https` adds
     old = edits["nothing"]

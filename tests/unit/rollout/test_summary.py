@@ -21,6 +21,8 @@ from tests.lab.scenario import patched
 from tests.unit.previewing import preview_of
 from tests.unit.small_fleet import OWNER, document, small_fleet
 
+pytestmark = pytest.mark.usefixtures("registered_once")
+
 
 def three_managers() -> dict[str, Any]:
     """Three managers, a worker and a spare, all owned by this stack."""
