@@ -57,6 +57,7 @@ def test_no_invariant_breaks(steps, words, restores):
 
 
 @pytest.mark.parametrize("steps", ["die n2; heal n2; up kill={}; up", "volume-restore a {}; follow"])
+@pytest.mark.integration
 def test_a_restore_is_finished_or_undone_after_a_kill(steps):
     for at in itertools.count(1, 2):
         trace = trace_of(f"timers; {steps.format(at)}")

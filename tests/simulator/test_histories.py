@@ -185,6 +185,7 @@ def test_the_preview_warns_of_the_outage_of_a_removed_stack_that_a_restored_swar
     assert "shop_db may stop or move if the new labels of n2" in "\n".join(result.trace)
 
 
+@pytest.mark.integration
 def test_a_move_is_finished_after_a_kill_at_any_boundary():
     at, trace = 0, ["the update is killed"]
     while any("the update is killed" in line for line in trace):

@@ -58,6 +58,7 @@ def test_the_new_keepers_get_the_history(edit, keepers):
 
 
 @pytest.mark.parametrize(("edit", "keeper"), [("reinstall n3", "n3"), ("backups n1 n4", "n4")])
+@pytest.mark.integration
 def test_the_next_update_finishes_the_copy_of_a_killed_one(edit, keeper):
     for boundary in itertools.count(1, 3):
         with backed_up() as (cluster, history):

@@ -24,9 +24,15 @@ def assert_histories_pass(first_seed: int, count: int) -> None:
     assert f"{count} histories passed" in done.stdout
 
 
-@pytest.mark.parametrize("seed", [0, 25, 50, 75, 100, 200])
+@pytest.mark.parametrize("seed", [0, 100, 200])
 def test_fixed_seeds(seed):
-    assert_histories_pass(seed, 25)
+    assert_histories_pass(seed, 10)
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize(("seed", "count"), [(10, 45), (55, 45), (110, 15), (210, 15)])
+def test_more_fixed_seeds(seed, count):
+    assert_histories_pass(seed, count)
 
 
 @pytest.mark.full
