@@ -57,7 +57,7 @@ def write_inventory(root: Path, **facts: dict[str, Any]) -> None:
             del inventory["hosts"][name]
         else:
             inventory["hosts"][name].update(more)
-    (root / "inventory.yaml").write_text(yaml.safe_dump(inventory))
+    (root / "inventory.yaml").write_text(yaml.dump(inventory, Dumper=yaml.CSafeDumper))
 
 
 def small_fleet(root: Path, wanted: dict[str, Any] | None = None, **facts: dict[str, Any]) -> Fleet:

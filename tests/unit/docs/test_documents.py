@@ -6,6 +6,7 @@ import itertools
 import os
 import re
 import shlex
+from functools import cache
 from typing import Any
 
 import pytest
@@ -16,6 +17,7 @@ from tests.unit.docs.markdown import CHECKOUT, Document, documents
 from tools.__main__ import COMMANDS
 
 DOCUMENTS = documents()
+ROOT_COMMAND = typer.main.get_command(app)
 EACH = pytest.mark.parametrize("document", DOCUMENTS, ids=[str(d.path.relative_to(CHECKOUT)) for d in DOCUMENTS])
 
 FOREIGN_MESSAGES = (
@@ -71,7 +73,7 @@ def test_every_metalswarm_command_is_understood(document: Document) -> None:
         found = re.match(r"(?:\$ )?(?:\. \S+; )?(metalswarm(?: .*)?)$", line.strip())
         if found:
             for argv in _alternatives(found[1]):
-                _parse(typer.main.get_command(app), argv[1:], line)
+                _parse(ROOT_COMMAND, argv[1:], line)
 
 
 def _alternatives(line: str) -> list[list[str]]:
@@ -117,6 +119,7 @@ def _is_read(name: str, known: str) -> bool:
     return name in known
 
 
+@cache
 def _sources() -> str:
     """What the program and its tests are written of, without these documents' own tests."""
     folders = ("components", "lab", "metalswarm", "providers", "tools", "tests/engine", "tests/lab")

@@ -19,6 +19,8 @@ OF_A_CHECKOUT = re.compile(
     r"(?<![\w/.])(?:docs|examples|tools(?!/ci\.sh)|tests)/|-m tools\b|README|CONTRIBUTING"
     rf"|\bmake (?:{'|'.join(TARGETS)})\b"
 )
+WORDS = re.compile(r"docs|examples|tools|tests|README|CONTRIBUTING|make\b")
+"""Each match of that pattern has one of them, so other modules need no parsing."""
 ONLY_THERE = ("metalswarm/project/checkout.py", "metalswarm/cli/demo/", "metalswarm/cli/lab.py")
 """Modules whose texts only a checkout shows."""
 FOLDERS = ("metalswarm", "components", "providers")
@@ -44,7 +46,7 @@ def texts(source: str) -> Iterator[tuple[int, str]]:
     ids=lambda path: str(path.relative_to(CHECKOUT)),
 )
 def test_no_text_names_a_file_or_command_of_a_checkout(path: Path) -> None:
-    if str(path.relative_to(CHECKOUT)).startswith(ONLY_THERE):
+    if str(path.relative_to(CHECKOUT)).startswith(ONLY_THERE) or not WORDS.search(path.read_text()):
         return
     found = [f"{path.name}:{line}: {text}" for line, text in texts(path.read_text()) if OF_A_CHECKOUT.search(text)]
     assert not found, "use metalswarm.manual for pages of the manual:\n" + "\n".join(found)

@@ -24,6 +24,8 @@ from metalswarm.volumes.update import ClusterVolumes
 from tests.unit.small_fleet import document, small_fleet
 
 Act = Callable[..., MagicMock]
+# Shared, because the mock of a class takes longer to create than most of these tests take to run.
+_VOLUMES = create_autospec(ClusterVolumes)
 
 
 class Told:
@@ -61,7 +63,8 @@ def begin(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, told: Told) -> Callab
     monkeypatch.setattr("metalswarm.features.host.remove_features", create_autospec(remove_features))
     monkeypatch.setattr("metalswarm.machine.lifecycle.find_end", create_autospec(find_end, return_value=""))
     monkeypatch.setattr("metalswarm.machine.observe.is_off", lambda ctx, bmc: False)
-    monkeypatch.setattr("metalswarm.volumes.update.ClusterVolumes", create_autospec(ClusterVolumes))
+    monkeypatch.setattr("metalswarm.volumes.update.ClusterVolumes", _VOLUMES)
+    _VOLUMES.reset_mock()
 
     def begin(wanted: dict[str, Any] | None = None, **facts: dict[str, Any]) -> Fleet:
         monkeypatch.chdir(tmp_path)
