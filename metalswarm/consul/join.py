@@ -423,6 +423,7 @@ class _Ensuring:
             look,
             deadline=deadline,
             next_step=continue_or_read_log(paths.UNIT, self.spec.host),
+            interval=0.5,
             host=self.spec.host,
             passing=(ConsulSilent, ConsulRefused),
         )

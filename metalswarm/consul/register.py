@@ -35,9 +35,10 @@ SERF_CHECK = "serfHealth"
 SWARM_CHECK = "swarm-gossip"
 """ID of our check of a host: its port for the swarm's gossip is open."""
 CHECK_SECONDS = 5
-"""Time after which an agent repeats that check."""
+"""Longest time after which an agent repeats that check: the interval of agents that release 0.4 has configured."""
 _CHECK_NAME = "swarm gossip port"
-_INTERVAL = f"{CHECK_SECONDS}s"
+# Every join and every restart of an engine waits for the next check. This is the shortest interval that Consul allows.
+_INTERVAL = "1s"
 _TIMEOUT = "2s"
 # Consul's minimum is 1 min. One hour is long enough for maintenance of the engine.
 _DEREGISTER_AFTER = "60m"

@@ -138,5 +138,6 @@ def await_tasks(
         probe,
         deadline=ctx.run.deadline(ctx.fleet.deadlines.swarm),
         fail=lambda _, seen: failure(seen),
+        interval=0.5,
         host=host,
     )

@@ -67,6 +67,7 @@ def hand_over(
         elected,
         deadline=ctx.run.deadline(limits.swarm),
         next_step="run `metalswarm status`, which shows the state of the managers",
+        interval=0.5,
         host=host,
         passing=(EngineSilent, EngineUnready),
     )

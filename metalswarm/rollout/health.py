@@ -241,6 +241,7 @@ class NodeHealth:
             probe,
             deadline=self._ctx.run.deadline(seconds),
             next_step="run `metalswarm status`, which has the cause and its cure",
+            interval=0.5,
             host=self._host,
             passing=(EngineSilent, EngineUnready, HostError),
         )

@@ -168,5 +168,4 @@ def wait_formed(ctx: Context, cluster: str) -> FormedResult:
         probe,
         deadline=deadline,
         next_step=managers.next_step,
-        interval=2,
     )

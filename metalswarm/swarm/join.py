@@ -373,7 +373,7 @@ class _Member:
 
         deadline = self.ctx.run.deadline(CHECK_SECONDS + 1)
         return wait_until(
-            "Consul reaches its swarm port", probe, deadline=deadline, interval=0.5, soon=False, host=self.host
+            "Consul reaches its swarm port", probe, deadline=deadline, interval=0.25, soon=False, host=self.host
         )
 
     def _prune(
