@@ -8,8 +8,10 @@ engine() { docker -H unix:///var/run/docker.sock "$@" >/dev/null; }
 clean() { engine rm --force "$name" 2>/dev/null || :; engine rmi "$name" 2>/dev/null || :; }
 trap clean EXIT
 trap 'exit 1' HUP INT TERM
-clean
+# A killed run may have left the image, and with it the container.
+if engine image inspect "$name" 2>/dev/null; then clean; fi
 libraries=$(ldd /bin/sh | grep -o '/[^ ]*' | cut -c 2-)
 # shellcheck disable=SC2086 # one word for each library
 tar -C / -chf - bin/sh $libraries | engine import - "$name"
-engine run --name "$name" --pull never "$name" /bin/sh -c :
+engine run --rm --name "$name" --pull never "$name" /bin/sh -c :
+if engine rmi "$name" 2>/dev/null; then trap - EXIT; fi

@@ -64,7 +64,8 @@ dpkg --configure -a --force-confdef --force-confold 9>&-
 get -f install
 """)
 
-_HOLD = '[ -n "$(apt-mark showhold "$1")" ] || apt-mark hold "$1"'
+# `apt-mark showhold` would load the lists of all package sources.
+_HOLD = """[ "$(dpkg-query --show --showformat='${db:Status-Want}' "$1")" = hold ] || apt-mark hold "$1" """
 
 _REFRESHED = "the package lists are up to date"
 _REFRESH = "apt-get -q -o DPkg::Lock::Timeout=120 -o APT::Update::Error-Mode=any update"

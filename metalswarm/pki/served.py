@@ -7,8 +7,9 @@ from metalswarm.ssh.session import Ssh
 
 __all__ = ["first_end", "served_end"]
 
-# s_client prints the server's certificate even if the handshake then fails.
-_SERVED = 'timeout 5 openssl s_client -connect "127.0.0.1:$1" </dev/null 2>/dev/null | openssl x509'
+# s_client prints the server's certificate even if the handshake then fails. It needs none of the system's CAs, which
+# take longer to load than all the rest.
+_SERVED = 'SSL_CERT_FILE=/dev/null timeout 5 openssl s_client -connect "127.0.0.1:$1" </dev/null'
 
 
 def served_end(ssh: Ssh, port: int) -> str | None:

@@ -9,12 +9,12 @@ write() (
   path=$1 mode=$2 owner=$3 size=$4
   IFS= read -r digest || digest=
   if [ -f "$path" ] && [ ! -L "$path" ] && [ "$(stat -c '%a %U:%G' -- "$path")" = "$mode $owner" ] &&
-     [ "$(sha256sum <"$path" | cut -d ' ' -f 1)" = "$digest" ]; then
+     [ "$(sha256sum <"$path")" = "$digest  -" ]; then
     head -c "$size" >/dev/null
     exit
   fi
-  folder=$(dirname -- "$path")
-  mkdir -p -- "$folder"
+  case $path in */*) folder=${path%/*} ;; *) folder=. ;; esac
+  [ -d "$folder/" ] || mkdir -p -- "$folder"
   [ ! -d "$path" ] || { echo "$path is a directory" >&2; exit 1; }
   tmp=$(mktemp -- "$folder/.metalswarm.XXXXXXXX")
   trap 'rm -f -- "$tmp"' EXIT
