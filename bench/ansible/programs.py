@@ -17,12 +17,12 @@ from lab.spec import LabError, LabSpec
 __all__ = ["by_family", "parse_samples", "read_samples", "sampling"]
 
 _PERIOD_NANOSECONDS = 2_000_000
-# Patterns for the names of threads. The first match counts. systemd's children have names like "(dockerd)" until exec.
+# Patterns for the names of threads; the first match counts. Until exec, systemd's children are "8" or "(dockerd)".
 _FAMILIES = {
     "apt, dpkg": "apt* dpkg* deb-* http store gpgv sqv frontend *.postin* *.prein* ldconfig update-* py3compile",
     "Docker": "docker* containerd* runc* ip*tables*",
     "Consul": "consul",
-    "systemd": "systemd* systemctl (* dbus* journalctl",
+    "systemd": "systemd* systemctl (* [0-9] dbus* journalctl",
     "Python": "python* mitogen*",
     "sshd, shells": "sshd* sh bash env timeout",
 }
