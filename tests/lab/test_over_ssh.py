@@ -67,6 +67,10 @@ def stack(pulumi_bin: Path) -> Iterator[LabStack]:
         yield stack
 
 
+def service_of(stack: LabStack) -> Path:
+    return folder_of(stack).with_name("metalswarm.dev.lo")
+
+
 def marker(stack: LabStack) -> tuple[int, str]:
     found = json.loads(stack.ssh("n1", f"cat {MARKER_PATH}"))
     return found["generation"], found["state"]
@@ -91,7 +95,7 @@ def test_an_unknown_system_is_replaced_only_if_it_is_declared_blank(stack: LabSt
     assert stack.ssh("n1", "hostname; ls /root") == "n1"
     assert marker(stack) == (1, "claimed")
     assert_same_network(stack)
-    assert (folder_of(stack) / "address").read_text().startswith("127."), "only SSH has crossed the network"
+    assert (service_of(stack) / "address").read_text().startswith("127."), "only SSH has crossed the network"
 
 
 def test_a_wrong_disk_is_refused_while_the_host_is_in_service(stack: LabStack) -> None:
@@ -114,7 +118,7 @@ def test_an_update_that_is_killed_while_it_writes_a_mirror_continues(stack: LabS
     running[-1].until("writing: /dev/sd", seconds=900)
     running[-1].kill()
     assert stack.ssh("n1", "ls /run/written") == "/run/written", "the RAM system takes the usual login"
-    log = folder_of(stack) / "logs/n1"
+    log = service_of(stack) / "logs/n1"
     so_far = log.read_text()
     assert '"installed"' not in so_far
 
@@ -124,7 +128,7 @@ def test_an_update_that_is_killed_while_it_writes_a_mirror_continues(stack: LabS
     assert marker(stack) == (2, "claimed")
     assert stack.ssh("n1", "ls /root; lsblk --noheadings --output TYPE $(findmnt -no SOURCE /)") == "raid1"
     assert_same_network(stack)
-    assert [*(folder_of(stack) / "tasks").iterdir()] == [], "no secret is left"
+    assert [*(service_of(stack) / "tasks").iterdir()] == [], "no secret is left"
     assert set(stack.up().expect().changes) == {"same"}
     stack.destroy().expect()
-    assert not folder_of(stack).parent.exists()
+    assert not service_of(stack).parent.exists()
