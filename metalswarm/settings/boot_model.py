@@ -34,7 +34,8 @@ class BootModel(Model):
     :ivar method: how servers start their installation: `pxe` by a network boot, `ssh` from their running system,
         `media` from their BMC's virtual CD.
     :ivar interface: its network interface to the servers. Optional only for `ssh`.
-    :ivar dhcp: `proxy` works beside your DHCP server, and `full` replaces it. With `none`, yours names the boot loader.
+    :ivar dhcp: for `pxe`: `proxy` works beside your DHCP server, and `full` replaces it. With `none`, yours names the
+        boot loader.
     :ivar subnet: the servers' network. With it, installed systems get their inventory address without DHCP. Required
         for `dhcp: full`, for `media`, and in a list.
     :ivar gateway: default gateway of the servers, with `subnet`.
