@@ -37,7 +37,7 @@ class Forgetful(Session):
 def flags(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
     """Let the BMC keep or drop its boot flags."""
     monkeypatch.setattr("tests.unit.machine.machine.Session", request.param)
-    monkeypatch.setattr("metalswarm.machine.boot_device._booted_by_uefi", lambda *_: None)
+    monkeypatch.setattr("metalswarm.machine.boot_device.booted_by_uefi", lambda *_: None)
 
 
 @pytest.fixture
