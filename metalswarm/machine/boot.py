@@ -21,7 +21,7 @@ from metalswarm.machine.install import (
 )
 from metalswarm.machine.media import medium_service, remove_left_medium
 from metalswarm.machine.observe import is_off, observe_marker, observe_power
-from metalswarm.machine.over_ssh import is_over_ssh
+from metalswarm.machine.over_ssh import is_over_ssh, refuse_abandoning
 from metalswarm.machine.plan import (
     BootState,
     Decision,
@@ -329,6 +329,7 @@ def disarm_boot(
     if superseded:
         records.note_installed(spec.host, installed)
     else:
+        refuse_abandoning(ctx, spec)
         cancel_install(ctx, spec)
         records.forget(spec.host)
 

@@ -11,11 +11,12 @@ from metalswarm.bmc.mailbox import new_secret
 from metalswarm.context import Context, FencedHost
 from metalswarm.errors import SILENT, HostError, HostFault, PlanRefused
 from metalswarm.host.marker import Marker, MarkerState, read_marker
-from metalswarm.machine.spec import MachineSpec
+from metalswarm.machine.observe import observe_marker
+from metalswarm.machine.spec import MachineSpec, generation_of
 from metalswarm.netboot.boot_host import Report, arm_task, forget_task, read_reports, read_task, service_address
 from metalswarm.netboot.kexec.load import load_ram_system, rehearse
 from metalswarm.netboot.kexec.plan import Answering, Known, Step, choose_step, fit_task, from_rescue, is_same_work
-from metalswarm.netboot.kexec.ram_system import is_ram_system, login_archive, old_survey
+from metalswarm.netboot.kexec.ram_system import has_written, is_ram_system, login_archive, old_survey
 from metalswarm.netboot.kexec.survey import Survey, take_survey
 from metalswarm.netboot.kexec.tunnel import serve_task
 from metalswarm.netboot.task import PORT, Event, InstallTask
@@ -23,7 +24,7 @@ from metalswarm.settings.installation import LOOPBACK, BootMethod, BootSpec
 from metalswarm.ssh.keys import authorized_keys
 from metalswarm.ssh.session import Ssh
 
-__all__ = ["FIRST_LOGIN_SECONDS", "SshInstall", "is_over_ssh"]
+__all__ = ["FIRST_LOGIN_SECONDS", "SshInstall", "is_over_ssh", "refuse_abandoning"]
 
 FIRST_LOGIN_SECONDS = 45.0
 """A first boot may install the login key this long after sshd has started."""
@@ -33,6 +34,27 @@ def is_over_ssh(ctx: Context, spec: MachineSpec) -> bool:
     """Return True if the host is installed from its running system."""
     boot = ctx.fleet.boot_service(spec.access) if spec.install and spec.generation else None
     return boot is not None and boot.method is BootMethod.SSH
+
+
+def refuse_abandoning(ctx: Context, spec: MachineSpec) -> None:
+    """Keep a host in the stack while the RAM system is all that it has.
+
+    :raises PlanRefused: it is, and the inventory does not give the host up.
+    """
+    boot, host = ctx.fleet.boot_service(spec.access), spec.host
+    if spec.lost or boot is None or boot.method is not BootMethod.SSH:
+        return
+    ctx.ssh.forget(host)
+    marker = observe_marker(ctx, spec.access)
+    if not (isinstance(marker, Marker) and is_ram_system(marker) and marker.owner == spec.owner):
+        return
+    if has_written(ctx.ssh.connect(spec.access, deadline=ctx.run.deadline(ctx.fleet.deadlines.ssh))):
+        raise PlanRefused(
+            "waits in the RAM system for the end of its installation, and may have no system after a restart",
+            host=host,
+            next_step=f"keep {host} in its pool with generation {generation_of(marker.incarnation)} until `pulumi up` "
+            f"has installed it. To leave it as it is, set `hosts.{host}.lost: true` in the inventory",
+        )
 
 
 class _Begun(dict[str, InstallTask | str]):

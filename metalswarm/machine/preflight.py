@@ -9,6 +9,7 @@ from metalswarm.errors import PlanRefused
 from metalswarm.machine.install import prepare_over_ssh
 from metalswarm.machine.media import medium_service, try_medium
 from metalswarm.machine.observe import observe_marker
+from metalswarm.machine.over_ssh import is_over_ssh
 from metalswarm.machine.plan import MissingMarker
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.netboot.boot_host import ensure_service, read_kernels
@@ -16,7 +17,7 @@ from metalswarm.netboot.server.fit import OTHER_BOOT_HOST, unstartable_mirror
 from metalswarm.settings.installation import BootMethod, BootSpec, InstallSpec
 from metalswarm.settings.spec import Fleet, OnLeave
 
-__all__ = ["check_install", "check_leavers"]
+__all__ = ["check_destroyed", "check_install", "check_leavers"]
 
 
 class _Checked(set[str]):
@@ -47,7 +48,7 @@ def check_install(ctx: Context, host: str) -> None:
 
 
 def check_leavers(ctx: Context, old: Fleet) -> None:
-    """Test the virtual CD of each running host that is reinstalled as it leaves the stack.
+    """Test the virtual CD or kexec of each running host that is reinstalled as it leaves the stack.
 
     :param old: settings of the last update. A boot service that they do not have may not run yet.
     """
@@ -55,10 +56,26 @@ def check_leavers(ctx: Context, old: Fleet) -> None:
         if host not in old.hosts or old.hosts[host].on_leave is not OnLeave.REINSTALL or facts.hold or facts.lost:
             continue
         spec = replace(MachineSpec.of(old, host), access=facts.access, bmc=facts.bmc)
+        if ctx.fleet.boot_service(spec.access) in old.boot:
+            _check_leaver_over_ssh(ctx, spec)
         boot = medium_service(ctx, spec)
         if boot and boot in old.boot and not isinstance(observe_marker(ctx, spec.access), MissingMarker):
             ensure_service(ctx, boot, ctx.fleet.images(boot))
             try_medium(ctx, boot, spec)
+
+
+def check_destroyed(ctx: Context) -> None:
+    """Test kexec on each running host that a destroy reinstalls over SSH."""
+    for host in ctx.fleet.hosts.values():
+        if host.on_destroy is OnLeave.REINSTALL and not (host.hold or host.lost):
+            _check_leaver_over_ssh(ctx, MachineSpec.of(ctx.fleet, host.name))
+
+
+def _check_leaver_over_ssh(ctx: Context, spec: MachineSpec) -> None:
+    # A system without our marker is not in service: an earlier run may have installed it already.
+    marker = observe_marker(ctx, spec.access) if is_over_ssh(ctx, spec) else MissingMarker.ABSENT
+    if not isinstance(marker, MissingMarker) and marker.owner == spec.owner:
+        prepare_over_ssh(ctx, spec).check()
 
 
 def _check_mirror(ctx: Context, host: str, boot: BootSpec, install: InstallSpec) -> None:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from metalswarm.settings.access import BmcProtocol
 from metalswarm.settings.boot_model import BootModel
 from metalswarm.settings.installation import BootMethod
+from metalswarm.settings.layout import Bond
 from metalswarm.settings.problems import Path, Problems, spell
 from metalswarm.settings.spec import FirmwareMode, HostFacts, OnLeave
 
@@ -46,7 +47,14 @@ def check_media_host(where: Path, facts: HostFacts, pool: PoolModel, intent: Int
         add("needs `macs` in the inventory", "its cards' MACs, from `metalswarm discover` or by hand")
     if ((own and own.boot_mode) or pool.boot_mode) is FirmwareMode.LEGACY:
         add("needs UEFI", "boot_mode: uefi")
-    if pool.network and pool.network.vlan and OnLeave.REINSTALL in (pool.on_leave, pool.on_destroy):
-        add("lacks `network.vlan` when the host leaves", "`keep` or `off` for `on_leave` and `on_destroy`")
+    if (key := _needed_by_switch(pool)) and OnLeave.REINSTALL in (pool.on_leave, pool.on_destroy):
+        add(f"lacks `network.{key}` when the host leaves", "`keep` or `off` for `on_leave` and `on_destroy`")
     if system and system.installer:
         add(f"cannot run the installer of {pool.system}", "a `system` with a disk image")
+
+
+def _needed_by_switch(pool: PoolModel) -> str:
+    """Return the key of `network` without which the switch may drop a host's packets; empty for none."""
+    if pool.network is None:
+        return ""
+    return "vlan" if pool.network.vlan else "bond" if pool.network.bond is Bond.LACP else ""

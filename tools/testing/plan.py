@@ -14,11 +14,13 @@ _LONGEST = 600
 """Seconds that a job should take at most, because an interrupted job starts over."""
 PRODUCTION = "lab/production (long)"
 """Job whose two emulated servers fill both processors, and need longer than that for their installation alone."""
+_OVER_SSH = "lab/over_ssh (long)"
+"""Job whose emulated server boots five times, each time from the system before."""
 _EMULATED = ("boot_host", "boot_parts", "console", "first_rack", "media", "netboot", "over_ssh", "production")
 
 
 def is_too_long(job: str, seconds: float) -> bool:
-    return seconds > _LONGEST and job != PRODUCTION
+    return seconds > _LONGEST and job not in (PRODUCTION, _OVER_SSH)
 
 
 @dataclass(frozen=True)

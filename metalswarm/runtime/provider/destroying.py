@@ -25,10 +25,13 @@ def prepare_destroy(owner: str) -> None:
 
 def _prepare(owner: str) -> None:
     from metalswarm.commands.cluster_backup.backup import back_up_destroyed
+    from metalswarm.machine.preflight import check_destroyed
     from metalswarm.swarm.contents import observe_contents
 
     ctx = process.ctx(owner)
-    kept = {one.cluster for one in check_destroy(owner) if one.kind == "SwarmNode" and not one.selected}
+    if not (parts := check_destroy(owner)):
+        check_destroyed(ctx)
+    kept = {one.cluster for one in parts if one.kind == "SwarmNode" and not one.selected}
     living = observe_contents(ctx)
     for cluster, spec in ctx.fleet.clusters.items():
         if cluster in living:

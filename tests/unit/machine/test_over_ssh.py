@@ -8,15 +8,18 @@ from pathlib import Path
 import asyncssh
 import pytest
 
+from metalswarm.commands.cluster_backup.former import decide_former
 from metalswarm.commands.cluster_backup.plan import edits_after
+from metalswarm.commands.cluster_backup.restore import _observe as observe_former
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault, PlanRefused, SettingsError
 from metalswarm.host.marker import MARKER_PATH, Marker, MarkerState
 from metalswarm.machine import install, over_ssh
-from metalswarm.machine.boot import arm_boot
+from metalswarm.machine.boot import arm_boot, disarm_boot
 from metalswarm.machine.lifecycle import begin_incarnation
 from metalswarm.machine.power import release_power
-from metalswarm.machine.preflight import check_install
+from metalswarm.machine.preflight import check_destroyed, check_install, check_leavers
+from metalswarm.machine.records import Entry, HostRecords
 from metalswarm.machine.spec import MachineSpec
 from metalswarm.netboot import boot_host
 from metalswarm.netboot.kexec import tunnel
@@ -24,6 +27,7 @@ from metalswarm.rollout.disks import Erased, describe_disks
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.spec import OnLeave
 from metalswarm.ssh.pool import SshPool
+from metalswarm.ssh.process import Completed
 from tests.unit.machine.test_life import READY
 from tests.unit.netboot.surveys import ADDRESS, survey
 from tests.unit.small_fleet import OWNER, small_fleet
@@ -201,6 +205,45 @@ def test_a_host_that_leaves_is_erased_if_its_pool_says_so(new_run, server):
     release_power(*new_run(on_leave="reinstall"), OnLeave.REINSTALL)
     assert server.acts == ["kexec", "task", "restart"]
     assert not (server.folder / "tasks/n1.json").exists()
+
+
+def test_a_host_that_leaves_is_tried_while_it_is_in_service(new_run, server):
+    server.files[MARKER_PATH] = Marker(OWNER, "n1", 1, "g1", MarkerState.CLAIMED, False, "1").to_json().encode()
+    for setting, acts in (("keep", []), ("reinstall", ["trial", "trial"])):
+        ctx, _ = new_run(on_leave=setting, on_destroy=setting)
+        check_leavers(replace(ctx, fleet=replace(ctx.fleet, hosts={}, unmanaged=ctx.fleet.hosts)), ctx.fleet)
+        check_destroyed(ctx)
+        assert server.acts == acts
+
+
+def test_a_host_that_waits_in_the_ram_system_leaves_only_if_it_is_lost(new_run, server, records):
+    ctx, spec = new_run()
+    arm_boot(ctx, spec, records)
+    marker = Marker(OWNER, "n1", 0, "g1-ram", MarkerState.CLAIMED, True, "ram-system")
+    server.files |= {MARKER_PATH: marker.to_json().encode(), "/run/written": b""}
+    with pytest.raises(PlanRefused, match="keep n1 in its pool with generation 1"):
+        disarm_boot(ctx, spec, records, installed=1, superseded=False)
+    assert (server.folder / "tasks/n1.json").exists()
+    disarm_boot(ctx, replace(spec, lost=True), records, installed=1, superseded=False)
+    assert not (server.folder / "tasks/n1.json").exists()
+
+
+def test_a_lost_manager_in_its_rescue_system_permits_the_restore_and_is_installed(new_run, server, records):
+    """As in "All managers lost": the state is discarded, and an earlier run's record has the old system."""
+    records.write("n1", Entry(1, machine_id="1", host_key="old"))
+    HostRecords._confirmed.clear()
+    ctx, spec = new_run(blank=True, generation=2)
+    ctx = replace(ctx, saved_host_key=lambda _: None)
+    server.host_key = ""
+    with pytest.raises(PlanRefused, match="start the rescue system there"):
+        decide_former([observe_former(ctx, ctx.fleet.hosts["n1"])])
+    server.host_key = "rescue"
+    server.files.clear()
+    server.script = lambda *_: Completed(0, "", "")  # it has no files of Docker or Consul
+    decide_former([observe_former(ctx, ctx.fleet.hosts["n1"])])
+    assert arm_boot(ctx, spec, records).installed == 2
+    assert install.await_install(ctx, spec).host_key == "new"
+    assert server.acts == ["kexec", "task", "restart"]
 
 
 def test_the_preview_names_the_loss_first_and_then_the_way(tmp_path):

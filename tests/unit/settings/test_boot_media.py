@@ -38,6 +38,7 @@ def test_the_preview_names_the_url(tmp_path):
         ({"host": HOST | {"macs": []}}, "needs `macs`"),
         ({"hosts": {"n1": {"boot_mode": "legacy"}}}, "needs UEFI"),
         ({"pools": {"web": POOL | {"network": {"vlan": 20}, "on_leave": "reinstall"}}}, "when the host leaves"),
+        ({"pools": {"web": POOL | {"network": {"bond": "lacp"}, "on_destroy": "reinstall"}}}, "lacks `network.bond`"),
         ({"systems": {"debian-13": PRESEED}}, "cannot run the installer"),
     ],
 )
