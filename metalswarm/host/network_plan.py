@@ -172,7 +172,7 @@ def _routes(spec: NetworkSpec, part: NetworkSpec | LinkSpec | VlanSpec) -> list[
 
 
 def _route(to: str, via: str, part: NetworkSpec | LinkSpec | VlanSpec) -> dict[str, Any]:
-    """The kernel refuses a router outside the interface's network without `on-link`."""
+    """Return a route. The kernel refuses a router outside the interface's network without `on-link`."""
     address = part.ipv6.address if part.ipv6 and ":" in via else part.address
     if address and ip_address(via) not in ip_interface(address).network:
         return {"to": to, "via": via, "on-link": True}

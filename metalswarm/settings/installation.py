@@ -18,7 +18,7 @@ LOOPBACK = "lo"
 
 
 class BootMethod(StrEnum):
-    """How a server starts its installation: by a network boot, by kexec over SSH, or from its BMC's virtual CD."""
+    """The start of an installation: by a network boot, by kexec over SSH, or from the BMC's virtual CD."""
 
     PXE = "pxe"
     SSH = "ssh"

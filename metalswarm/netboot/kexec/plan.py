@@ -48,7 +48,7 @@ class Answering:
 
 @dataclass(frozen=True)
 class Known:
-    """What the stack and the boot service know of the host.
+    """Facts about the host from the stack and the boot service.
 
     :ivar system_keys: SSH host keys of the systems that this stack has set up; none before the first contact.
     :ivar ram_key, installed_key: host keys of the last task's RAM system, and of the system that it has installed.

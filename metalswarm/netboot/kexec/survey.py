@@ -1,4 +1,4 @@
-"""What a running system knows of its machine and its network."""
+"""The hardware and the network of a running system."""
 
 from __future__ import annotations
 

@@ -59,11 +59,11 @@ def rehearse(root: Path, asked: Rehearsal, url: str) -> str:
 
 
 def _ignore(line: str) -> None:
-    """The installation itself reports progress and warnings."""
+    """Drop a line, because the installation itself reports progress and warnings."""
 
 
 def _as_in_ram_system(machine: Machine, kernel: str) -> Machine:
-    """The RAM system has its own kernel, switches cards on, and loads no firmware of graphics or sound cards."""
+    """Return the machine with the RAM system's kernel, its cards switched on, and no graphics or sound firmware."""
     drivers = {driver.name for driver in machine.drivers}
     loaded = tuple((name, file) for name, file in machine.loaded if name in drivers)
     return replace(machine, kernel=kernel, off=(), loaded=loaded, firmware=tuple(file for _, file in loaded))
