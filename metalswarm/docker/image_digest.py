@@ -13,14 +13,13 @@ Source: moby, distribution/manifest.go, pull_v2.go and containerd/image_snapshot
 from __future__ import annotations
 
 import base64
-import io
 import json
-import tarfile
 from collections.abc import Iterator
 from contextlib import contextmanager
 
 from metalswarm.docker.api import DockerApi
 from metalswarm.ssh.session import Ssh
+from metalswarm.tar import pack_files
 
 __all__ = ["layers_name", "lend_manifests", "name_by_digest"]
 
@@ -115,10 +114,4 @@ def _pack_manifests(listing: str, digest: str) -> bytes:
     files = {f"blobs/{name.replace(':', '/')}": manifest for name, manifest in manifests.items()}
     files["index.json"] = json.dumps({"schemaVersion": 2, "manifests": [entry]}).encode()
     files["oci-layout"] = b'{"imageLayoutVersion": "1.0.0"}'
-    packed = io.BytesIO()
-    with tarfile.open(fileobj=packed, mode="w") as archive:
-        for path, content in files.items():
-            member = tarfile.TarInfo(path)
-            member.size = len(content)
-            archive.addfile(member, io.BytesIO(content))
-    return packed.getvalue()
+    return pack_files(files)

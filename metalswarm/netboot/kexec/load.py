@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import io
 import json
 import shlex
-import tarfile
 import threading
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -29,6 +27,7 @@ from metalswarm.script_files import read_script
 from metalswarm.settings.codec import encode
 from metalswarm.settings.installation import BootSpec
 from metalswarm.ssh.session import Ssh
+from metalswarm.tar import pack_files
 
 __all__ = ["load_ram_system", "rehearse"]
 
@@ -121,7 +120,7 @@ def load_ram_system(
     arguments = ("start" if start_with else "try", f"metalswarm.url={TUNNEL_URL} {KERNEL_ARGUMENTS}")
     ctx.run.progress(f"{host}: uploading the RAM system{'' if start_with else ', to check that its kernel accepts it'}")
     with uploads.turn:
-        sent = _tar({**files, "ram": files["ram"] + (start_with or b""), "checks": checks.encode()})
+        sent = pack_files({**files, "ram": files["ram"] + (start_with or b""), "checks": checks.encode()})
         script = f'# load the RAM system\nexec unshare --mount sh -euc {shlex.quote(_LOAD)} sh "$@"'
         done = ssh.script(script, *arguments, stdin=sent, timeout=ctx.fleet.deadlines.boot, check=False)
     if done.rc == _CHECKS_REFUSE:
@@ -146,13 +145,3 @@ def _kernel_refusal(host: str, said: str) -> PlanRefused:
         )
     what = "its kernel does not load the RAM system, so it keeps its system"
     return PlanRefused(what, host=host, seen="; ".join(said.strip().splitlines()), next_step=step)
-
-
-def _tar(files: Mapping[str, bytes]) -> bytes:
-    made = io.BytesIO()
-    with tarfile.open(fileobj=made, mode="w") as archive:
-        for name, content in files.items():
-            member = tarfile.TarInfo(name)
-            member.size = len(content)
-            archive.addfile(member, io.BytesIO(content))
-    return made.getvalue()
