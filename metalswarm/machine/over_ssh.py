@@ -53,7 +53,7 @@ def refuse_abandoning(ctx: Context, spec: MachineSpec) -> None:
             "waits in the RAM system for the end of its installation, and may have no system after a restart",
             host=host,
             next_step=f"keep {host} in its pool with generation {generation_of(marker.incarnation)} until `pulumi up` "
-            f"has installed it. To leave it as it is, set `hosts.{host}.lost: true` in the inventory",
+            f"has installed it. To give up the server as it is, set `hosts.{host}.lost: true` in the inventory",
         )
 
 
