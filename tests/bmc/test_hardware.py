@@ -175,6 +175,12 @@ def test_status_asks_a_slow_bmc_for_no_sensors(project: Project) -> None:
     assert (0x0A, 0x20) not in [command for _, command in project.bmcs["n2"].log]
 
 
+def test_one_late_answer_does_not_hide_a_failed_part(project: Project) -> None:
+    late = Rule("ask:status", Action.FREEZE, latency=0.5, count=1)
+    project.faults["n2"].set(late, *kind_named("power-supply-failed").rules())
+    assert column(run("metalswarm status").stdout)["n2"] == "critical"
+
+
 def test_sensors_that_never_answer_do_not_hold_up_status(project: Project, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(hardware, "QUICK_SECONDS", 4.0)
     project.faults["n2"].set(Rule("ask:4/0x2d", Action.REFUSE, code=0xC0))

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, replace
 
-from metalswarm.bmc.interface import Health
+from metalswarm.bmc.interface import Bmc, Health
 from metalswarm.cluster.verdict import Check
 from metalswarm.commands.status.parallel import ask_all
 from metalswarm.commands.status.report import UNKNOWN
 from metalswarm.context import Context
-from metalswarm.errors import Cancelled, MetalError, SettingsError
+from metalswarm.errors import BmcError, Cancelled, MetalError, SettingsError
 from metalswarm.settings.access import BmcAddress
 from metalswarm.settings.spec import HostSpec
 
@@ -42,9 +43,20 @@ class BmcVisit:
 def visit_bmc(ctx: Context, address: BmcAddress) -> BmcVisit:
     """Read the power state, and the health if that takes no further request."""
     with ctx.bmcs.open(address, deadline=ctx.run.deadline(ctx.fleet.deadlines.bmc)) as bmc:
-        began = ctx.run.clock()
-        power = bmc.power().value
-        return BmcVisit(power, ctx.run.clock() - began, None if bmc.reads_sensors else _check(bmc.health()))
+        visit = _ask_power(ctx, bmc)
+        if not bmc.reads_sensors:
+            return replace(visit, hardware=_check(bmc.health()))
+        if visit.seconds * _FEWEST_REQUESTS > QUICK_SECONDS:
+            # One late answer may be a lost datagram. Without a second answer, the BMC is reported as slow.
+            with suppress(BmcError):
+                return _ask_power(ctx, bmc)
+        return visit
+
+
+def _ask_power(ctx: Context, bmc: Bmc) -> BmcVisit:
+    began = ctx.run.clock()
+    power = bmc.power().value
+    return BmcVisit(power, ctx.run.clock() - began)
 
 
 def complete_health(ctx: Context, visits: Mapping[str, BmcVisit | None], seconds: float) -> dict[str, Check]:
