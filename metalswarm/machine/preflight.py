@@ -38,12 +38,7 @@ def check_install(ctx: Context, host: str) -> None:
     if host in checked or wanted.install is None or boot is None:
         return
     _check_mirror(ctx, host, boot, wanted.install)
-    spec = MachineSpec.of(ctx.fleet, host)
-    if boot.method is BootMethod.SSH:
-        prepare_over_ssh(ctx, spec).check()
-    elif boot.method is BootMethod.MEDIA:
-        ensure_service(ctx, boot, ctx.fleet.images(boot))
-        try_medium(ctx, boot, spec)
+    _try_method(ctx, boot, MachineSpec.of(ctx.fleet, host))
     checked.add(host)
 
 
@@ -57,25 +52,33 @@ def check_leavers(ctx: Context, old: Fleet) -> None:
             continue
         spec = replace(MachineSpec.of(old, host), access=facts.access, bmc=facts.bmc)
         if ctx.fleet.boot_service(spec.access) in old.boot:
-            _check_leaver_over_ssh(ctx, spec)
-        boot = medium_service(ctx, spec)
-        if boot and boot in old.boot and not isinstance(observe_marker(ctx, spec.access), MissingMarker):
-            ensure_service(ctx, boot, ctx.fleet.images(boot))
-            try_medium(ctx, boot, spec)
+            _check_leaver(ctx, spec)
 
 
 def check_destroyed(ctx: Context) -> None:
-    """Test kexec on each running host that a destroy reinstalls over SSH."""
+    """Test the virtual CD or kexec of each running host that a destroy reinstalls."""
     for host in ctx.fleet.hosts.values():
         if host.on_destroy is OnLeave.REINSTALL and not (host.hold or host.lost):
-            _check_leaver_over_ssh(ctx, MachineSpec.of(ctx.fleet, host.name))
+            _check_leaver(ctx, MachineSpec.of(ctx.fleet, host.name))
 
 
-def _check_leaver_over_ssh(ctx: Context, spec: MachineSpec) -> None:
+def _check_leaver(ctx: Context, spec: MachineSpec) -> None:
+    boot = ctx.fleet.boot_service(spec.access)
+    if boot is None or not (is_over_ssh(ctx, spec) or medium_service(ctx, spec)):
+        return
     # A system without our marker is not in service: an earlier run may have installed it already.
-    marker = observe_marker(ctx, spec.access) if is_over_ssh(ctx, spec) else MissingMarker.ABSENT
+    marker = observe_marker(ctx, spec.access)
     if not isinstance(marker, MissingMarker) and marker.owner == spec.owner:
+        _try_method(ctx, boot, spec)
+
+
+def _try_method(ctx: Context, boot: BootSpec, spec: MachineSpec) -> None:
+    """Test the way into the RAM system. A network boot cannot be tested without a restart."""
+    if boot.method is BootMethod.SSH:
         prepare_over_ssh(ctx, spec).check()
+    elif boot.method is BootMethod.MEDIA:
+        ensure_service(ctx, boot, ctx.fleet.images(boot))
+        try_medium(ctx, boot, spec)
 
 
 def _check_mirror(ctx: Context, host: str, boot: BootSpec, install: InstallSpec) -> None:

@@ -285,6 +285,15 @@ def test_a_leaver_without_a_license_is_refused_before_the_drain_unless_it_is_dea
         preflight.check_leavers(ctx, old)
 
 
+def test_a_destroy_that_would_reinstall_without_a_license_is_refused_first(make_site, monkeypatch):
+    site = make_site(pool={"on_destroy": "reinstall"})
+    site.bmc.fault({"match": INSERT, **NO_LICENSE})
+    preflight.check_destroyed(site.ctx)
+    monkeypatch.setattr(preflight, "observe_marker", lambda *_: marker())
+    with pytest.raises(BmcError, match="needs a license"):
+        preflight.check_destroyed(site.ctx)
+
+
 def test_a_leaver_is_reinstalled_from_its_cd(make_site, monkeypatch):
     monkeypatch.setattr(power, "_await_fresh_system", lambda *_: None)
     site = make_site()
