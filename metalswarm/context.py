@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar, runtime_checkable
 
 from metalswarm.advice import unreachable_leaver
 from metalswarm.cluster.rollout_state.departures import Departures
@@ -26,11 +26,12 @@ if TYPE_CHECKING:
 __all__ = ["Context", "FencedHost", "Fencing"]
 
 
+@runtime_checkable
 class Closable(Protocol):
     def close(self) -> None: ...
 
 
-T = TypeVar("T", bound=Closable)
+T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -114,7 +115,7 @@ class _Pools:
         self._ssh: SshPool | None = None
         self._bmcs: BmcPool | None = None
         self._closed = False
-        self._shared: dict[type[Closable], Closable] = {}
+        self._shared: dict[type, object] = {}
         self.fencing = Fencing()
 
     @property
@@ -176,7 +177,7 @@ class _Pools:
             ssh, self._ssh = self._ssh, None
             self._bmcs = None
             self._closed = True
-            others = [*self._shared.values(), *([ssh] if ssh else [])]
+            others = [each for each in (*self._shared.values(), ssh) if isinstance(each, Closable)]
             self._shared.clear()
         for each in others:
             each.close()
@@ -285,7 +286,7 @@ class Context:
         return self._pools.departures
 
     def shared(self, kind: type[T]) -> T:
-        """Return the only object of a class in this run. It is made at first use, and closed with the context."""
+        """Return the only object of a class in this run. It is made at first use, and closed if it has a `close`."""
         return self._pools.shared(kind)
 
     def with_run(self, run: Run) -> Context:

@@ -38,9 +38,6 @@ _ELECTION_SECONDS = 30.0
 class _NextLooks(dict[str, float]):
     """Time of the run's clock before which a server is not asked again, by host."""
 
-    def close(self) -> None:
-        self.clear()
-
 
 def certificate_end(ssh: Ssh) -> str | None:
     """Return the end of the agent's certificate (ISO 8601, UTC). None without one."""

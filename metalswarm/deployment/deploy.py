@@ -233,9 +233,6 @@ def check_stacks(ctx: Context, clusters: Collection[str], root: Path) -> None:
 class _ReadStacks(dict[tuple[str, Path], Prepared]):
     """The Docker stacks of this run, by cluster and project directory."""
 
-    def close(self) -> None:
-        self.clear()
-
 
 def read_stacks(ctx: Context, cluster: str, root: Path) -> Prepared:
     """Read and check the files once in a run, so that volumes are moved for the same files that are deployed."""

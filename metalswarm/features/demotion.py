@@ -19,9 +19,6 @@ class Postponed:
     def __init__(self) -> None:
         self.by_host: dict[str, set[str]] = {}
 
-    def close(self) -> None:
-        self.by_host.clear()
-
 
 def postpone_until_demotion(step: OnHost[Any, Any]) -> bool:
     """Return True if the host still works as a manager, so that the change is left to `after_demotion`."""

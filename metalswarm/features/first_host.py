@@ -18,9 +18,6 @@ class FirstHost:
         self._proven: set[tuple[str, str]] = set()
         self._failed: dict[str, str] = {}
 
-    def close(self) -> None:
-        """Do nothing: it holds no resources."""
-
     @contextmanager
     def trial(self, step: OnHost[Any, Any]) -> Iterator[None]:
         """Run the block alone, unless its edit has worked on another host. After a failure, refuse to run it."""

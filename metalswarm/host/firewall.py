@@ -239,9 +239,6 @@ class _SwarmAddresses(dict[str, str]):
         super().__init__()
         self.lock = threading.Lock()
 
-    def close(self) -> None:
-        self.clear()
-
 
 def member_addresses(ctx: Context, cluster: str) -> set[str]:
     """Return the inventory addresses of a cluster's hosts, and those on `swarm.interface` of the hosts that answer."""

@@ -60,9 +60,6 @@ def refuse_abandoning(ctx: Context, spec: MachineSpec) -> None:
 class _Begun(dict[str, InstallTask | str]):
     """By host: the task that this run has given a RAM system, or the host key of a new system that it has found."""
 
-    def close(self) -> None:
-        self.clear()
-
 
 @dataclass(frozen=True)
 class SshInstall:

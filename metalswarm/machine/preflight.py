@@ -23,9 +23,6 @@ __all__ = ["check_destroyed", "check_install", "check_leavers"]
 class _Checked(set[str]):
     """Hosts that have passed in this run."""
 
-    def close(self) -> None:
-        self.clear()
-
 
 def check_install(ctx: Context, host: str) -> None:
     """Refuse an installation that would fail after the host is drained. Checks each host once in a run.

@@ -33,9 +33,6 @@ class _Swarms:
         self.managers: dict[str, ReachableManagers] = {}
         self.marks: dict[str, frozenset[Mark]] = {}
 
-    def close(self) -> None:
-        """Do nothing: no connection is kept."""
-
 
 def end_trial(ctx: Context, host: str, layers: Collection[Layer], *, proven: bool) -> None:
     """Let a host no longer hold up the others, in this run and in later ones."""

@@ -19,9 +19,6 @@ class _Keys:
 
     known: dict[str, str] = field(default_factory=dict, repr=False)
 
-    def close(self) -> None:
-        self.known.clear()
-
 
 def remember_key(ctx: Context, manager: DockerApi, view: View) -> None:
     """Read the key before a manager restarts, because no other manager may be able to tell it afterwards."""

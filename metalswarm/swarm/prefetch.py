@@ -47,9 +47,6 @@ class _Memory:
     pulled: dict[str, float] = field(default_factory=dict)
     refused: dict[str, float] = field(default_factory=dict)
 
-    def close(self) -> None:
-        """Nothing is open."""
-
 
 def images_before_drain(
     ctx: Context,

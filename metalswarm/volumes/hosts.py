@@ -59,9 +59,6 @@ class RunNotes:
     silent: set[str] = field(default_factory=set)
     warn: Callable[[str], None] = lambda text: None
 
-    def close(self) -> None:
-        """Do nothing: the notes hold no connection."""
-
 
 def read_declared(ctx: Context, cluster: str) -> Declared:
     """Read the Compose files, once in each update."""

@@ -44,9 +44,6 @@ class _Answers:
         self.lock = threading.Lock()
         self.files: dict[str, dict[str, _Sightings | None]] = {}
 
-    def close(self) -> None:
-        """Do nothing: no connection is kept."""
-
 
 def witnesses_of(seen: Seen) -> list[str]:
     """Return some managers and some workers in service. Workers outlast the loss of all managers."""

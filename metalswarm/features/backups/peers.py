@@ -26,9 +26,6 @@ class Erasures:
     cleared: set[str] = field(default_factory=set)
     dispensable: set[str] = field(default_factory=set)
 
-    def close(self) -> None:
-        """Do nothing: it holds no resources."""
-
 
 def known_hosts(ctx: Context, names: Iterable[str]) -> dict[str, Access]:
     """Return those hosts that may be contacted, and whose key is known. The others have never been set up."""

@@ -36,9 +36,6 @@ class Members:
         self._sent: set[str] = set()
         self._admitted: dict[str, MetalError | None] = {}
 
-    def close(self) -> None:
-        """Do nothing: the connections belong to the context."""
-
     def begin(self, fleet: Fleet, read: Callable[[], Mapping[str, Member]]) -> Members:
         """Learn the members in the state, once."""
         with self._guard:

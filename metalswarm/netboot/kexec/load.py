@@ -65,9 +65,6 @@ class _Uploads:
                     self._files[boot] = {name: client.get(f"/ram/{name}").raise_for_status().content for name in _FILES}
             return self._files[boot]
 
-    def close(self) -> None:
-        self._files.clear()
-
 
 @contextmanager
 def _client(ctx: Context, boot: BootSpec) -> Iterator[httpx.Client]:
