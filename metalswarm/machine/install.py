@@ -16,16 +16,8 @@ from metalswarm.machine.media import check_medium, medium_service, removal_advic
 from metalswarm.machine.over_ssh import SshInstall, is_over_ssh
 from metalswarm.machine.reports import await_report
 from metalswarm.machine.spec import MachineSpec
-from metalswarm.netboot.boot_host import (
-    Report,
-    arm_task,
-    ensure_service,
-    forget_task,
-    has_task,
-    has_task_of,
-    keep_serving,
-    read_reports,
-)
+from metalswarm.netboot.armed import Report, arm_task, forget_task, has_task, has_task_of, read_reports
+from metalswarm.netboot.boot_host import ensure_service, keep_serving
 from metalswarm.netboot.seed import answers, network_config, user_data
 from metalswarm.netboot.task import Event, InstallTask
 from metalswarm.settings.access import Access, BmcAddress, BmcProtocol

@@ -22,15 +22,8 @@ from metalswarm.machine.media_link import check_route, plan_link
 from metalswarm.machine.records import HostRecords
 from metalswarm.machine.reports import await_report
 from metalswarm.machine.spec import MachineSpec
-from metalswarm.netboot.boot_host import (
-    Report,
-    has_task_of,
-    keep_serving,
-    make_medium,
-    read_task,
-    revoke_medium,
-    service_address,
-)
+from metalswarm.netboot.armed import Report, has_task_of, make_medium, read_task, revoke_medium
+from metalswarm.netboot.boot_host import keep_serving, service_address
 from metalswarm.netboot.server.task_archive import task_archive
 from metalswarm.netboot.task import MEDIUM_PREFIX, PORT, TEST_MEDIUM, Event
 from metalswarm.settings.installation import BootMethod, BootSpec
@@ -94,7 +87,7 @@ def try_medium(ctx: Context, boot: BootSpec, spec: MachineSpec) -> None:
     """
     check_medium(ctx, spec)
     check_route(ctx, boot, spec)
-    url = _url_of(ctx, boot, TEST_MEDIUM)
+    url = _url_of(boot, service_address(ctx, boot), TEST_MEDIUM)
     ctx.run.progress(f"{spec.host}: testing its BMC with an empty virtual CD")
     try:
         with _own_session(ctx, spec, ctx.fleet.deadlines.power) as bmc:
@@ -181,17 +174,17 @@ def _build(ctx: Context, boot: BootSpec, spec: MachineSpec) -> str:
             host=spec.host,
             next_step="run the same command again, which prepares it anew",
         )
-    link = plan_link(boot, spec, task.network, service_address(ctx, boot))
-    archive = task_archive(_service_url(ctx, boot), task.secret, link)
-    return _url_of(ctx, boot, make_medium(ctx, boot, spec.host, archive))
+    address = service_address(ctx, boot)
+    archive = task_archive(_service_url(address), task.secret, plan_link(boot, spec, task.network, address))
+    return _url_of(boot, address, make_medium(ctx, boot, spec.host, archive))
 
 
-def _service_url(ctx: Context, boot: BootSpec) -> str:
-    return f"http://{service_address(ctx, boot)}:{PORT}"
+def _service_url(address: str) -> str:
+    return f"http://{address}:{PORT}"
 
 
-def _url_of(ctx: Context, boot: BootSpec, name: str) -> str:
-    return f"{boot.media_url or _service_url(ctx, boot)}/media/{name}"
+def _url_of(boot: BootSpec, address: str, name: str) -> str:
+    return f"{boot.media_url or _service_url(address)}/media/{name}"
 
 
 def _eject(ctx: Context, spec: MachineSpec) -> None:

@@ -13,7 +13,8 @@ from metalswarm.errors import SILENT, HostError, HostFault, PlanRefused
 from metalswarm.host.marker import Marker, MarkerState, read_marker
 from metalswarm.machine.observe import observe_marker
 from metalswarm.machine.spec import MachineSpec, generation_of
-from metalswarm.netboot.boot_host import Report, arm_task, forget_task, read_reports, read_task, service_address
+from metalswarm.netboot.armed import Report, arm_task, forget_task, read_reports, read_task
+from metalswarm.netboot.boot_host import service_address
 from metalswarm.netboot.kexec.load import load_ram_system, rehearse
 from metalswarm.netboot.kexec.plan import Answering, Known, Step, choose_step, fit_task, from_rescue, is_same_work
 from metalswarm.netboot.kexec.ram_system import has_written, is_ram_system, login_archive, old_survey

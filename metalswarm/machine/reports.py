@@ -12,7 +12,8 @@ from metalswarm.context import Context
 from metalswarm.errors import BmcError, HostError, HostFault
 from metalswarm.machine.observe import observe_marker, observe_power
 from metalswarm.machine.plan import MissingMarker
-from metalswarm.netboot.boot_host import Report, keep_serving, read_reports, read_requests
+from metalswarm.netboot.armed import Report, read_reports, read_requests
+from metalswarm.netboot.boot_host import keep_serving
 from metalswarm.netboot.progress import Finding, explain
 from metalswarm.netboot.task import Event
 from metalswarm.settings.access import Access, BmcAddress

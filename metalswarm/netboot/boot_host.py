@@ -1,4 +1,4 @@
-"""The boot host: preparation and removal of its service, armed installations, and their reports."""
+"""The boot host: preparation and removal of its service."""
 
 from __future__ import annotations
 
@@ -9,10 +9,8 @@ import platform
 import subprocess
 import sys
 import threading
-import time
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
 from pathlib import Path
 from typing import IO
 
@@ -21,39 +19,28 @@ from metalswarm.errors import SILENT, HostError, HostFault
 from metalswarm.host.job import Job, run_job, run_local_job
 from metalswarm.host.service import ensure_active, ensure_unit, remove_unit
 from metalswarm.netboot.archive import boot_program
-from metalswarm.netboot.progress import BootSigns
-from metalswarm.netboot.server.dhcp import DhcpRequest
-from metalswarm.netboot.server.dnsmasq import find_address, known_hosts
-from metalswarm.netboot.task import ARMED_SECONDS, PORT, Event, InstallTask
+from metalswarm.netboot.server.dnsmasq import find_address
+from metalswarm.netboot.task import PORT
 from metalswarm.script_files import read_script
 from metalswarm.settings.codec import decode, encode
 from metalswarm.settings.installation import LOOPBACK, BootMethod, BootSpec, Dhcp, System
 from metalswarm.ssh.session import Ssh
-from metalswarm.wait import LOOK_SECONDS, Pending, Run, wait_until
+from metalswarm.wait import Pending, Run, wait_until
 
 __all__ = [
-    "Report",
-    "arm_task",
+    "TELL_DNSMASQ",
     "ensure_service",
-    "forget_task",
-    "has_task",
-    "has_task_of",
     "keep_serving",
-    "make_medium",
     "reach_service",
     "read_kernels",
-    "read_reports",
-    "read_requests",
-    "read_task",
     "remove_service",
-    "revoke_medium",
+    "run_script",
     "service_address",
 ]
 
 # Tests that use the same machine as their boot host set the variable.
 _ROOT = f"{os.environ.get('METALSWARM_TEST_VAR_LIB', '/var/lib')}/metalswarm-boot"
 _START_SECONDS = 30.0
-_MEDIUM_SECONDS = 600.0  # those of all hosts may be built at once
 
 _UNIT = """\
 [Unit]
@@ -82,47 +69,7 @@ chmod 644 "$1.new"
 mv "$1.new" "$1"
 """
 
-_TELL_DNSMASQ = read_script(__package__, "tell_dnsmasq.sh")
-
-# Standard input: the task. Arguments: folder of the service, host, lines for dnsmasq, first line of the log, MACs and
-# address of the machine. An earlier name of the machine would win, for dnsmasq and for the service.
-_ARM = f"""
-cd "$1"
-[ ! "$5" ] || grep -lwF -e "$5" machines/* 2>/dev/null | while read -r other; do
-    [ "$other" = "machines/$2" ] || rm -f "$other" "tasks/${{other#machines/}}.json"
-done
-rm -rf "media/$2"
-printf '%s\\n' "$4" >"logs/$2"
-printf '%s' "$3" >"machines/$2"
-(umask 077 && cat >"tasks/$2.new")
-mv "tasks/$2.new" "tasks/$2.json"
-{_TELL_DNSMASQ}
-"""
-
-_FORGET = f"""
-cd "$1" 2>/dev/null || exit 0
-rm -rf "tasks/$2.json" "media/$2"
-[ "$3" ] || grep -qF '*' "machines/$2" 2>/dev/null || exit 0
-rm -f "machines/$2"
-{_TELL_DNSMASQ}
-"""
-
-# A task that has not begun expires. It stays, because it tells other workstations that the system is the old one.
-_REVOKE = f"""
-cd "$1" 2>/dev/null || exit 0
-rm -rf "media/$2"
-grep -qsF '"{Event.STARTED}"' "logs/$2" || touch -c -t 200001010000 "tasks/$2.json"
-"""
-
-# One that has not begun in time is dropped. So is one from before the start of the service, if $3 is given: a machine
-# does not wait for a service that ends with its run. Only one that erases a disk, for hours, needs no service.
-_HAS_TASK = f"""
-cd "$1" 2>/dev/null && test -e "tasks/$2.json" || exit 0
-[ ! "$3" ] || [ "tasks/$2.json" -nt serving ] || tail -n 1 "logs/$2" | grep -qF '"erasing"' || exit 0
-find "tasks/$2.json" -mmin -{ARMED_SECONDS / 60:.0f} | grep -q . ||
-    grep -qF -e '"{Event.STARTED}"' -e '"{Event.FAILED}"' "logs/$2" || exit 0
-echo yes
-"""
+TELL_DNSMASQ = read_script(__package__, "tell_dnsmasq.sh")
 
 
 def _name(ctx: Context, boot: BootSpec) -> str:
@@ -181,6 +128,20 @@ def _script(
             next_step="run the same command again, which continues",
         )
     return done.stdout.decode(errors="replace")
+
+
+def run_script(
+    ctx: Context,
+    boot: BootSpec,
+    text: str,
+    *arguments: str,
+    stdin: bytes = b"",
+    timeout: float = 60,
+    login_seconds: float | None = None,
+) -> str:
+    """Run a shell script on the boot host and return its output. Its first argument is the service's directory."""
+    ssh = _connect(ctx, boot, seconds=login_seconds)
+    return _script(ssh, text, _folder(ctx, boot), *arguments, stdin=stdin, timeout=timeout)
 
 
 def _put(ssh: Ssh | None, path: str, content: bytes) -> None:
@@ -246,7 +207,7 @@ def _prepare(ctx: Context, boot: BootSpec, images: Iterable[System]) -> None:
         run_job(ctx, ssh.access, job)
     _script(ssh, 'cd "$1" && mkdir -p tasks machines logs hardware && chmod 700 tasks', folder)
     _put(ssh, f"{folder}/reserved", "".join(f"{address}\n" for address in _reserved(ctx, boot)).encode())
-    _script(ssh, f'cd "$1"\n{_TELL_DNSMASQ}', folder)
+    _script(ssh, f'cd "$1"\n{TELL_DNSMASQ}', folder)
     _put(ssh, f"{folder}/service.json", settings)
     if ssh is None:
         ctx.shared(_Services).get(boot).start(folder)
@@ -320,61 +281,9 @@ def read_kernels(ctx: Context, boot: BootSpec, image: System) -> tuple[str, str]
     return _script(ssh, 'cat "$1"', f"{_ROOT}/ram/release").strip(), facts.get("kernel", "")
 
 
-def arm_task(ctx: Context, boot: BootSpec, task: InstallTask, address: str) -> None:
-    """Let the prepared boot service install a machine, once.
-
-    :param address: of the machine.
-    """
-    ssh, folder = _connect(ctx, boot), _folder(ctx, boot)
-    known = known_hosts(task.macs, address if boot.dhcp is Dhcp.FULL else "") + f"# {address}\n"
-    machine = " or ".join(task.macs) or "a machine with the secret of its BMC"
-    awaited = "the RAM system" if boot.method is not BootMethod.PXE else f"a network boot of {machine}"
-    first = json.dumps({"time": round(time.time(), 1), "event": Event.ARMED, "text": f"waits for {awaited}"})
-    own = "\n".join([*task.macs, *([address] if address else [])])
-    _script(ssh, _ARM, folder, task.host, known, first, own, stdin=json.dumps(encode(task)).encode())
-
-
-def forget_task(ctx: Context, boot: BootSpec, host: str, *, leaves: bool = False) -> None:
-    """Remove a machine's task, which holds the secret of its BMC.
-
-    :param leaves: the machine is not known any more either. Otherwise it stays known by its MACs.
-    """
-    _script(_connect(ctx, boot), _FORGET, _folder(ctx, boot), host, "leaves" if leaves else "")
-
-
-def make_medium(ctx: Context, boot: BootSpec, host: str, archive: bytes) -> str:
-    """Build the virtual CD of a host's task, and return its secret file name."""
-    ssh, script = _connect(ctx, boot), 'exec python3 "$1/boot.pyz" medium "$1" "$2"'
-    return _script(ssh, script, _folder(ctx, boot), host, stdin=archive, timeout=_MEDIUM_SECONDS)
-
-
-def revoke_medium(ctx: Context, boot: BootSpec, host: str) -> None:
-    """Delete a host's virtual CD. A copy in its BMC can no longer start an installation."""
-    _script(_connect(ctx, boot, seconds=LOOK_SECONDS), _REVOKE, _folder(ctx, boot), host)
-
-
-def has_task(ctx: Context, boot: BootSpec, host: str) -> bool:
-    """Return True if an installation of the host is armed or has begun, perhaps by another workstation."""
-    here = "" if boot.access else "here"
-    return "yes" in _script(_connect(ctx, boot), _HAS_TASK, _folder(ctx, boot), host, here)
-
-
-def has_task_of(ctx: Context, boot: BootSpec, host: str, incarnation: str) -> bool:
-    """Return True if the last installation of the host is for this incarnation, and has no known end."""
-    script = 'grep -qsF "$3" "$1/tasks/$2.json" && echo yes || true'
-    return "yes" in _script(_connect(ctx, boot), script, _folder(ctx, boot), host, f'"incarnation": "{incarnation}"')
-
-
-def read_task(ctx: Context, boot: BootSpec, host: str) -> InstallTask | None:
-    """Return the host's last task, unless it was forgotten."""
-    script = '[ ! -e "$1" ] || cat "$1"'
-    text = _script(_connect(ctx, boot), script, f"{_folder(ctx, boot)}/tasks/{host}.json")
-    return decode(InstallTask, json.loads(text)) if text else None
-
-
 def service_address(ctx: Context, boot: BootSpec) -> str:
     """Return the IP address at which the running service listens."""
-    return _script(_connect(ctx, boot), 'cat "$1/address"', _folder(ctx, boot))
+    return run_script(ctx, boot, 'cat "$1/address"')
 
 
 @contextmanager
@@ -386,42 +295,6 @@ def reach_service(ctx: Context, boot: BootSpec) -> Iterator[Path | tuple[str, in
     else:
         with ssh.tunnel_port(PORT, address) as path:
             yield path
-
-
-@dataclass(frozen=True)
-class Report:
-    """One line of a machine's log.
-
-    :ivar age: seconds since then.
-    :ivar time: by the boot host's clock.
-    """
-
-    event: str
-    text: str
-    age: float = 0.0
-    time: float = 0.0
-
-
-def read_reports(ctx: Context, boot: BootSpec, host: str) -> tuple[Report, ...]:
-    """Read the reports of the machine's last armed installation."""
-    script = 'date +%s; cat "$1/logs/$2" 2>/dev/null || true'
-    now, *lines = _script(_connect(ctx, boot), script, _folder(ctx, boot), host).splitlines()
-    reports = map(json.loads, lines)
-    return tuple(Report(each["event"], each["text"], int(now) - each["time"], each["time"]) for each in reports)
-
-
-def read_requests(ctx: Context, boot: BootSpec, macs: Collection[str], *, since: float = 0.0) -> BootSigns:
-    """Read the DHCP requests that the boot service has seen.
-
-    :param macs: of the machine that should boot; empty if unknown.
-    :param since: leave out requests from before this time of the boot host's clock.
-    """
-    script = 'date +%s; cat "$1/requests" 2>/dev/null || true'
-    now, *lines = _script(_connect(ctx, boot), script, _folder(ctx, boot)).splitlines()
-    requests = [decode(DhcpRequest, json.loads(line)) for line in lines]
-    recent = [each for each in requests if each.time >= since]
-    known = {mac for host in (*ctx.fleet.hosts.values(), *ctx.fleet.unmanaged.values()) for mac in host.macs}
-    return BootSigns(recent, macs, known.difference(macs), int(now))
 
 
 class _Service:

@@ -16,7 +16,8 @@ from metalswarm.commands.discover.scan import Discovery
 from metalswarm.context import Context
 from metalswarm.errors import BmcError, Cancelled, HostError, HostFault
 from metalswarm.machine.reports import await_report
-from metalswarm.netboot.boot_host import Report, arm_task, ensure_service, forget_task, remove_service
+from metalswarm.netboot.armed import Report, arm_task, forget_task
+from metalswarm.netboot.boot_host import ensure_service, remove_service
 from metalswarm.netboot.server.answers import parse_machine
 from metalswarm.netboot.task import Event, InstallTask
 from metalswarm.parallel import in_parallel

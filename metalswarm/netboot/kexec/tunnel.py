@@ -8,7 +8,8 @@ from dataclasses import dataclass, replace
 
 from metalswarm.context import Context
 from metalswarm.errors import SILENT, HostError, HostFault
-from metalswarm.netboot.boot_host import Report, keep_serving, reach_service, read_reports
+from metalswarm.netboot.armed import Report, read_reports
+from metalswarm.netboot.boot_host import keep_serving, reach_service
 from metalswarm.netboot.kexec.plan import from_rescue
 from metalswarm.netboot.kexec.ram_system import give_task, has_written, restart
 from metalswarm.netboot.task import PORT, Event, InstallTask

@@ -21,7 +21,7 @@ from pathlib import Path
 import pytest
 
 from metalswarm.netboot.archive import boot_program
-from metalswarm.netboot.boot_host import _ARM
+from metalswarm.netboot.armed import _ARM
 from metalswarm.netboot.server import service
 from metalswarm.netboot.server.answers import prove
 from metalswarm.netboot.server.dnsmasq import configuration, find_address, known_hosts
