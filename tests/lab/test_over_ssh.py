@@ -6,6 +6,7 @@ import json
 import os
 import subprocess
 from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -71,6 +72,18 @@ def service_of(stack: LabStack) -> Path:
     return folder_of(stack).with_name("metalswarm.dev.lo")
 
 
+@contextmanager
+def damaged_image(stack: LabStack) -> Iterator[None]:
+    """Damage the boot host's copy, which only the RAM system notices."""
+    (image,) = service_of(stack).parent.glob("images/*/disk.zst")
+    intact = image.rename(image.with_name("intact"))
+    image.write_bytes(b"damaged")
+    try:
+        yield
+    finally:
+        intact.replace(image)
+
+
 def marker(stack: LabStack) -> tuple[int, str]:
     found = json.loads(stack.ssh("n1", f"cat {MARKER_PATH}"))
     return found["generation"], found["state"]
@@ -83,12 +96,26 @@ def assert_same_network(stack: LabStack) -> None:
     assert ("802.3ad" in said, said.count("Slave Interface")) == (True, 2)
 
 
-def test_an_unknown_system_is_replaced_only_if_it_is_declared_blank(stack: LabStack) -> None:
+def test_an_unknown_system_is_kept_unless_it_is_declared_blank(stack: LabStack) -> None:
     stack.fleet["pools"]["web"]["disk"] = {"id": "*DISK-1*"}
     assert "set `hosts.n1.blank: true`" in stack.up(timeout=1500).expect(ok=False).output
     assert stack.ssh("n1", "hostname") == "rented"
     assert "[integrity]" in stack.ssh("n1", "touch /root/old; cat /sys/kernel/security/lockdown"), "Secure Boot"
 
+
+def test_a_refusal_in_the_ram_system_returns_to_the_old_system(stack: LabStack) -> None:
+    before = stack.ssh("n1", BOOT_ID)
+    stack.inventory["hosts"]["n1"]["blank"] = True
+    with damaged_image(stack):
+        said = stack.up(timeout=1500).expect(ok=False).output
+    assert "the server restarts its old system" in said
+    assert "has a wrong digest" in said
+    stack.lab.host("n1").wait_for_ssh(seconds=600)
+    assert stack.ssh("n1", "hostname; ls /root") == "rented\nold"
+    assert stack.ssh("n1", BOOT_ID) != before
+
+
+def test_a_blank_server_is_installed_with_the_network_of_its_old_system(stack: LabStack) -> None:
     stack.inventory["hosts"]["n1"]["blank"] = True
     stack.up(timeout=2400).expect()
     del stack.inventory["hosts"]["n1"]["blank"]

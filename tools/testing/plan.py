@@ -15,7 +15,7 @@ _LONGEST = 600
 PRODUCTION = "lab/production (long)"
 """Job whose two emulated servers fill both processors, and need longer than that for their installation alone."""
 _OVER_SSH = "lab/over_ssh (long)"
-"""Job whose emulated server boots five times, each time from the system before."""
+"""Job whose emulated server boots seven times, each time from the system before."""
 _EMULATED = ("boot_host", "boot_parts", "console", "first_rack", "media", "netboot", "over_ssh", "production")
 
 
