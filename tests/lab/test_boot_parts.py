@@ -198,7 +198,7 @@ def test_the_ram_system_takes_the_hosts_usual_login_and_opens_a_tunnel(ram: Path
     key, task = asyncssh.generate_private_key("ssh-ed25519"), InstallTask("1", "n1", secret="ab12")
     with socket.create_server(("127.0.0.1", 0)) as one, socket.create_server(("127.0.0.1", 0)) as other:
         port, far_port = one.getsockname()[1], other.getsockname()[1]
-    old = survey(login=f"{CLIENT} 1 {ADDRESS} {port}")
+    old = survey(login=f"{CLIENT} 1 {ADDRESS} {port}", root_type="overlay")
     archive, host_key = ram_system.login_archive("a/b", task, old, "admin", key.export_public_key().decode())
     subprocess.run(["cpio", "--quiet", "-iu"], input=gzip.decompress(archive), cwd=ram, check=True)
     serve = """echo 'ListenAddress 127.0.0.1' >>/task/sshd_config; . /steps/over_ssh.sh
@@ -216,6 +216,7 @@ def test_the_ram_system_takes_the_hosts_usual_login_and_opens_a_tunnel(ram: Path
         ssh = pool.connect(access, deadline=Run().deadline(30))
         assert ram_system.is_ram_system(read_marker(ssh))
         assert (ram_system.old_survey(ssh), ram_system.has_written(ssh)) == (old, False)
+        assert ram_system.is_from_rescue(ssh)
         with ssh.tunnel_back(far_port, service.server_address) as is_open:
             assert ssh.run(["wget", "-qO-", f"http://127.0.0.1:{far_port}/ping"]).stdout == "ok"
             assert is_open()

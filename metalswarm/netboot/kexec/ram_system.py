@@ -12,10 +12,20 @@ from metalswarm.netboot.task import PORT, InstallTask
 from metalswarm.ssh.host_key import text_of
 from metalswarm.ssh.session import Ssh
 
-__all__ = ["TUNNEL_URL", "give_task", "has_written", "is_ram_system", "login_archive", "old_survey", "restart"]
+__all__ = [
+    "TUNNEL_URL",
+    "give_task",
+    "has_written",
+    "is_from_rescue",
+    "is_ram_system",
+    "login_archive",
+    "old_survey",
+    "restart",
+]
 
 TUNNEL_URL = f"http://127.0.0.1:{PORT}"
 _MACHINE_ID = "ram-system"
+_FROM_RESCUE = "/task/from_rescue"
 
 # sshd drops a dead workstation within a minute, which frees the tunnel's port for the next update.
 _SSHD = """\
@@ -49,6 +59,8 @@ def login_archive(owner: str, task: InstallTask, survey: Survey, user: str, keys
         "usr/bin/sudo": _SUDO,
         MARKER_PATH.lstrip("/"): marker.to_json(),
     }
+    if survey.is_rescue:
+        files[_FROM_RESCUE.lstrip("/")] = ""
     return task_archive(TUNNEL_URL, "", ram_link(survey), files), text_of(key)
 
 
@@ -69,6 +81,11 @@ def give_task(ssh: Ssh, task: InstallTask) -> None:
 def has_written(ssh: Ssh) -> bool:
     """Return True if the old system is lost."""
     return ssh.read("/run/written") is not None
+
+
+def is_from_rescue(ssh: Ssh) -> bool:
+    """Return True if a rescue system has started it. The system on the disk may be a former manager."""
+    return ssh.read(_FROM_RESCUE) is not None
 
 
 def restart(ssh: Ssh) -> None:

@@ -21,6 +21,7 @@ _SURVEY = read_script(__package__, "survey.sh")
 _DRIVERS = read_script("metalswarm.netboot", "ram/drivers.sh")
 _STUB, _TAILSCALE = "127.0.0.53", "100.100.100.100"
 _NETWORK = ("links=", "routes=", "reply=")
+_DISKLESS = ("aufs", "nfs", "nfs4", "overlay", "ramfs", "rootfs", "squashfs", "tmpfs")
 
 
 @dataclass(frozen=True)
@@ -29,6 +30,7 @@ class Survey:
 
     :ivar text: the output itself.
     :ivar client, address, port: of the SSH connection, as the server sees it.
+    :ivar is_rescue: it does not run from a disk, so a restart would start another system.
     :ivar memory, available: in bytes.
     :ivar links: by name.
     :ivar reply: the route to `client`.
@@ -42,6 +44,7 @@ class Survey:
     port: int
     cpu: str
     is_container: bool
+    is_rescue: bool
     memory: int
     available: int
     links: Mapping[str, Entry]
@@ -82,6 +85,7 @@ def parse_survey(text: str) -> Survey:
         port=int(port),
         cpu=found["cpu"][0],
         is_container="container" in found,
+        is_rescue=found["root_type"][0] in _DISKLESS,
         memory=int(found["memory"][0]) * 1024,
         available=int(found["available"][0]) * 1024,
         links={link["ifname"]: link for link in json.loads(found["links"][0])},

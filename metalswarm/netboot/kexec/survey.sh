@@ -21,6 +21,7 @@ login=$(find_login)
 set -- $login
 say login echo "$login"
 say cpu uname -m
+awk '$2 == "/" { type = $3 } END { print "root_type=" type }' /proc/mounts
 say memory sed -n 's/^MemTotal: *\([0-9]*\) kB$/\1/p' /proc/meminfo
 say available sed -n 's/^MemAvailable: *\([0-9]*\) kB$/\1/p' /proc/meminfo
 ! systemd-detect-virt --quiet --container 2>/dev/null || echo container=yes

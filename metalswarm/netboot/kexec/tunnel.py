@@ -11,7 +11,7 @@ from metalswarm.errors import SILENT, HostError, HostFault
 from metalswarm.netboot.armed import Report, read_reports
 from metalswarm.netboot.boot_host import keep_serving, reach_service
 from metalswarm.netboot.kexec.plan import from_rescue
-from metalswarm.netboot.kexec.ram_system import give_task, has_written, restart
+from metalswarm.netboot.kexec.ram_system import give_task, has_written, is_from_rescue, restart
 from metalswarm.netboot.task import PORT, Event, InstallTask
 from metalswarm.settings.access import Access
 from metalswarm.settings.installation import BootSpec
@@ -99,6 +99,9 @@ class _Tunnel:
         if has_written(ssh):
             what = "the installation failed after it had changed a disk, so the server stays in the RAM system"
             step = "The next run installs it from there. Do not restart it: it has no other system"
+        elif is_from_rescue(ssh):
+            what = "the installation was refused, and the server stays in the RAM system in place of its rescue system"
+            step = "The next run installs it from there. A restart would start the old system on its disk"
         else:
             restart(ssh)
             what, step = "the installation was refused, and the server restarts its old system", "Then run again"

@@ -1,7 +1,8 @@
 # A RAM system that was started by kexec. Runs in init.sh after /task/settings, and replaces some of its functions.
 # The workstation logs in, forwards $url to the boot service, and writes a task's secret to /task/secret. It creates
 # /task/leave when it has read the result. Once /run/written exists, the old system is lost and this one is the only
-# way into the server, so nothing but /task/leave restarts it.
+# way into the server, so nothing but /task/leave restarts it. The same holds with /task/from_rescue, because the
+# operator has stopped the system on the disk.
 # shellcheck shell=sh disable=SC2154 # the variables of init.sh
 
 # Seconds in which the workstation must come, and in which it must read a refusal.
@@ -54,7 +55,7 @@ serve_tasks() { # returns when the server may restart
             release_disks
             (run_task) || (fail "its script ended with status $?")
         fi
-        [ -e /run/written ] || patience=$((patience - 1))
+        [ -e /run/written ] || [ -e /task/from_rescue ] || patience=$((patience - 1))
         [ "$patience" != 0 ] || return 0
         sleep 1
     done

@@ -156,8 +156,9 @@ def test_a_refusal_of_the_ram_system_restarts_the_old_system(new_run, server):
     assert server.acts == ["kexec", "task", "restart"]
 
 
-def test_a_failure_after_the_first_write_is_repeated_in_the_ram_system(new_run, server):
-    server.ends, server.files["/run/written"] = "failed", b""
+@pytest.mark.parametrize("sign", ["/run/written", "/task/from_rescue"])
+def test_a_failure_without_a_system_to_return_to_is_repeated_in_the_ram_system(new_run, server, sign):
+    server.ends, server.files[sign] = "failed", b""
     with pytest.raises(HostError, match="stays in the RAM system"):
         install.await_install(*new_run())
     server.ends = "installed"

@@ -33,6 +33,7 @@ def survey(*links: dict, routes: tuple[dict, ...] = (), **values: object) -> Sur
     usual = {
         "login": f"{CLIENT} 50000 {ADDRESS} 22",
         "cpu": "x86_64",
+        "root_type": "ext4",
         "memory": 2**22,
         "available": 2**21,
         "links": json.dumps(links),

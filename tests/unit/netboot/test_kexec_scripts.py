@@ -81,6 +81,7 @@ AGAIN = "touch tunnel; echo second >secret"
         ("fail 'no tunnel'", "exit", ""),
         ("before_writing; report writing a; report installed key $END", "touch tunnel", "still up, installed first"),
         ("touch tunnel written; fail broken", AGAIN, "failed first, still up, installed second"),
+        ("touch tunnel from_rescue; fail refused", AGAIN, "failed first, still up, installed second"),
         ("touch tunnel written; exit 2", AGAIN, "failed first, still up, installed second"),
     ],
 )
