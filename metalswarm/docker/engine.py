@@ -156,7 +156,7 @@ def _managed(ctx: Context, ssh: Ssh, spec: EngineSpec, disrupt: Disrupt) -> Engi
     found, written, started = map(as_text, ssh.read_all(paths.DAEMON_JSON, paths.WRITTEN, paths.STARTED))
     _refuse_foreign(ssh.access.host, found, written, configuration)
     refuse_own_command(ssh, first=written is None)
-    ctx.run.progress(f"{spec.host}: installing {spec.package} (version {spec.version}), unless it is present")
+    ctx.run.progress(f"{spec.host}: checking {spec.package} (version {spec.version}) and its configuration")
     with _Working(_unmask(ctx, ssh), disrupt) as working:
         first = not working.serves and started is None
         if first or changes_networks(found, configuration):

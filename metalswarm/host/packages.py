@@ -181,6 +181,7 @@ class Packages(ABC):
             deadline = deadline.run.deadline(deadline.seconds)
         if removed:
             self.give_way(removed, deadline)
+        deadline.run.progress(f"{self.ssh.access.host}: installing {name} {wanted}")
         self.install(name, wanted, deadline, downgrade=downgrade, along=along)
         if pin:
             self.hold(name, deadline)

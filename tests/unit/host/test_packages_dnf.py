@@ -27,6 +27,15 @@ def test_the_version_that_fits_is_installed_and_held(
     assert host.left == []
 
 
+@pytest.mark.parametrize(
+    ("recording", "lines"), [("fresh", ["n1: installing docker-ce 3:20.10.24-3.el9"]), ("in-place", [])]
+)
+def test_an_installation_is_announced_because_it_can_take_minutes(recording, lines, tmp_path):
+    told = []
+    Dnf(Replay.of(recording, tmp_path).ssh).ensure("docker-ce", "20.10.*", Run(progress=told.append).deadline(30))
+    assert told == lines
+
+
 def test_a_tool_that_only_has_to_be_there_is_not_held(tmp_path: Path) -> None:
     host = Replay.of("not-pinned", tmp_path)
     assert Dnf(host.ssh).ensure("tar", "*", Run().deadline(30), pin=False) == "2:1.34-6.el9"
@@ -76,7 +85,8 @@ def test_foreign_sources_that_fail_are_named_and_do_not_stop_an_installation(tmp
     host, told = Replay.of("foreign-sources-away", tmp_path), list[str]()
     assert Dnf(host.ssh).ensure("docker-ce", "*", Run(progress=told.append).deadline(30)) == "1-1"
     assert host.left == []
-    (line,) = told
+    line, installation = told
+    assert installation == "n1: installing docker-ce 1-1"
     assert "repo 'dead'" in line
     assert "repo 'dead2'" in line
 
