@@ -60,6 +60,12 @@ def test_every_relative_link_leads_somewhere(document: Document) -> None:
 
 
 @EACH
+def test_no_part_of_a_link_is_left_in_the_text(document):
+    text = re.sub(r"\[[^\]]+\]\([^)\s]+\)|`[^`\n]+`", "", document.prose)
+    assert re.findall(r"\S*(?:\]\(|\.md[#)])\S*", text) == []
+
+
+@EACH
 def test_every_make_target_exists(document: Document) -> None:
     targets = set(re.findall(r"^([a-z-]+):", (CHECKOUT / "Makefile").read_text(), re.MULTILINE))
     for line in document.code_lines:
