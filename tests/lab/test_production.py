@@ -288,7 +288,7 @@ def test_each_server_boots_from_either_disk_after_updates_and_docker_needs_its_d
         for host in HOSTS:
             stack.lab.host(host).wait_for_ssh(seconds=900)
             assert "[2/1]" in stack.ssh(host, "cat /proc/mdstat")
-    # It waits 90 s for the disk.
-    wait_for("Docker is not due", lambda: "No jobs" in stack.ssh("n2", "systemctl list-jobs"), seconds=400, interval=5)
+    # systemd waits 600 s for the disk, as lab/machine/cloud_image.py sets it.
+    wait_for("Docker is not due", lambda: "No jobs" in stack.ssh("n2", "systemctl list-jobs"), seconds=900, interval=5)
     assert stack.ssh("n2", "systemctl is-active docker", check=False) == "inactive"
     assert stack.ssh("n2", "ls -A /var/lib/docker") == ""
