@@ -16,7 +16,10 @@ from lab.sources import machine_source
 from lab.spec import LabError, System
 from metalswarm.wait import Run
 
-__all__ = ["ensure_cloud_image"]
+__all__ = ["DEVICE_SECONDS", "ensure_cloud_image"]
+
+# How long systemd waits for a disk. On a busy machine, udev needs more than the default of 90 s to find one.
+DEVICE_SECONDS = 600
 
 _PACKAGES = (
     "ca-certificates",
@@ -54,10 +57,10 @@ p1 : start={root}, size={root_size}, type=4F68BCE3-E8CD-4DB1-96E7-FBCAF984B709, 
 """
 
 # An emulated processor does not speculate, so it needs no mitigations. With random addresses, the emulator would
-# translate each program anew at every start. On a busy machine, udev needs more than systemd's 90 s to find the disk.
+# translate each program anew at every start.
 _OPTIONS = (
     "quiet mitigations=off norandmaps console=tty0 console=ttyS0,115200 "
-    "systemd.default_device_timeout_sec=600 systemd.default_timeout_start_sec=600"
+    f"systemd.default_device_timeout_sec={DEVICE_SECONDS} systemd.default_timeout_start_sec=600"
 )
 _FILES = {
     # Only virtio drivers, so that the emulated processor unpacks little.

@@ -11,6 +11,7 @@ import pytest
 import yaml
 
 from lab.bmc.client import PowerAct
+from lab.machine.cloud_image import DEVICE_SECONDS
 from lab.machine.traits import Trait, add_trait
 from lab.mirror import ensure_packages, index_repository
 from lab.process import put_link
@@ -288,7 +289,11 @@ def test_each_server_boots_from_either_disk_after_updates_and_docker_needs_its_d
         for host in HOSTS:
             stack.lab.host(host).wait_for_ssh(seconds=900)
             assert "[2/1]" in stack.ssh(host, "cat /proc/mdstat")
-    # systemd waits 600 s for the disk, as lab/machine/cloud_image.py sets it.
-    wait_for("Docker is not due", lambda: "No jobs" in stack.ssh("n2", "systemctl list-jobs"), seconds=900, interval=5)
+    wait_for(
+        "systemd gives up Docker's disk",
+        lambda: "No jobs" in stack.ssh("n2", "systemctl list-jobs"),
+        seconds=DEVICE_SECONDS + 300,
+        interval=5,
+    )
     assert stack.ssh("n2", "systemctl is-active docker", check=False) == "inactive"
     assert stack.ssh("n2", "ls -A /var/lib/docker") == ""
