@@ -14,7 +14,7 @@ CHECKOUT = Path(__file__).resolve().parents[3]
 _FENCE = re.compile(r"^```(?P<language>[a-z]*)\n(?P<text>.*?)^```$", re.DOTALL | re.MULTILINE)
 _INDENTED = re.compile(r"(?:(?<=\n\n)|(?<=:\n))(?P<text>(?: {4}.*\n|\n)+)")
 _SPAN = re.compile(r"(?<!`)`([^`\n]+)`(?!`)")
-_LINK = re.compile(r"(?<!\!)\[[^\]]+\]\((?P<target>[^)\s]+)\)")
+_LINK = re.compile(r"\[[^\]]+\]\((?P<target>[^)\s]+)\)")
 _HEADING = re.compile(r"^#+ (?P<text>.+)$", re.MULTILINE)
 
 
@@ -62,7 +62,13 @@ class Document:
         return [line for block in self.blocks for line in block.text.splitlines()] + self.spans
 
     @property
+    def plain_text(self) -> str:
+        """The text without code, links and images."""
+        return _SPAN.sub("", _LINK.sub("", self.prose))
+
+    @property
     def links(self) -> list[str]:
+        """Targets of links and images."""
         return [match["target"] for match in _LINK.finditer(self.prose)]
 
     @property

@@ -61,8 +61,7 @@ def test_every_relative_link_leads_somewhere(document: Document) -> None:
 
 @EACH
 def test_no_part_of_a_link_is_left_in_the_text(document):
-    text = re.sub(r"\[[^\]]+\]\([^)\s]+\)|`[^`\n]+`", "", document.prose)
-    assert re.findall(r"\S*(?:\]\(|\.md[#)])\S*", text) == []
+    assert re.findall(r"\S*(?:\]\(|\.md[#)])\S*", document.plain_text) == []
 
 
 @EACH
