@@ -60,7 +60,7 @@ _TEXT = """## Comparison with Ansible
 - The hosts share the cores with the tool, which favours the tool that does less on them.
 - *Bare* hosts have Debian, SSH and Python. Both tools start cached in memory, log in anew for each step, and install
   the same versions from a local mirror.
-- Each step runs the whole playbook, without gathering facts. A removal has its own playbook.
+- Each step runs the whole playbook, without gathering facts.{removal}
 - Only Metalswarm queries BMCs, protects Consul with ACLs, tries a change on one host first, starts test containers,
   and [waits for an election](servers/updates.md#rolling-changes).
 - The *rolling change* edits daemon.json on six hosts. Metalswarm restarts one host per pool at once, Ansible one
@@ -86,6 +86,7 @@ def report(ours: Measured, theirs: Measured, *, cores: int, memory: int) -> str:
         table=table(ours, theirs, goals=False),
         floor=floor_table(ours, theirs, cores=cores),
         programs=program_table(ours, theirs),
+        removal=" A removal has its own playbook." if "remove" in ours.seconds else "",
         start=statistics.median(ours.start),
         ours=f"{ours.failed} of {ours.sent}",
         theirs=f"{theirs.failed} of {theirs.sent}",
