@@ -39,6 +39,7 @@ from metalswarm.consul.state import (
     node_checks,
     observe_files,
     observe_others,
+    publish_service,
     read_voters,
     refuse_foreign,
     see_member,
@@ -284,12 +285,8 @@ class _Ensuring:
         self._wait(f"Consul has checked the swarm port of {self.spec.host}", probe, deadline)
 
     def _publish(self) -> None:
-        """Let a new agent write its service to the catalogue now, and not after a random time.
-
-        Every change of a service ends with that, also one without effect. Source: Consul, agent/agent_endpoint.go.
-        """
         with suppress(ConsulSilent, ConsulRefused), self._own_api(self._deadline()) as api:  # `registered` checks it
-            api.put(f"agent/service/maintenance/{paths.SWARM_SERVICE}", enable="false")
+            publish_service(api)
 
     def _join(self) -> None:
         """Add a new server to an existing cluster. The next server can join when this one votes."""

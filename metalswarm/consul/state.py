@@ -30,6 +30,7 @@ __all__ = [
     "observe_files",
     "observe_member",
     "observe_others",
+    "publish_service",
     "raft_id",
     "read_catalog",
     "read_settled_catalog",
@@ -245,6 +246,14 @@ def node_checks(api: ConsulApi, host: str) -> dict[str, str]:
     Any check may be missing for a moment: the agent registers that of its service, and the leader that of the gossip.
     """
     return {str(check["CheckID"]): str(check["Status"]) for check in api.get(f"health/node/{host}") or []}
+
+
+def publish_service(api: ConsulApi) -> None:
+    """Let a new agent write its service and its check to the catalogue now. It would first wait for a random time.
+
+    Every change of a service ends with that, also one without effect. Source: Consul, agent/agent_endpoint.go.
+    """
+    api.put(f"agent/service/maintenance/{paths.SWARM_SERVICE}", enable="false")
 
 
 def is_swarm_port_open(ssh: Ssh) -> bool:

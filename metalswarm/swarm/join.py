@@ -368,6 +368,8 @@ class _Member:
         """Wait for the agent's next check of the swarm port, because its last one may be older than the join."""
 
         def probe() -> bool | Pending:
+            if not self.spec.known:  # on an older agent, this could end somebody's `consul maint`
+                self.record.publish_checks()
             state = self.record.checks(self.host).get(SWARM_CHECK, "missing")
             return state == "passing" or Pending(f"its check {SWARM_CHECK} is {state}", last=False)
 

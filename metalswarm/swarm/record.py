@@ -5,14 +5,14 @@ from __future__ import annotations
 import base64
 import json
 from collections.abc import Callable, Collection, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, suppress
 from typing import TypeVar
 
 from metalswarm.consul.api import ConsulApi
 from metalswarm.consul.connect import leader_api, member_api
 from metalswarm.consul.kv import delete_keys, escaped, unescaped, write_key
 from metalswarm.consul.spec import NO_ARTIFACT, MemberSpec
-from metalswarm.consul.state import node_checks
+from metalswarm.consul.state import node_checks, publish_service
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError, HostError
 from metalswarm.settings.access import Access
@@ -175,6 +175,10 @@ class ReachedRecord:
     def checks(self, host: str) -> dict[str, str]:
         return self._ask(lambda record: record.checks(host))
 
+    def publish_checks(self) -> None:
+        with suppress(HostError, ClusterError), self._own_api() as api:
+            publish_service(api)
+
     def forget(self, *, replacing: BirthRecord) -> bool:
         return self._ask(lambda record: record.forget(replacing=replacing))
 
@@ -185,13 +189,15 @@ class ReachedRecord:
         if self._is_gone():
             return self._ask_others(call)
         try:
-            deadline = self._ctx.run.deadline(_OWN_SECONDS)
-            with member_api(self._ctx, self._spec, self._spec.host, deadline=deadline) as api:
+            with self._own_api() as api:
                 return call(self._record(api))
         except (HostError, ClusterError):
             if not self._timeout:
                 raise
         return self._ask_others(call)
+
+    def _own_api(self) -> AbstractContextManager[ConsulApi]:
+        return member_api(self._ctx, self._spec, self._spec.host, deadline=self._ctx.run.deadline(_OWN_SECONDS))
 
     def _is_gone(self) -> bool:
         """Return True if the host is lost or was fenced in this run."""

@@ -210,6 +210,9 @@ class SwarmRecord(Protocol):
     def checks(self, host: str) -> Mapping[str, str]:
         """Return the states of the host's checks in Consul by their IDs. Empty for an unknown host."""
 
+    def publish_checks(self) -> None:
+        """Ask the new agent of a joining host to report its checks now. If it does not answer, it reports later."""
+
     def forget(self, *, replacing: BirthRecord) -> bool:
         """Delete the record after its swarm has ended."""
 

@@ -111,6 +111,9 @@ class MemoryRecord:
     def checks(self, host: str) -> dict[str, str]:
         return {SWARM_CHECK: "passing"}
 
+    def publish_checks(self) -> None:
+        pass
+
     def forget(self, *, replacing: BirthRecord) -> bool:
         return self._set(None, replacing)
 

@@ -282,7 +282,9 @@ class Consul:
         value, index = self.world.keys.get(path, (b"", 0))
         return [{"Value": base64.b64encode(value).decode(), "ModifyIndex": index}] if index else None
 
-    def put(self, path: str, body: Any, cas: str = "") -> bool:
+    def put(self, path: str, body: Any = None, cas: str = "", **_: str) -> bool:
+        if path.startswith("agent/service/maintenance/"):
+            return True  # the checks in this catalogue are never late
         return self._write(path, body, int(cas))
 
     def delete(self, path: str, cas: str) -> bool:

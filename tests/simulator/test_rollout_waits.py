@@ -47,6 +47,17 @@ def test_a_new_node_whose_check_stays_critical_fails_the_update(start, critical_
     assert "Consul reports it as down" in user.fails("add; up")
 
 
+def test_only_the_agent_of_a_new_node_is_asked_to_report_its_check_at_once(start, monkeypatch):
+    user, asked = start("small"), set()
+    former = {*user.world.consul}
+    monkeypatch.setattr("metalswarm.swarm.record.publish_service", lambda api: asked.add(api.host))
+    user.play("label n4; up")
+    assert not asked
+    user.play("add; up")
+    assert len(asked) == 1
+    assert asked == {*user.world.consul} - former
+
+
 @pytest.mark.parametrize("edit", ["reboot web", "add"])
 def test_an_update_waits_for_the_next_check(start, critical_after_boot, edit):
     user = start("small")
