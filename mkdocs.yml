@@ -89,6 +89,8 @@ nav:
       - reference/stack-file.md
       - reference/commands.md
       - reference/environment.md
+      - reference/metrics.md
+      - reference/bmc-quirks.md
       - reference/glossary.md
       - reference/compatibility.md
   - Development:

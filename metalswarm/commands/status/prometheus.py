@@ -88,7 +88,11 @@ def format_metrics(found: FleetStatus, stack: str) -> str:
                 "Age of the volume's last backup.",
                 ((own, one.age) for own, one in backups if one.age is not None),
             ),
-            gauge("volume_backup_good", "1 unless it is overdue.", ((own, not one.fault) for own, one in backups)),
+            gauge(
+                "volume_backup_good",
+                "1 unless the volume's backup is overdue.",
+                ((own, not one.fault) for own, one in backups),
+            ),
             gauge(
                 "backup_repository_faults",
                 "Number of backup repositories that are unreachable, full or damaged.",

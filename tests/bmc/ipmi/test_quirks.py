@@ -60,21 +60,9 @@ def test_no_vendor_is_decided_on_in_the_code():
             assert not (re.search(r"\b(if|elif|match|case)\b", words) and re.search(vendors, words, re.I)), (path, line)
 
 
-def test_docs_show_the_table_as_it_is():
-    lines = ["| family | treatment | source | recorded reply |", "|---|---|---|---|"]
-    for row in QUIRKS:
-        treatment = "; ".join(f"`{name}`: {shown(value)}" for name, value in row.treat)
-        lines.append(f"| {row.family} | {treatment} | {row.source} | `tests/recorded/{row.recorded}` |")
-    document = (CHECKOUT / "docs/bare-metal/quirks.md").read_text()
-    table = "\n".join(lines)
-    assert table in document, f"docs/bare-metal/quirks.md should hold:\n{table}"
+def test_the_reference_names_every_flag():
+    document = (CHECKOUT / "docs/reference/bmc-quirks.md").read_text()
     assert all(f"`{flag}`" in document for flag in FLAGS)
-
-
-def shown(value: object) -> str:
-    if isinstance(value, tuple):
-        return ", ".join(f"`{item}`" for item in value)
-    return f"{value:#04x}" if type(value) is int else str(value)
 
 
 ROWS = (

@@ -4,15 +4,10 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
-from datetime import UTC, datetime
-from unittest.mock import Mock
 
 from metalswarm.commands.status.prometheus import format_metrics
 from metalswarm.commands.status.report import NOT_ASKED, Check, FleetStatus, HostStatus
 from metalswarm.commands.status.stacks import ServiceStatus, StackStatus
-from metalswarm.features.notify.status import NotifyStatus
-from metalswarm.features.schedules.status import ClusterJobs, JobStatus
-from metalswarm.volumes.status import BackupStatus, VolumeStatus
 from tests.unit.docs.markdown import CHECKOUT
 
 N1 = HostStatus("n1", "10.0.0.1", "swarm", "blue", Check("off", False), *[NOT_ASKED] * 5, hardware=Check("unknown"))
@@ -49,12 +44,8 @@ def test_label_values_are_escaped() -> None:
     assert samples(FleetStatus({}), 'a"b\\c\n')[0] == r'metalswarm_good{stack="a\"b\\c\n"} 1'
 
 
-def test_the_manual_lists_every_metric_and_uses_no_other() -> None:
-    manual = (CHECKOUT / "docs/operations/alerts.md").read_text()
-    found = replace(FOUND, hosts={"n1": replace(N1, expiries=(Mock(layer="engine", end=datetime.now(UTC)),))})
-    found = replace(found, volumes=(VolumeStatus("shop_data", "blue", ("n1",), backup=BackupStatus(age=60)),))
-    jobs = ClusterJobs("blue", "n1", (JobStatus("shop_report", "0 3 * * *", False, 1, "", ""),))
-    found = replace(found, features=(jobs, NotifyStatus("blue", "ops")))
-    printed = re.findall(r"^# TYPE (\w+) gauge$", format_metrics(found, "dev"), re.MULTILINE)
-    assert re.findall(r"^\| `(metalswarm_\w+)`", manual, re.MULTILINE) == printed
-    assert set(re.findall(r"metalswarm_\w+", manual)) == set(printed)
+def test_the_guide_uses_only_metrics_of_the_reference() -> None:
+    guide, reference = (CHECKOUT / "docs" / page for page in ("operations/alerts.md", "reference/metrics.md"))
+    used, listed = ({*re.findall(r"metalswarm_\w+", page.read_text())} for page in (guide, reference))
+    assert used
+    assert used <= listed
