@@ -44,6 +44,7 @@ class Job:
     :ivar cut_short: it was stopped because the time of the whole run was over.
     :ivar code: exit code; None before the end, and for a job that was not started.
     :ivar last: last line of the output.
+    :ivar seeds: the line in which it has named its random seeds.
     :ivar counting: time and number at which the output began to count, as in "30 of 200" or "15%".
     :ivar length: seconds from start to end.
     """
@@ -60,6 +61,7 @@ class Job:
     cut_short: bool = False
     code: int | None = None
     last: str = ""
+    seeds: str = ""
     counting: tuple[float, int] | None = None
     started: float = 0
     length: float = 0
@@ -127,7 +129,9 @@ class Job:
                 os.killpg(self._process.pid, number)
 
     def read(self, line: str, now: float) -> None:
-        """Take progress from a line of the output."""
+        """Take progress and seeds from a line of the output."""
+        if line.startswith(SEEDS):
+            self.seeds = line.strip()
         # pytest's "......   [ 42%]" counts, its dots do not.
         self.last = re.sub(r"^\S+ +\[ *(\d+%)\]$", r"\1", line.strip()) or self.last
         if (found := _COUNT.search(self.last)) and (self.counting is None or int(found[1]) < self.counting[1]):
@@ -158,6 +162,7 @@ def run_jobs(
     has_room: Callable[[], bool] = lambda: False,
     until: float | None = None,
     ended: Callable[[Job], None] = lambda _: None,
+    interrupting: Callable[[], None] = lambda: None,
 ) -> int:
     """Run the jobs in their order; return 0, or the exit code of the first one that failed.
 
@@ -167,6 +172,7 @@ def run_jobs(
     :param until: monotonic seconds; a job that usually takes longer than that is not started, and one that still
         runs then is stopped.
     :param ended: called for each job that has ended, unless the run is being interrupted.
+    :param interrupting: called when a signal to end arrives, before any job gets it.
     :raises KeyboardInterrupt: a signal to end arrived, and every command has ended; a third signal kills them.
     """
     logs.mkdir(parents=True, exist_ok=True)
@@ -182,16 +188,11 @@ def run_jobs(
     screen = _Screen()
     try:
         while True:
-            most = lanes + has_room()
-            for job in jobs:
-                fits = until is None or time.monotonic() + job.seconds < until
-                free = len(running) < most and not orders
-                if free and fits and not job.started and all(needed.code == 0 for needed in job.after):
-                    if running and (job.alone or running[0].alone):
-                        break
-                    job.start(job.log(logs), events)
-                    running.append(job)
-            if not running:
+            most = 0 if orders else lanes + has_room()
+            while len(running) < most and (ready := _next_job(jobs, running, until)):
+                ready.start(ready.log(logs), events)
+                running.append(ready)
+            if not running and events.empty():
                 break
             try:
                 event = events.get(timeout=0.5)
@@ -208,6 +209,8 @@ def run_jobs(
                     ended(event)
             # `make` and `timeout` send the signal that they got to this process and to its group: that is one order.
             elif not orders or event - orders[-1] > 1:
+                if not orders:
+                    interrupting()
                 orders.append(event)
                 for job in running:
                     job.signal(signal.SIGINT if len(orders) < 3 else signal.SIGKILL)
@@ -217,6 +220,15 @@ def run_jobs(
     if orders:
         raise KeyboardInterrupt
     return next((job.code for job in jobs if job.code), 0)
+
+
+def _next_job(jobs: Sequence[Job], running: Sequence[Job], until: float | None) -> Job | None:
+    """Return the first job that can start now. No job overtakes one that waits to run alone."""
+    for job in jobs:
+        fits = until is None or time.monotonic() + job.seconds < until
+        if fits and not job.started and all(needed.code == 0 for needed in job.after):
+            return None if running and (job.alone or running[0].alone) else job
+    return None
 
 
 def seconds_left(jobs: Sequence[Job], lanes: int) -> float:

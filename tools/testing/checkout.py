@@ -48,4 +48,6 @@ def _git(root: Path, *arguments: str) -> str:
         return ""
     # Root in a container may ask about another user's checkout.
     command = ["git", "-c", f"safe.directory={root}", *arguments]
-    return subprocess.run(command, cwd=root, capture_output=True, errors="replace", check=False).stdout.strip()
+    # In a session of its own, because the empty output after Ctrl-C would look like other code.
+    done = subprocess.run(command, cwd=root, capture_output=True, errors="replace", check=False, start_new_session=True)
+    return done.stdout.strip()

@@ -16,7 +16,7 @@ from tools.gobuild import COMPILER_FLAGS
 from tools.jobs import Job, run_jobs
 from tools.prepare import LOGS, PYTHON, preparation, tool
 from tools.testing.checkout import changed_files, commit_day, fingerprint, written_within
-from tools.testing.plan import PRODUCTION, Group, groups_of, in_order
+from tools.testing.plan import PRODUCTION, Group, groups_of, in_order, is_too_long
 from tools.testing.results import Result, counting_flaky, is_success, summary
 from tools.testing.run import Check, Run, read_results
 
@@ -72,13 +72,13 @@ def run_tests(suites: Sequence[str], *, folder: str | None = None, minutes: floa
         _integration(run)
     if "long" in suites:
         _long(run, folder, minutes, started if suites == SUITES else None)
-    if full and is_success(run.results):
-        durations = {name: round(result.seconds) for name, result in run.results.items()}
-        _DURATIONS.write_text(json.dumps(durations, indent=1, sort_keys=True) + "\n", encoding="utf-8")
+    results = run.results if minutes else counting_flaky(run.results)
+    if full and is_success(results):
+        _save_durations(results)
         file.unlink()
     if any(result.left_out for result in run.results.values()):
         say(f"{file} names the jobs that were left out")
-    return _conclude(run.results if minutes else counting_flaky(run.results))
+    return _conclude(results)
 
 
 def summarize() -> int:
@@ -92,6 +92,14 @@ def summarize() -> int:
 def _conclude(results: Mapping[str, Result]) -> int:
     print("", *summary(results), sep="\n")
     return 0 if is_success(results) else 1
+
+
+def _save_durations(results: Mapping[str, Result]) -> None:
+    durations = {name: round(result.seconds) for name, result in results.items()}
+    if any(is_too_long(name, seconds) for name, seconds in durations.items()):
+        say(f"{_DURATIONS} is not updated, because `make test` would then fail for the slow jobs below")
+    else:
+        _DURATIONS.write_text(json.dumps(durations, indent=1, sort_keys=True) + "\n", encoding="utf-8")
 
 
 def _lock() -> int:
@@ -171,6 +179,8 @@ def _long(run: Run, folder: str | None, minutes: float | None, since: float | No
         until = (since or time.monotonic()) + minutes * 60 if minutes else None
         if not until:
             run.check([_of_group(group) for group in groups if not group.is_emulated], lanes=2, fills=True)
+            # No lane stays empty beside a long job, and no job waits behind one that runs alone.
+            checks.sort(key=lambda check: (check.alone, -check.seconds))
         run.check(checks, lanes=2, until=until)
         run.retry(checks, until=until and until + _RETRY)
 

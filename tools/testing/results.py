@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -9,6 +10,10 @@ from dataclasses import dataclass, field, replace
 from tools.testing.plan import is_too_long
 
 __all__ = ["Result", "counting_flaky", "is_success", "summary"]
+
+# A test, a module that cannot be imported, and a job that has crashed or ended early.
+_OWN_FAILURE = re.compile(r"::|\.py$|\(exit code |ended before its last test$")
+_FLAKY = " (flaky: passed at a second attempt)"
 
 
 @dataclass(frozen=True)
@@ -19,6 +24,7 @@ class Result:
     :ivar skipped: the reason of each test.
     :ivar flaky: tests that failed, and passed in a second run.
     :ivar left_out: number of tests for which the time budget had no room.
+    :ivar seeds: the line in which the job has named its random seeds.
     """
 
     passed: int = 0
@@ -27,6 +33,7 @@ class Result:
     flaky: list[str] = field(default_factory=list)
     left_out: int = 0
     seconds: float = 0
+    seeds: str = ""
 
     @classmethod
     def of(cls, name: str, code: int, rows: Iterable[Sequence[str]], seconds: float) -> Result:
@@ -47,7 +54,7 @@ class Result:
     @property
     def failed_tests(self) -> list[str]:
         """Tests that have failed at least once, and crashes of the job. An interruption is no such failure."""
-        return [name for name in (*self.failed, *self.flaky) if "::" in name or "(exit code " in name]
+        return [name for name in (*self.failed, *self.flaky) if _OWN_FAILURE.search(name)]
 
     def retried(self, second: Result, first_rows: Iterable[Sequence[str]]) -> Result:
         """Return the result of a failed job after its second run. A test that failed only then has not passed."""
@@ -69,8 +76,8 @@ def counting_flaky(results: Mapping[str, Result]) -> dict[str, Result]:
     counted = dict(results)
     for name, result in results.items():
         if result.complete and result.flaky:
-            failed = [f"{test} (flaky: passed at a second attempt)" for test in result.flaky]
-            counted[name] = replace(result, passed=max(0, result.passed - len(failed)), failed=failed)
+            passed = result.passed - sum("::" in test for test in result.flaky)
+            counted[name] = replace(result, passed=passed, failed=[test + _FLAKY for test in result.flaky])
     return counted
 
 
@@ -86,10 +93,11 @@ def summary(results: Mapping[str, Result]) -> list[str]:
     every = results.values()
     failed = [test for one in every for test in one.failed]
     # An incomplete job may not have reached the test that failed earlier.
-    flaky = [test for one in every if one.complete for test in one.flaky]
+    flaky = [test for one in every for test in one.flaky if one.complete or test + _FLAKY in one.failed]
     skipped = Counter(reason for one in every for reason in one.skipped)
     left_out = sum(one.left_out for one in every)
     return [
+        *(one.seeds for one in every if one.seeds),
         *(
             f"slow: {name} took {one.seconds:.0f} s; split it"
             for name, one in results.items()

@@ -123,24 +123,25 @@ class Run:
                 result = replace(result, passed=0, left_out=missing + result.passed)
             elif missing > 0 and not result.failed and "pytest" in job.command:
                 result = replace(result, failed=[f"{check.name} ended before its last test"])
-            result = replace(result, failed=[*result.failed, *self._reverted_edits(job)])
+            result = replace(result, failed=[*result.failed, *self._reverted_edits(job)], seeds=job.seeds)
             if again:
                 result = self.results[check.name].retried(result, self._read_rows(check.name))
             self.record(check.name, result)
 
-        idle = Idle()
-        has_room = idle.has_room if fills else lambda: False
-        try:
-            run_jobs(list(jobs), self._logs, lanes=lanes, has_room=has_room, until=until, ended=ended)
-        except KeyboardInterrupt:
+        def interrupting() -> None:
             for job, check in jobs.items():
                 self._note_interrupted(check.name, job)
-            raise
+
+        idle = Idle()
+        has_room = idle.has_room if fills else lambda: False
+        run_jobs(
+            list(jobs), self._logs, lanes=lanes, has_room=has_room, until=until, ended=ended, interrupting=interrupting
+        )
         for never_started in list(jobs):
             ended(never_started)
 
     def _note_interrupted(self, name: str, job: Job) -> None:
-        """Keep the failures of an interrupted job, so that a resumed run reports them."""
+        """Keep a job's failures for the resumed run. Later ones do not count, because the signal may cause them."""
         seen, before = Result.of(name, 0, self._read_rows(job.name), 0), self.results[name]
         self.results[name] = replace(before, flaky=sorted({*before.flaky, *seen.failed} - {*before.failed}))
         self._save()

@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import signal
 import subprocess
 import sys
 import time
@@ -11,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from tools.cache import ROOT, ToolError
+from tools.jobs import Job, run_jobs
 from tools.testing import commands
 from tools.testing.checkout import fingerprint, written_within
 from tools.testing.plan import Group, groups_of
@@ -96,10 +98,44 @@ def full_run(run, tmp_path, monkeypatch):
 
 def test_a_flaky_test_fails_the_full_run(full_run, capsys):
     assert full_run("def test_a(): assert os.path.exists('ran') or os.mkdir('ran')\ndef test_b(): ...") == 1
-    assert capsys.readouterr().out.splitlines()[-3::2] == [
+    assert capsys.readouterr().out.splitlines()[-3:] == [
         "failed: test_a.py::test_a (flaky: passed at a second attempt)",
+        "1 flaky, 0 left out",
         "1 passed, 1 failed, 0 skipped",
     ]
+
+
+def test_a_repeated_full_run_still_reports_a_flaky_test(full_run, monkeypatch):
+    monkeypatch.setattr(commands, "fingerprint", lambda _: "abc-def")
+    monkeypatch.setattr(commands, "written_within", lambda *_: ())
+    monkeypatch.setattr(commands, "_lock", lambda: os.open(os.devnull, os.O_RDONLY))
+    text = "def test_a(): assert os.path.exists('ran') or os.mkdir('ran')"
+    assert [full_run(text), full_run(text)] == [1, 1]
+    assert not commands._DURATIONS.exists()
+
+
+def test_a_crash_at_the_first_attempt_fails_the_full_run_and_leaves_the_passed_tests(full_run, capsys):
+    assert full_run("def test_a(): os.path.exists('ran') or os.mkdir('ran') or os._exit(3)") == 1
+    assert capsys.readouterr().out.splitlines()[-2:] == ["1 flaky, 0 left out", "1 passed, 1 failed, 0 skipped"]
+
+
+@pytest.mark.parametrize(("limit", "is_saved"), [(600, True), (-1, False)])
+def test_times_are_saved_unless_make_test_would_reject_them(full_run, monkeypatch, limit, is_saved):
+    monkeypatch.setattr("tools.testing.plan._LONGEST", limit)
+    assert full_run("def test_a(): ...") == 0
+    assert commands._DURATIONS.exists() is is_saved
+
+
+def test_emulated_jobs_start_with_the_longest_and_end_with_the_one_that_runs_alone(run, monkeypatch):
+    names = ("production", "console", "over_ssh", "netboot")
+    groups, started = [Group("long", f"lab/{name}", f"tests/lab/test_{name}.py") for name in names], []
+    monkeypatch.setattr(commands, "_prepared", lambda *_: True)
+    monkeypatch.setattr(commands, "_groups", lambda *_: groups)
+    monkeypatch.setattr(commands, "_durations", lambda: {"lab/over_ssh (long)": 2000, "lab/netboot (long)": 400})
+    monkeypatch.setattr(run, "check", lambda checks, **_: started.extend(check.name for check in checks))
+    monkeypatch.setattr(run, "retry", lambda *_, **__: None)
+    commands._long(run, None, None, None)
+    assert started == [f"lab/{name} (long)" for name in ("over_ssh", "netboot", "console", "production")]
 
 
 def test_the_full_run_prints_the_new_seeds_that_it_plays(full_run, capsys):
@@ -110,7 +146,9 @@ def test_the_full_run_prints_the_new_seeds_that_it_plays(full_run, capsys):
     )
     assert full_run(text) == 0
     (played,) = Path().glob("* to *")
-    assert f"playing seeds {played}\n" in capsys.readouterr().out
+    lines = capsys.readouterr().out.splitlines()
+    assert lines.count(f"playing seeds {played}") == 2
+    assert lines[-3] == f"playing seeds {played}", "the summary, which a resumed run prints too"
 
 
 def test_a_failure_stands_if_there_is_no_time_for_a_second_run(run):
@@ -262,6 +300,39 @@ def test_failures_before_an_interruption_and_crashes_are_flaky_after_a_resume(ru
         "flaky: test_a.py::test_a",
         "2 flaky, 0 left out",
     ]
+
+
+def test_a_failure_that_the_interruption_causes_is_not_flaky_after_a_resume(run, tmp_path):
+    check = module(
+        "def test_a():\n"
+        " try: os.path.exists('second') or (os.kill(os.getppid(), 2), __import__('signal').pause())\n"
+        " finally: assert os.path.exists('second')"
+    )
+    with pytest.raises(KeyboardInterrupt):
+        run.check([check], lanes=1)
+    Path("second").touch()
+    resumed = Run(tmp_path / "results.json", tmp_path, resume=True)
+    resumed.check([check], lanes=1)
+    assert summary(resumed.results) == ["0 flaky, 0 left out", "1 passed, 0 failed, 0 skipped"]
+
+
+@pytest.mark.parametrize(
+    "text",
+    ["assert os.path.exists('second')\ndef test_a(): ...", "def test_a(): os.path.exists('second') or os._exit(0)"],
+    ids=["import", "early end"],
+)
+def test_a_job_that_failed_outside_its_tests_is_flaky_after_a_resume(run, tmp_path, text):
+    checks = [module(text)]
+    run.check(checks, lanes=1)
+    Path("second").touch()
+    resumed = Run(tmp_path / "results.json", tmp_path, resume=True)
+    resumed.check(checks, lanes=1)
+    assert summary(resumed.results)[-2] == "1 flaky, 0 left out"
+
+
+def test_a_signal_after_the_last_job_interrupts_the_run(tmp_path):
+    with pytest.raises(KeyboardInterrupt):
+        run_jobs([Job("last", ["true"])], tmp_path, ended=lambda _: signal.raise_signal(signal.SIGINT))
 
 
 def test_a_test_that_fails_only_in_the_second_run_is_named(run):
