@@ -24,7 +24,7 @@ from metalswarm.runtime.program.settle import settle
 from metalswarm.runtime.provider.unsaved import warnings
 from metalswarm.runtime.server import SECRECY
 from metalswarm.settings.codec import encode
-from metalswarm.settings.load import load_fleet
+from metalswarm.settings.load import load_fleet, warn_of_ignored
 from metalswarm.settings.secrecy import Secrecy
 from metalswarm.settings.spec import Fleet
 
@@ -47,7 +47,8 @@ def read_settings(document: Any, secrecy: Secrecy | None = None) -> tuple[Fleet,
         fleet = load_fleet(document, root=Path.cwd(), owner=owner)
         secrets = read_secrets(fleet)
         envrc = Path(".envrc").read_text(encoding="utf-8") if Path(".envrc").is_file() else ""
-        for line in (*advice(fleet, os.environ, parallel_operations(), envrc), *warnings(fleet)):
+        ignored = warn_of_ignored(Path(f"Pulumi.{pulumi.get_stack()}.yaml"))
+        for line in (*ignored, *advice(fleet, os.environ, parallel_operations(), envrc), *warnings(fleet)):
             pulumi.log.warn(for_stack(secrecy.masked(line), pulumi.get_stack()))
     except MetalError as error:
         raise pulumi.RunError(for_stack(secrecy.masked(str(error)), pulumi.get_stack())) from None

@@ -43,7 +43,7 @@ from metalswarm.settings.stack_model import (
 from metalswarm.settings.tuning import PROFILES
 from metalswarm.settings.yaml_files import StackLoader, read_yaml
 
-__all__ = ["FLEET_KEY", "fleet_of", "load_fleet", "load_stack", "load_stack_file", "resolve"]
+__all__ = ["FLEET_KEY", "fleet_of", "load_fleet", "load_stack", "load_stack_file", "resolve", "warn_of_ignored"]
 
 
 # Source: Portainer's releases: the latest one with long-term support, in December 2026.
@@ -204,6 +204,8 @@ FLEET_KEY = "metalswarm:fleet"
 _OTHER_NOTATION = re.compile(rb"[\s\[{,:-](\+\d|0[0-9xob_]|\d+(\.(\d*0)?[\s,\]}]|_\d|\.?\d*[eE]))")
 _STACK_FILE = ("config", "encryptedkey", "encryptionsalt", "environment", "secretsprovider")
 """Keys that Pulumi knows in a stack file. It ignores others, and removes them when it writes the file."""
+# Every update looks for these, and to parse the file would take as long as to check its settings.
+_TOP_LEVEL_KEY = re.compile(r"^([A-Za-z][\w.:-]*):(?!\S)", re.MULTILINE)
 
 
 def load_fleet(
@@ -280,6 +282,20 @@ def load_stack(
             problems.add(str(key), "would be ignored by Pulumi", allowed, file=name, edit=edit)
     problems.raise_if_any()
     return load_fleet(fleet_of(data.get("config")), root=root, owner=owner, warnings=warnings)
+
+
+def warn_of_ignored(path: Path) -> list[str]:
+    """Return a warning for each key of a stack file that Pulumi does not pass to the program.
+
+    `validate` refuses them. An update does not, because release 0.4 accepts them.
+    """
+    text = path.read_text(encoding="utf-8-sig", errors="replace") if path.is_file() else ""
+    return [
+        f"{path.name}: `{key}` has no effect, because Pulumi ignores it outside `config`\n"
+        f"  next: move `{key}` below `{FLEET_KEY}` in the stack file"
+        for key in _TOP_LEVEL_KEY.findall(text)
+        if key not in _STACK_FILE
+    ]
 
 
 def _as_written(document: Mapping[str, Any], path: Path) -> Mapping[str, Any]:

@@ -52,3 +52,8 @@ def test_the_settings_that_init_writes_have_a_preview(project, monkeypatch) -> N
     assert shown.diagnostics("warning") == []
     assert "blue: 1. r1-01, r2-01, r3-01 join as manager (3 voters, 2 needed, 1 may fail)" in shown.output
     assert "erased" not in shown.output
+
+    with (project.folder / "Pulumi.prod.yaml").open("a") as file:
+        file.write("firewall: {admins: [10.77.0.1]}\n")
+    (warning,) = project.preview().expect().diagnostics("warning")
+    assert "Pulumi.prod.yaml: `firewall` has no effect" in warning["message"]

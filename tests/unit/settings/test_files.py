@@ -12,7 +12,7 @@ from metalswarm.cli.validate import app as validate_app
 from metalswarm.errors import SettingsError
 from metalswarm.settings.checks import CONSUL
 from metalswarm.settings.credentials import secret_names, setup_commands
-from metalswarm.settings.load import load_fleet, load_stack_file
+from metalswarm.settings.load import load_fleet, load_stack_file, warn_of_ignored
 from metalswarm.settings.spec import Fleet, PowerState, Purpose, ReadyFloors
 from metalswarm.settings.stack_model import ReadyModel, resolve_ready
 from metalswarm.settings.validate import KINDS, json_schema, schema_text
@@ -108,6 +108,21 @@ def test_settings_that_pulumi_would_ignore_are_refused(tmp_path: Path) -> None:
     file.write_text("config: {metalswarm:fleet: {}}\nboot: {host: here}\n")
     with pytest.raises(SettingsError, match=r"boot: would be ignored by Pulumi; allowed: settings below config\."):
         load_stack_file(file, root=tmp_path, owner="shop/dev")
+
+
+@pytest.mark.parametrize(
+    ("text", "keys"),
+    [
+        ("encryptionsalt: v1:a\nconfig:\n  metalswarm:fleet:\n    firewall: {}\n# boot: {}\n", []),
+        ("config: {}\nfirewall:\n  admins: []\nhosts.n1.hold: BMC\n", ["firewall", "hosts.n1.hold"]),
+        ("\ufeffboot: {}\r\nconfig: {}\r\nclusters:", ["boot", "clusters"]),
+    ],
+)
+def test_an_update_warns_of_each_key_that_pulumi_ignores(tmp_path: Path, text: str, keys: list[str]) -> None:
+    file = tmp_path / "Pulumi.dev.yaml"
+    assert warn_of_ignored(file) == []
+    file.write_bytes(text.encode())
+    assert [warning.split("`")[1] for warning in warn_of_ignored(file)] == keys
 
 
 def test_validate_names_every_wrong_file(tmp_path: Path) -> None:
