@@ -7,6 +7,7 @@ import re
 import types
 import typing
 from collections.abc import Iterable, Iterator, Mapping
+from functools import cache
 from typing import Any
 
 from pydantic import BaseModel
@@ -32,8 +33,11 @@ def keys_at(model: type, loc: Iterable[str | int]) -> list[str]:
 
 def _keys(kind: Any) -> Mapping[str, Any]:
     """Return the type of each key of a map; empty for one that allows any key, and for what is no map."""
-    if not isinstance(kind, type):
-        return {}
+    return _keys_of_class(kind) if isinstance(kind, type) else {}
+
+
+@cache
+def _keys_of_class(kind: type) -> Mapping[str, Any]:
     if issubclass(kind, Setting):
         hints = typing.get_type_hints(kind)
         return {field.name: hints[field.name] for field in dataclasses.fields(kind)}  # type: ignore[arg-type]
