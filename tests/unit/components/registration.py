@@ -5,12 +5,16 @@ from __future__ import annotations
 import asyncio
 import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from functools import cache
 from typing import Any
 from unittest import mock
 
 import pulumi
+from pulumi import _types
+from pulumi.dynamic import dynamic
 from pulumi.runtime import resource, rpc
 from pulumi.runtime.mocks import MockMonitor, MockResourceArgs, Mocks, set_mocks
 from pulumi.runtime.proto import source_pb2
@@ -84,6 +88,8 @@ def register(fleet: Fleet) -> dict[str, Registered]:
     """Register every component of `fleet`; what the engine was told, by `Type name`."""
     monitor = _Monitor()
     with event_loop() as loop, _trimmed():
+        # Each further thread would start a loop of its own, and then wait for the interpreter's lock.
+        loop.set_default_executor(ThreadPoolExecutor(1))
         set_mocks(monitor.mocks, project="shop", stack="prod", preview=False, monitor=monitor)
 
         async def program() -> None:
@@ -94,12 +100,26 @@ def register(fleet: Fleet) -> dict[str, Registered]:
     return dict(sorted(monitor.seen.items()))
 
 
+_resource_types = cache(_types.resource_types)
+_serialize_provider = dynamic.serialize_provider
+_serialized: dict[tuple[type, str], str] = {}
+
+
+def _serialized_once(provider: dynamic.ResourceProvider) -> str:
+    if (key := (type(provider), repr(vars(provider)))) not in _serialized:
+        _serialized[key] = _serialize_provider(provider)
+    return _serialized[key]
+
+
 @contextmanager
 def _trimmed() -> Iterator[None]:
     """Drop the SDK's debug lines as the program does, and keep the SDK from reading pytest's deep call stack."""
     with (
         mock.patch.object(pulumi.log, "debug", pulumi.log.debug),
         mock.patch.object(resource, "_get_stack_trace", source_pb2.StackTrace),
+        # The SDK computes these for each resource, although they depend only on its class.
+        mock.patch.object(_types, "resource_types", _resource_types),
+        mock.patch.object(dynamic, "serialize_provider", _serialized_once),
     ):
         sdk.trim({})
         yield
