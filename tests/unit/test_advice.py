@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from metalswarm.advice import quorum_lost
+from tests.unit.sources import parsed
 
 ROOT = Path(__file__).resolve().parents[2]
 FOLDERS = ("metalswarm", "providers", "components")
@@ -45,7 +46,7 @@ def text_of(node: ast.expr) -> str:
 
 def advices(path: Path) -> Iterator[tuple[int, str]]:
     """Yield line and text of each advice: arguments, constants with the name `next_step`, and `next: ` in a text."""
-    for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
+    for node in ast.walk(parsed(path.read_text(encoding="utf-8"))):
         if isinstance(node, ast.keyword) and node.arg in ("next_step", "cure") and (text := text_of(node.value)):
             yield node.value.lineno, text
         elif isinstance(node, ast.Call) and len(node.args) > (place := POSITIONS.get(ast.unparse(node.func), 9)):

@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.sources import parsed
+
 ROOT = Path(__file__).parents[2]
 LONGEST = 10
 SHELL = re.compile(
@@ -49,9 +51,7 @@ def long_scripts(node: ast.AST) -> Iterator[int]:
 def test_no_python_string_has_more_than_ten_lines_of_shell():
     modules = [path for name in ("metalswarm", "components", "providers") for path in (ROOT / name).rglob("*.py")]
     assert modules
-    places = [
-        f"{path.relative_to(ROOT)}:{line}" for path in modules for line in long_scripts(ast.parse(path.read_text()))
-    ]
+    places = [f"{path.relative_to(ROOT)}:{line}" for path in modules for line in long_scripts(parsed(path.read_text()))]
     assert not places, f"move these into .sh files, and run them with HostScript: {places}"
 
 

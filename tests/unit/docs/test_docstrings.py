@@ -8,6 +8,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.unit.docs.markdown import CHECKOUT
+from tests.unit.sources import parsed
 
 FOLDERS = ("components", "lab", "metalswarm", "providers", "tools")
 QUESTIONS = {"How", "Likewise", "What", "Whatever", "When", "Where", "Whether", "Who", "Whoever", "Whose", "Why"}
@@ -18,7 +19,7 @@ NOUNS |= {"The", "Their", "Those"}
 
 def badly_begun(source: str) -> Iterator[str]:
     """Find docstrings with a wrong first word."""
-    for node in ast.walk(ast.parse(source)):
+    for node in ast.walk(parsed(source)):
         if not isinstance(node, ast.Module | ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef):
             continue
         first = (ast.get_docstring(node) or "-").split()[0].rstrip(",.:;")

@@ -12,6 +12,7 @@ import pytest
 from metalswarm import manual as module
 from metalswarm.manual import manual, settings_page
 from tests.unit.docs.markdown import CHECKOUT
+from tests.unit.sources import parsed
 
 TARGETS = re.findall(r"^([a-z-]+):", (CHECKOUT / "Makefile").read_text(), re.MULTILINE)
 # `metalswarm init --ci` writes tools/ci.sh.
@@ -28,7 +29,7 @@ FOLDERS = ("metalswarm", "components", "providers")
 
 def texts(source: str) -> Iterator[tuple[int, str]]:
     """Yield each text of a module that a person may read: all but docstrings, and those of commands."""
-    module = ast.parse(source)
+    module = parsed(source)
     hidden = set()
     for node in ast.walk(module):
         if isinstance(node, ast.Module | ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef):
