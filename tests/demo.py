@@ -15,4 +15,4 @@ def demo_fleet():
         text = subprocess.check_output(command, cwd=CHECKOUT)
     else:
         text = (CHECKOUT / "Pulumi.dev.yaml").read_bytes()
-    return yaml.safe_load(text)["config"]["metalswarm:fleet"]
+    return yaml.load(text, yaml.CSafeLoader)["config"]["metalswarm:fleet"]

@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -9,6 +10,16 @@ from metalswarm.ssh.pool import SshPool
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import Run
 from tests.unit.ssh.loopback_sshd import Sshd, need_sshd
+
+
+@pytest.fixture(scope="session", autouse=True)
+def signatures_read_once() -> Iterator[None]:
+    """Keep what Typer reads from a function. For each call, it evaluates the annotations of all commands again."""
+    from typer import main
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(main, "get_params_from_function", cache(main.get_params_from_function))
+        yield
 
 
 @pytest.fixture(scope="module")

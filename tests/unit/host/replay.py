@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import marshal
 import subprocess
 import sys
 from collections.abc import Sequence
@@ -21,15 +22,16 @@ Call = tuple[list[str], int, str, str]
 GOLDEN = Path(__file__).parents[2] / "golden" / "packages" / "dnf"
 
 # Takes the first of the recorded calls off the list when it is the one made; says so when it is not.
+# To import json or os would take longer than all the rest.
 _TOOL = """#!{python} -SE
-import json, os, sys
+import marshal, sys
 path = {calls!r}
-calls = json.load(open(path))
-made = [os.path.basename(sys.argv[0]), *sys.argv[1:]]
+calls = marshal.load(open(path, "rb"))
+made = [sys.argv[0].rpartition("/")[2], *sys.argv[1:]]
 if not calls or calls[0][0] != made:
     sys.exit("NOT RECORDED: %r; recorded: %r" % (made, calls[0][0] if calls else None))
 _, rc, out, err = calls.pop(0)
-json.dump(calls, open(path, "w"))
+marshal.dump(calls, open(path, "wb"))
 sys.stdout.write(out)
 sys.stderr.write(err)
 sys.exit(rc)
@@ -52,7 +54,7 @@ class Replay:
     def playing(cls, recording: list[Call], folder: Path) -> Replay:
         host = cls(folder)
         calls = folder / "calls"
-        calls.write_text(json.dumps(recording))
+        calls.write_bytes(marshal.dumps([list(call) for call in recording]))
         for tool in ("dnf", "rpm"):
             host.program(tool, _TOOL.format(python=sys.executable, calls=str(calls)))
         host.program("cloud-init", "#!/bin/sh\necho 'status: done'\n")
@@ -66,7 +68,7 @@ class Replay:
     @property
     def left(self) -> list[object]:
         """Recorded calls that were not made."""
-        return cast("list[object]", json.loads((self.folder / "calls").read_text()))
+        return cast("list[object]", marshal.loads((self.folder / "calls").read_bytes()))
 
     def program(self, name: str, text: str) -> None:
         path = self.folder / name

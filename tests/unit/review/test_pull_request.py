@@ -13,6 +13,13 @@ from metalswarm.errors import InputError, MetalError
 from tests.unit.review.github import TOKEN, Github, serve
 
 
+@pytest.fixture(autouse=True)
+def no_authorities(tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each client would read all certificate authorities of the machine, although this server has no TLS."""
+    monkeypatch.delenv("SSL_CERT_FILE", raising=False)
+    monkeypatch.setenv("SSL_CERT_DIR", str(tmp_path_factory.getbasetemp()))
+
+
 @pytest.fixture(params=["GitHub", "Gitea"])
 def github(request: pytest.FixtureRequest) -> Iterator[Github]:
     with serve(Github(gitea=request.param == "Gitea")) as github:
