@@ -28,6 +28,11 @@ _RESULTS = ROOT / ".metalswarm" / "results"
 _DURATIONS = ROOT / "tests" / "durations.json"
 _PYTEST = (PYTHON, "-m", "pytest", "-q")
 _UNIT = ("tests/unit", "tests/simulator")
+_MODEL = (
+    "tests/simulator",
+    *(f"tests/unit/{name}" for name in ("cluster", "components", "features", "providers", "rollout", "settings")),
+)
+"""About half the time of the quick tests in `_UNIT`."""
 _BMC = "tests/bmc"
 _UNKNOWN = 240.0
 _MODERN = ("dockerd", "uutils")
@@ -138,9 +143,12 @@ def _quick(run: Run) -> None:
     if _prepared(run, preparation(lab=False)):
         lint = _check("lint", ["make", "--no-print-directory", "lint"])
         engine = _check("main engine tests", [*_PYTEST, "--suite=quick", "tests/engine"])
+        # Two jobs instead of two workers, each of which would compile and collect all modules.
+        model = _check("simulator and model tests", [*_PYTEST, "--suite=quick", *_MODEL])
+        others = ["tests/unit", *(f"--ignore={path}" for path in _MODEL)]
+        unit = _check("unit tests", [*_PYTEST, "--suite=quick", *others])
         # The BMC tests mostly wait, so they run beside the others from the start.
-        bmc, unit = _unit("BMC tests", "quick", 3, _BMC), _unit("unit tests", "quick", 2, *_UNIT)
-        run.check([unit, engine, bmc, lint], lanes=3)
+        run.check([model, unit, engine, _unit("BMC tests", "quick", 3, _BMC), lint], lanes=4)
 
 
 def _integration(run: Run) -> None:
