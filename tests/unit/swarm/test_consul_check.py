@@ -34,7 +34,7 @@ def test_a_node_has_joined_when_consul_has_seen_its_port(tmp_path, monkeypatch, 
     member.ctx = SimpleNamespace(fleet=fleet, run=Run())
     member.host, member.ssh, member.api = "n2", "SSH to n2", None
     member.spec = NodeSpec("n2", fleet.hosts["n2"].access, "blue", Role.WORKER, SwarmSpec())
-    member.record = SimpleNamespace(images=dict, checks=lambda host: checks)
+    member.record = SimpleNamespace(images=dict, checks=lambda host: checks, publish_checks=lambda: None)
     member._await_healthy = lambda *a: found
     local = Local("n2", LocalState.ACTIVE, node=found.id, swarm="s1", role=Role.WORKER)
     done = member._settle(local, (None, View("s1", (found,))), Run().deadline(60))
