@@ -110,10 +110,13 @@ def ensure_off(ctx: Context, name: str, *, leaves: bool) -> None:
         _require_off(ctx, host)
 
 
-def refuse_running(ctx: Context, name: str) -> None:
-    """Refuse to replace an evicted host whose BMC reports power on, unless the configuration lets it be cut."""
+def refuse_running(ctx: Context, name: str, *, cut_off: bool = False) -> None:
+    """Refuse to replace an evicted host whose BMC reports power on, unless the configuration lets it be cut.
+
+    :param cut_off: treat a host that is not evicted in the same way.
+    """
     host = ctx.fleet.facts(name)
-    if host is None or not host.evict:
+    if host is None or not (host.evict or cut_off):
         return
     if host.fence is Fence.BMC:
         _cut_power(ctx, host)

@@ -32,6 +32,7 @@ class Evidence:
     :ivar free: a service that mounts it has no constraint for it.
     :ivar homes: hosts to which it was bound when this workstation looked. A swarm from a backup may not know them.
     :ivar rivals: hosts on which this workstation has seen different copies.
+    :ivar unasked: hosts that have not answered since the swarm was restored from a backup.
     """
 
     volume: str
@@ -45,6 +46,7 @@ class Evidence:
     free: bool = False
     homes: Collection[str] = ()
     rivals: Collection[str] = ()
+    unasked: Collection[str] = ()
 
 
 @dataclass(frozen=True)
@@ -283,10 +285,12 @@ class _BoundVolume(_Volume):
         return any(copy.host == self._home for copy in self.census.copies(self.name, Kind.STALE))
 
     def _other_silent_homes(self) -> set[str]:
-        """Return the hosts to ask before a silent home is given up. That consent may be for an earlier loss."""
+        """Return the hosts that had the volume, and must be asked before the binding is trusted."""
+        silent = self._silent_among(self.known.homes) - self._dismissed
         if self._home in self.census.silent and self._is_given_up(self._home):
-            return self._silent_among(self.known.homes) - self._dismissed
-        return set()
+            return silent  # that consent may be for an earlier loss
+        # In a restored swarm, the home may have a usable copy that a volume backup has replaced since.
+        return silent if self.known.rejoined else silent.intersection(self.known.unasked)
 
     def _silent_after_roaming(self) -> set[str]:
         """Return the silent members on which a service may have written while no constraint held it."""

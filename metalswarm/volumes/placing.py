@@ -12,10 +12,10 @@ from metalswarm.machine.fencing import refuse_running
 from metalswarm.swarm.prefetch import images_before_move
 from metalswarm.volumes.binding import restart, start_copy
 from metalswarm.volumes.census import take_census
-from metalswarm.volumes.census_spec import Census, Copy
+from metalswarm.volumes.census_spec import UNREACHABLE, Census, Copy
 from metalswarm.volumes.copies import Volume
 from metalswarm.volumes.doubts import Doubt, give_up, is_abandoned
-from metalswarm.volumes.hosts import is_busy, list_hosts
+from metalswarm.volumes.hosts import RunNotes, is_busy, list_hosts
 from metalswarm.volumes.locate import fall_back_choices, older_copies
 from metalswarm.volumes.move import await_running, find_obstacle, move
 from metalswarm.volumes.observe import Seen
@@ -329,10 +329,17 @@ def _give_up_rest(record: Record, census: Census, group: Group, target: Host) ->
                     next_step=f"correct that; or remove `{entries[0]}` from `limits.fall_back` in the stack file, so "
                     "that the volume starts empty",
                 )
-            refuse_running(record.ctx, binding.host)
+            refuse_running(record.ctx, binding.host, cut_off=_may_be_cut_off(record, census, binding.host))
             given_up = (*binding.abandoned, binding.host)
             restart(record, census, group, name, target.name, target.node.id, older, given_up)
             await_running(record, record.look().bound_to([name]), target.name)
+
+
+def _may_be_cut_off(record: Record, census: Census, host: str) -> bool:
+    """Return True for an unreachable host that stays in its cluster. One that leaves is fenced by its removal."""
+    ctx = record.ctx
+    stays = host in ctx.fleet.clusters[record.cluster].hosts and host not in ctx.shared(RunNotes).erased
+    return stays and census.silent.get(host) == UNREACHABLE
 
 
 def place_new(record: Record, seen: Seen, groups: Sequence[Group]) -> None:

@@ -166,6 +166,7 @@ class _ClusterFacts:
             free=bool(seen.unconstrained(group, name)),
             homes=self.remembered.homes.get(name, ()),
             rivals=self.remembered.rivals.get(name, ()),
+            unasked=seen.unasked,
         )
 
     def _writers(self, group: Group, name: str) -> set[str]:

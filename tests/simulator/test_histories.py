@@ -23,6 +23,21 @@ HISTORIES = {
     "start-first": ("start-first a; image a; up", "status: good"),
     "a disk fills up during a move": ("avoid a; up fill=3:others", "No space left"),
     "the host of a database dies": ("avoid a; up; lose @a; up; follow 1; forget; up", "limits.fall_back"),
+    "the volume of a host without network is given up": (
+        "cut @a; avoid a; up; follow 3; forget; recover",
+        "its BMC reports power on",
+    ),
+    "the volume of a host without network is given up after its fencing": (
+        "cut @a; avoid a; up; follow 3; follow; forget; recover",
+        "starts empty (limits.abandon)",
+    ),
+    **{
+        f"a swarm from before a dead host was replaced, while the new host is on hold: {restore}": (
+            f"backups n1 n3; up; timers; die @a; heal @a; up; repair; hold @a evict; {restore}; recover",
+            "bring-back n3",
+        )
+        for restore in ("restore", "restore by-hand")
+    },
     "a renamed stack": ("rename-stack a; up", "`name: shop_data`"),
     "a renamed volume": ("rename-volume a; up", "`name: shop_data`"),
     "a renamed stack with the old volume": ("keep-names a; rename-stack a; up", "shopx_db starts"),
@@ -102,7 +117,7 @@ HISTORIES = {
     "that host is lost": ("rename-stack a; up; restore; lose @a; up; up refresh", "limits.abandon: [n3/shopx_data]"),
     "consent for an earlier loss meets a swarm from before it": (
         "lose @a; up; follow 2; avoid a; restore; die @a; up",
-        "may be on n3, which does not answer",
+        "bring-back n3",
     ),
     "a drain in a swarm from before any binding, while the host with the data is lost": (
         "release 0.2; avoid a; up; lose @a; restore by-hand; patch web; up; up",
