@@ -6,6 +6,7 @@ from collections.abc import Collection
 from contextlib import AbstractContextManager
 
 from metalswarm.actions import Action, Verb
+from metalswarm.advice import restart_docker
 from metalswarm.compose.volumes import Consumer
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
@@ -25,6 +26,7 @@ from metalswarm.volumes.record import Record
 from metalswarm.volumes.review import Review, review
 from metalswarm.volumes.snapshots import restored_from
 from metalswarm.volumes.spec import Binding, Group
+from metalswarm.wait import Pending, wait_until
 
 __all__ = ["bind", "restart", "start_copy", "volumes_lock"]
 
@@ -66,32 +68,45 @@ def bind(record: Record, wanted: Collection[Consumer] | None = None, *, hosts: C
 
 
 def _stop_replaced(record: Record, before: Review) -> None:
-    """Keep a service that is no longer in the Compose files from starting beside the present writer of its volume.
+    """Keep a service that is no longer in the Compose files from writing its volume beside another service.
 
     A swarm from before a rename has such a service, and the deployment that removes it may come much later.
     """
     for volume, found in before.found.items():
-        if not (joining := _joining_writers(before, volume)):
+        present, joining = _meeting_writers(before, volume)
+        if not joining:
             continue
-        wanted = read_declared(record.ctx, record.cluster).services
-        for service in sorted(joining - {consumer.name for consumer in wanted}):
+        wanted = {consumer.name for consumer in read_declared(record.ctx, record.cluster).services}
+        displaced = present.difference(wanted, before.seen.by_hand) if joining & wanted else set()
+        for service in sorted(displaced | (joining - wanted)):
             record.stop(service)
             _warn(
                 record,
                 f"{found.host}: service {service} is scaled to 0 replicas, because it is in no Compose file "
                 f"and another service writes its volume {volume}. `pulumi up --refresh` removes it",
             )
+        if displaced and before.census.is_running(found.host):
+            _await_stopped(record.ctx, found.host, volume, displaced)
 
 
-def _joining_writers(before: Review, volume: str) -> set[str]:
-    """Return our services that the binding of a volume would start on a host where another one writes it."""
+def _meeting_writers(before: Review, volume: str) -> tuple[set[str], set[str]]:
+    """Return the services that write a volume on its host, and those of ours that the binding would start there."""
     seen, host = before.seen, before.found[volume].host
     writers = seen.writers_of(volume)
     present = {service for service in writers if host in seen.running_on(service)}
     if not (present and before.unsettled(volume)):
-        return set()
+        return present, set()
     ours = {consumer.name for consumer in seen.consumers if not consumer.obstacle}
-    return {service for service in (writers & ours) - present if service_of(seen.entries[service]).replicas}
+    return present, {service for service in (writers & ours) - present if service_of(seen.entries[service]).replicas}
+
+
+def _await_stopped(ctx: Context, host: str, volume: str, services: set[str]) -> None:
+    def probe() -> bool | Pending:
+        running = sorted(services.intersection(Volume(ctx, host, volume).writers().values()))
+        return Pending(f"still running: {', '.join(running)}") if running else True
+
+    what, deadline = f"the former services of {volume} have stopped", ctx.run.deadline(ctx.fleet.deadlines.drain)
+    wait_until(what, probe, deadline=deadline, next_step=restart_docker(host), interval=0.3, host=host)
 
 
 def _settle(record: Record, before: Review, found: Found, name: str) -> bool:

@@ -168,6 +168,9 @@ class VolumesUpdate:
             for host in self.new.members(self.cluster)
         }
 
+    def _is_kept(self, host: str) -> bool:
+        return host in self._hosts and self._hosts[host].keeps
+
     def _is_installed(self, host: str) -> bool:
         return self.new.hosts[host].generation > self.old.hosts[host].generation
 
@@ -321,11 +324,12 @@ class VolumesUpdate:
         deployed = self._as_last_deployed(group)
         if not deployed:
             return []
-        members = self.old.members(self.cluster)
+        members = list(self.old.members(self.cluster))
         active = (host for host in members if not host.given_up and host.availability is not Availability.DRAIN)
         fitting = [host.name for host in active if Host(host.name, facts=facts_of(host)).fits(deployed)]
+        returning = (host.name for host in members if host.given_up and self._is_kept(host.name))
         # An update that has failed may not have taken the volumes from these.
-        return fitting + sorted({*self.overdue, *self.repaired}.difference(fitting))
+        return fitting + sorted({*self.overdue, *self.repaired, *returning}.difference(fitting))
 
     def _possible(self, group: Group, hosts: Sequence[str]) -> Iterator[Line]:
         """Describe a group that may be on any of these hosts."""

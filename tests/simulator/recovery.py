@@ -30,6 +30,7 @@ _STEPS = {
     r"^add a Docker stack": ["add-stack a", "up"],
     r"^bring these hosts back": ["unhold", "up refresh"],
     r"^remove (n\d+) from its pool, run `pulumi up`, and add": [r"remove \1", "up"],
+    r"^check the host's power and network": ["repair", "up refresh"],
     r"^switch (n\d+) off, or add": [r"off \1", "up"],
     r"^switch the host off.*`metalswarm power (n\d+) off": [r"off \1", "up"],
     r"^run `metalswarm power (n\d+) off": [r"off \1", "status"],

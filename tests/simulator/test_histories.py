@@ -200,6 +200,27 @@ def test_the_preview_warns_of_the_outage_of_a_removed_stack_that_a_restored_swar
     assert "shop_db may stop or move if the new labels of n2" in "\n".join(result.trace)
 
 
+def test_the_preview_names_the_move_from_a_host_whose_replacement_has_failed():
+    healed = "backups n1 n3; up; timers; die @a; heal @a; up; die n3; heal n3; up fill=10:others; repair"
+    result = play(f"start small 63722913716; {healed}; reinstall n3; up refresh; follow 3".split("; "))
+    assert result.violation is None, "\n".join(result.trace)
+    assert "shop_db may move from n3" in "\n".join(result.trace)
+
+
+def test_a_service_from_before_a_rename_stops_before_its_successor_starts_on_its_volume():
+    steps = "start large 63722914263; keep-names b; rename-stack b; up; restore; by-hand b; add; follow 2"
+    result = play(steps.split("; "))
+    assert result.violation is None, "\n".join(result.trace)
+    assert "service blog_db is scaled to 0 replicas" in "\n".join(result.trace)
+
+
+def test_the_update_after_a_move_to_a_host_that_was_being_erased_succeeds():
+    steps = "start small 63722914380; avoid a; up off=36:@a; lose-state; reinstall n2; avoid b; recover"
+    result = play(steps.split("; "))
+    assert result.violation is None, "\n".join(result.trace)
+    assert "n2: cannot finish the move of a volume here" in "\n".join(result.trace)
+
+
 @pytest.mark.integration
 def test_a_move_is_finished_after_a_kill_at_any_boundary():
     at, trace = 0, ["the update is killed"]
