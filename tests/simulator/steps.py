@@ -243,6 +243,10 @@ class Operator(EditSteps, SiteSteps):
             invariants.check_remains(self.simulation, incoming)
         if "update DockerStacks blue" in outcome.operations or outcome.ok or outcome.stopped:
             self._tried = {} if outcome.stopped else copy.deepcopy(self.simulation.stacks)
+        else:  # the revert of a refused edit needs no deployment
+            self._tried = self._tried | {
+                name: stack for name, stack in self._released.items() if self.simulation.stacks.get(name) == stack
+            }
         if any(operation.endswith("DockerStacks blue") for operation in outcome.operations):
             self._released |= invariants.deployed_stacks(self.simulation)
         invariants.check_departed(self.simulation, outcome)
