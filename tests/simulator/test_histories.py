@@ -117,7 +117,7 @@ HISTORIES = {
     "that host is lost": ("rename-stack a; up; restore; lose @a; up; up refresh", "limits.abandon: [n3/shopx_data]"),
     "consent for an earlier loss meets a swarm from before it": (
         "lose @a; up; follow 2; avoid a; restore; die @a; up",
-        "bring-back n3",
+        "may be on n3, which does not answer",
     ),
     "a drain in a swarm from before any binding, while the host with the data is lost": (
         "release 0.2; avoid a; up; lose @a; restore by-hand; patch web; up; up",

@@ -52,7 +52,7 @@ HISTORIES = {
         "n3: cannot set its copy of shop_data aside",
     ),
     "the volume of a host that is cut off is given up without a registry": (
-        "start small 1; cut @a; registry-fails; avoid a; up; follow 1; recover",
+        "start small 1; cut @a; registry-fails; avoid a; up; follow 1; follow; recover",
         "No such image",
     ),
     "a host on hold may get a task whose registry fails": (
