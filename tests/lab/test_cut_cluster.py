@@ -83,7 +83,8 @@ class CutUp(RunningUp):
         ]
         assert pids, f"no {victim} among {self.processes()}"
         for pid in pids:
-            os.kill(pid, signal.SIGKILL)
+            with suppress(ProcessLookupError):  # it has ended with another victim
+                os.kill(pid, signal.SIGKILL)
 
     def end_by_itself(self, *, seconds: float) -> int:
         """Wait for the end and return the exit code."""

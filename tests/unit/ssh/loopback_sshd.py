@@ -119,8 +119,10 @@ class Sshd:
     def freeze(self) -> None:
         """Stop the server and its connections from running, as a hung host would; only :meth:`stop` ends this."""
         assert self.process is not None
-        for pid in [self.process.pid, *_descendants(self.process.pid)]:
-            os.kill(pid, signal.SIGSTOP)
+        os.kill(self.process.pid, signal.SIGSTOP)
+        for pid in _descendants(self.process.pid):
+            with contextlib.suppress(ProcessLookupError):  # its connection has just ended
+                os.kill(pid, signal.SIGSTOP)
 
     def stop(self) -> None:
         """End the server and the processes of its connections, at once."""
