@@ -20,7 +20,7 @@ from metalswarm.volumes.doubts import describe_copy, is_abandoned
 from metalswarm.volumes.hosts import RunNotes, read_declared
 from metalswarm.volumes.locate import Found, older_copies
 from metalswarm.volumes.lock import lock_for_update
-from metalswarm.volumes.move import await_running, finish_moves
+from metalswarm.volumes.move import await_running, finish_moves, longest_grace
 from metalswarm.volumes.observe import read_bindings
 from metalswarm.volumes.record import Record
 from metalswarm.volumes.review import Review, review
@@ -86,7 +86,8 @@ def _stop_replaced(record: Record, before: Review) -> None:
                 f"and another service writes its volume {volume}. `pulumi up --refresh` removes it",
             )
         if displaced and before.census.is_running(found.host):
-            _await_stopped(record.ctx, found.host, volume, displaced)
+            grace = longest_grace(before.seen.entries[service] for service in displaced)
+            _await_stopped(record.ctx, found.host, volume, displaced, grace)
 
 
 def _meeting_writers(before: Review, volume: str) -> tuple[set[str], set[str]]:
@@ -100,12 +101,13 @@ def _meeting_writers(before: Review, volume: str) -> tuple[set[str], set[str]]:
     return present, {service for service in (writers & ours) - present if service_of(seen.entries[service]).replicas}
 
 
-def _await_stopped(ctx: Context, host: str, volume: str, services: set[str]) -> None:
+def _await_stopped(ctx: Context, host: str, volume: str, services: set[str], grace: int) -> None:
     def probe() -> bool | Pending:
         running = sorted(services.intersection(Volume(ctx, host, volume).writers().values()))
         return Pending(f"still running: {', '.join(running)}") if running else True
 
-    what, deadline = f"the former services of {volume} have stopped", ctx.run.deadline(ctx.fleet.deadlines.drain)
+    what = f"the former services of {volume} have stopped"
+    deadline = ctx.run.deadline(ctx.fleet.deadlines.drain + grace)
     wait_until(what, probe, deadline=deadline, next_step=restart_docker(host), interval=0.3, host=host)
 
 

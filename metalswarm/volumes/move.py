@@ -8,9 +8,10 @@ target after it, so containers can never mount both.
 from __future__ import annotations
 
 import threading
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from operator import lt
+from typing import Any
 
 from metalswarm.actions import Action, Verb
 from metalswarm.advice import restart_docker
@@ -33,7 +34,7 @@ from metalswarm.volumes.spec import Binding, Group
 from metalswarm.volumes.transfer import Paths, Transfer, end_transfer
 from metalswarm.wait import Pending, wait_until
 
-__all__ = ["await_running", "clean_up", "find_obstacle", "finish_moves", "move", "stop_services"]
+__all__ = ["await_running", "clean_up", "find_obstacle", "finish_moves", "longest_grace", "move", "stop_services"]
 
 # The data may grow during the move.
 _MARGIN = 1.1
@@ -162,14 +163,19 @@ def _open(ctx: Context, originals: Sequence[Volume], target: str) -> Transfer:
     return transfer
 
 
+def longest_grace(entries: Iterable[Mapping[str, Any]]) -> int:
+    """Return the seconds after which Swarm has stopped or killed the containers of all these services."""
+    specs = (entry["Spec"]["TaskTemplate"]["ContainerSpec"] for entry in entries)
+    return max((int(spec.get("StopGracePeriod") or _GRACE) // 10**9 for spec in specs), default=0)
+
+
 def stop_services(record: Record, seen: Seen, volumes: Sequence[Volume]) -> None:
     """Remove the labels of the volumes, and wait until no container can write to them."""
     ctx, names = record.ctx, [volume.name for volume in volumes]
     binding = seen.bindings[names[0]]
     entries = {name: seen.entries[name] for name in seen.bound_to(names)}
     await_runs_of(ctx, record.cluster, entries.values())
-    specs = (entry["Spec"]["TaskTemplate"]["ContainerSpec"] for entry in entries.values())
-    grace = max((int(spec.get("StopGracePeriod") or _GRACE) // 10**9 for spec in specs), default=0)
+    grace = longest_grace(entries.values())
     deadline = ctx.run.deadline(ctx.fleet.deadlines.drain + grace)
     # A restore stops the services of several hosts, one host after the other.
     restored = [name for name, other in seen.bindings.items() if other.stopped and not other.target]

@@ -6,7 +6,7 @@ import pytest
 
 from tests.simulator.engine import program
 from tests.simulator.histories import play
-from tests.simulator.steps import started
+from tests.simulator.steps import Operator, started
 from tests.unit.previewing import registered
 
 # The steps, and words of the trace which show that the situation has come about.
@@ -212,6 +212,21 @@ def test_a_service_from_before_a_rename_stops_before_its_successor_starts_on_its
     result = play(steps.split("; "))
     assert result.violation is None, "\n".join(result.trace)
     assert "service blog_db is scaled to 0 replicas" in "\n".join(result.trace)
+
+
+def test_a_service_from_before_a_rename_gets_its_stop_grace_period(monkeypatch):
+    simulation = started("large")
+    simulation.world.clock.random.seed(63722914263)
+    with simulation.running():
+        operator = Operator(simulation)
+        for step in ("keep-names b", "rename-stack b", "up", "restore", "by-hand b", "add"):
+            operator.do(step)
+        former = simulation.world.swarm.service("blog_db")
+        former["Spec"]["TaskTemplate"]["ContainerSpec"]["StopGracePeriod"] = 600 * 10**9
+        monkeypatch.setattr("tests.simulator.swarm._STOP_SECONDS", 500)
+        operator.do("follow 2")
+    trace = "\n".join(simulation.world.trace)
+    assert "the former services of blog_data have stopped, after 500 s" in trace, trace
 
 
 def test_a_refused_release_that_is_reverted_is_applied_also_if_a_host_fails_the_update():
