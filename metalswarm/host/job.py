@@ -59,6 +59,9 @@ pid=$(systemctl show --property=MainPID --value -- "$1")
 exec systemctl show --no-pager --property={_PROPERTIES} -- "$1"
 """
 
+# A job's own rate limit ends with its unit, so a failed one stays until journald has read its output.
+_AWAIT_JOURNAL = '[ "$SERVICE_RESULT" = success ] || timeout 20 journalctl --sync >/dev/null 2>&1'
+
 _OUTPUT = HostScript.load(__package__, "job_output.sh")
 
 
@@ -253,6 +256,7 @@ def _start(ssh: Ssh, job: Job) -> None:
             # Above its rate limit, journald drops the trace and the last lines. 0 would select the host's limit.
             "--property=LogRateLimitIntervalSec=1s",
             "--property=LogRateLimitBurst=1000000",
+            f"--property=ExecStopPost=-/usr/bin/env /bin/sh -c '{_AWAIT_JOURNAL}'",
             "--property=WorkingDirectory=/",
             "/usr/bin/env",  # see `selinux`
             "/bin/sh",

@@ -278,6 +278,18 @@ def test_a_job_that_fails_before_a_busy_journal_reads_its_lines_shows_them(ctx, 
     assert "42 errors" in str(caught.value)
 
 
+def test_a_job_that_floods_a_busy_journal_and_fails_shows_its_last_lines(ctx, access, ssh):
+    """The job's own rate limit ends with its unit, also for the lines that journald has yet to read."""
+    signal = "systemctl kill systemd-journald --signal"
+    exited = "until systemctl show metalswarm-burst | grep -qx ExecMainStatus=1; do sleep 0.1; done"
+    ssh.run(["systemd-run", "sh", "-c", f"timeout 30 sh -c '{exited}'; {signal} CONT"])
+    ssh.script(f"{signal} STOP")
+    with pytest.raises(HostError) as caught:
+        run_job(ctx, access, Job("burst", "seq 61000\nfalse", 60))
+    assert "tried: false\n" in str(caught.value)
+    assert "61000" in caught.value.seen
+
+
 @pytest.mark.parametrize("orphaned", [True, False])
 def test_a_run_that_dies_leaves_it_to_the_next_one_and_a_cancelled_one_ends_it(
     lab: Lab, ctx: Context, access: Access, ssh: Ssh, orphaned: bool
