@@ -8,7 +8,7 @@ import re
 import shutil
 import subprocess
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
@@ -202,24 +202,35 @@ def traces(mark: str) -> dict[str, set[str]]:
 
     :param mark: text in the lab's names and paths.
     """
-    processes = set()
-    for entry in Path("/proc").glob("[0-9]*/cmdline"):
-        try:
-            arguments = entry.read_bytes().replace(b"\0", b" ").decode(errors="replace")
-        except OSError:
-            continue
-        if mark in arguments and ("ipmi_sim" in arguments or "nspawn" in arguments or "-m lab." in arguments):
-            processes.add(arguments)
+    processes = {
+        arguments
+        for arguments in command_lines()
+        if mark in arguments and ("ipmi_sim" in arguments or "nspawn" in arguments or "-m lab." in arguments)
+    }
     return {
         "namespaces": {line for line in _lines("ip", "netns", "list") if mark in line},
         "links": {line for line in _lines("ip", "-brief", "link") if mark in line},
         "mounts": {line for line in Path("/proc/mounts").read_text().splitlines() if mark in line},
-        "control groups": {str(path) for path in Path("/sys/fs/cgroup").glob(f"**/*{mark}*")},
-        "nspawn": {str(path) for path in Path("/run/systemd").glob(f"**/*{mark}*")},
+        "control groups": _paths_named("/sys/fs/cgroup", mark),
+        "nspawn": _paths_named("/run/systemd", mark),
         "processes": processes,
         "packet filter": {line for line in _lines("iptables-save") if not line.startswith(("#", ":"))},
         "forwarding": _lines("sysctl", "net.ipv4.ip_forward", "fs.inotify.max_user_instances"),
     }
+
+
+def command_lines() -> list[str]:
+    """Return the arguments of each process that does not end meanwhile."""
+    found = []
+    for process in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):
+            found.append((process / "cmdline").read_bytes().replace(b"\0", b" ").decode(errors="replace"))
+    return found
+
+
+def _paths_named(root: str, mark: str) -> set[str]:
+    """Unlike `Path.glob`, `os.walk` passes over the directories that another lab removes meanwhile."""
+    return {f"{at}/{name}" for at, folders, files in os.walk(root) for name in (*folders, *files) if mark in name}
 
 
 def ssh(lab: Lab, name: str, command: str) -> str:

@@ -20,7 +20,7 @@ from lab.mirror import mirror_answers
 from lab.sources import default_source
 from lab.spec import LabError, LabSpec, System
 from metalswarm.cli.lab import app
-from tests.lab.labs import free_slot, ssh, traces
+from tests.lab.labs import command_lines, free_slot, ssh, traces
 
 pytestmark = [pytest.mark.root, pytest.mark.lab]
 COVERS = ("lab", "metalswarm/cli/lab.py")
@@ -208,8 +208,9 @@ def test_bmc_address_in_use_is_refused(lab: Lab, spec: LabSpec, tmp_path: Path) 
 
 def test_no_password_in_process_lists(lab: Lab) -> None:
     lab.host("n1").power_is_on()
-    listing = b"".join(path.read_bytes() for path in Path("/proc").glob("[0-9]*/cmdline") if path.exists())
-    assert lab.bmc_login.password.encode() not in listing
+    listing = "\n".join(command_lines())
+    assert "ipmi_sim" in listing
+    assert lab.bmc_login.password not in listing
     assert (lab.spec.bmc_login.stat().st_mode & 0o077) == 0
     assert all((host.spec.bmc_directory / "lan.conf").stat().st_mode & 0o077 == 0 for host in lab.hosts)
 
