@@ -265,11 +265,15 @@ def test_a_job_that_floods_the_journal_names_the_command_that_failed(ctx, access
     assert "21000\n    42 errors" in str(caught.value)
 
 
-def test_a_job_that_fails_before_a_busy_journal_reads_its_lines_shows_them(ctx, access, ssh):
+def pause_journald(ssh, *, until):
     signal = "systemctl kill systemd-journald --signal"
-    ended = "until systemctl --quiet is-failed metalswarm-quick; do sleep 0.1; done"
-    ssh.run(["systemd-run", "sh", "-c", f"timeout 30 sh -c '{ended}'; {signal} CONT"])
+    waiting = f"until {until}; do sleep 0.1; done"
+    ssh.run(["systemd-run", "sh", "-c", f"timeout 30 sh -c '{waiting}'; {signal} CONT"])
     ssh.script(f"{signal} STOP")
+
+
+def test_a_job_that_fails_before_a_busy_journal_reads_its_lines_shows_them(ctx, access, ssh):
+    pause_journald(ssh, until="systemctl --quiet is-failed metalswarm-quick")
     with pytest.raises(HostError) as caught:
         run_job(ctx, access, Job("quick", "echo $((6 * 7)) errors\ntest -e /missing\necho done", 60))
     by_unit = ssh.run(["journalctl", "_SYSTEMD_UNIT=metalswarm-quick.service"]).stdout
@@ -280,10 +284,7 @@ def test_a_job_that_fails_before_a_busy_journal_reads_its_lines_shows_them(ctx, 
 
 def test_a_job_that_floods_a_busy_journal_and_fails_shows_its_last_lines(ctx, access, ssh):
     """The job's own rate limit ends with its unit, also for the lines that journald has yet to read."""
-    signal = "systemctl kill systemd-journald --signal"
-    exited = "until systemctl show metalswarm-burst | grep -qx ExecMainStatus=1; do sleep 0.1; done"
-    ssh.run(["systemd-run", "sh", "-c", f"timeout 30 sh -c '{exited}'; {signal} CONT"])
-    ssh.script(f"{signal} STOP")
+    pause_journald(ssh, until="systemctl show metalswarm-burst | grep -qx ExecMainStatus=1")
     with pytest.raises(HostError) as caught:
         run_job(ctx, access, Job("burst", "seq 61000\nfalse", 60))
     assert "tried: false\n" in str(caught.value)
