@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.engine.project import Project
+from tests.waiting import gone, wait_for
 
 pytestmark = pytest.mark.engine
 
@@ -32,3 +33,19 @@ def test_refusal_of_a_program_is_shown_without_a_traceback(project: Project) -> 
 def test_unplanned_error_of_a_program_fails_the_preview(project: Project) -> None:
     project.create("1 / 0\n")
     assert "ZeroDivisionError" in project.preview().expect(ok=False).output
+
+
+def test_a_program_that_hangs_does_not_outlive_a_killed_engine(project: Project) -> None:
+    project.create(
+        "import os, pathlib, threading\n"
+        "pathlib.Path('pid').write_text(str(os.getpid()))\n"
+        "pathlib.Path('hangs').touch()\n"
+        "threading.Event().wait(300)\n"
+    )
+    with project.start("preview", "--stack", "dev") as engine:
+        try:
+            wait_for("the program hangs", (project.folder / "hangs").exists)
+            engine.kill()
+            wait_for("the program is gone", lambda: gone(project.folder / "pid"))
+        finally:
+            project.end_processes()

@@ -18,7 +18,7 @@ from concurrent.futures import ThreadPoolExecutor
 from importlib import import_module
 from importlib.util import find_spec
 from pathlib import Path
-from subprocess import DEVNULL, PIPE, STDOUT, Popen
+from subprocess import DEVNULL, PIPE, STDOUT, Popen, TimeoutExpired
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
@@ -44,6 +44,8 @@ else:
 _WORKERS = 4
 # Exit code of a program that has reported its error.
 _REPORTED = 32
+# Seconds for which a program may outlive its engine. Lab tests check that ours end sooner by themselves.
+_GRACE = 15
 
 
 class LanguageHost(language_pb2_grpc.LanguageRuntimeServicer):
@@ -56,6 +58,14 @@ class LanguageHost(language_pb2_grpc.LanguageRuntimeServicer):
     def __init__(self, script: str, engine: str) -> None:
         self._script, self._engine = script, engine
         self._programs: list[Popen[bytes]] = []
+
+    def end_programs(self) -> None:
+        """Kill the programs that do not end by themselves."""
+        for program in self._programs:
+            try:
+                program.wait(_GRACE)
+            except TimeoutExpired:
+                program.kill()
 
     def Run(self, request: Any, context: Any) -> Any:
         variables = {
@@ -147,7 +157,7 @@ class LanguageHost(language_pb2_grpc.LanguageRuntimeServicer):
         yield language_pb2.RunPluginResponse(exitcode=process.returncode)
 
 
-def _follow_engine() -> None:
+def _follow_engine(host: LanguageHost) -> None:
     """End with the engine, however it ends."""
     engine = os.getppid()
     try:
@@ -158,6 +168,7 @@ def _follow_engine() -> None:
             never.wait(1.0)
     else:
         select.select([handle], [], [])
+    host.end_programs()
     os._exit(0)
 
 
@@ -167,12 +178,13 @@ def main() -> None:
         # The engine waits 5 s for a host that does not end; threads of a running program would hold it up.
         signal.signal(number, lambda *_: os._exit(0))
     server = grpc.server(ThreadPoolExecutor(_WORKERS), options=[("grpc.max_receive_message_length", 400 << 20)])
-    language_pb2_grpc.add_LanguageRuntimeServicer_to_server(LanguageHost(sys.argv[1], sys.argv[-1]), server)
+    host = LanguageHost(sys.argv[1], sys.argv[-1])
+    language_pb2_grpc.add_LanguageRuntimeServicer_to_server(host, server)
     port = server.add_insecure_port("127.0.0.1:0")
     server.start()
     sys.stdout.write(f"{port}\n")
     sys.stdout.flush()
-    threading.Thread(target=_follow_engine, daemon=True).start()
+    threading.Thread(target=_follow_engine, args=(host,), daemon=True).start()
     threading.Event().wait()
 
 
