@@ -76,11 +76,7 @@ class CutUp(RunningUp):
         if victim == "engine":
             self.kill()
             return
-        pids = [
-            int(entry.name)
-            for entry in Path("/proc").glob("[0-9]*")
-            if self._works_here(entry) and _PROCESS[victim] in _words(entry)
-        ]
+        pids = [pid for pid, arguments in self._found() if _PROCESS[victim] in arguments]
         assert pids, f"no {victim} among {self.processes()}"
         for pid in pids:
             with suppress(ProcessLookupError):  # it has ended with another victim
@@ -100,19 +96,6 @@ class CutUp(RunningUp):
     def _drain(self) -> None:
         while (line := self._lines.get(timeout=30)) is not None:
             self.output.append(line)
-
-    def _works_here(self, entry: Path) -> bool:
-        try:
-            return os.readlink(entry / "cwd") == self._folder
-        except OSError:
-            return False
-
-
-def _words(entry: Path) -> str:
-    try:
-        return (entry / "cmdline").read_bytes().replace(b"\0", b" ").decode()
-    except OSError:
-        return ""
 
 
 def assert_whole(stack: LabStack, managers: tuple[str, ...], workers: tuple[str, ...] = ()) -> dict[str, str]:
