@@ -16,7 +16,7 @@ from tools.gobuild import COMPILER_FLAGS
 from tools.jobs import Job, run_jobs
 from tools.prepare import LOGS, PYTHON, preparation, tool
 from tools.testing.checkout import changed_files, commit_day, fingerprint, written_within
-from tools.testing.plan import PRODUCTION, Group, groups_of, in_order, is_too_long
+from tools.testing.plan import Group, groups_of, in_order, is_too_long
 from tools.testing.results import Result, counting_flaky, is_success, summary
 from tools.testing.run import Check, Run, read_results
 
@@ -186,7 +186,8 @@ def _long(run: Run, folder: str | None, minutes: float | None, since: float | No
         checks = [_of_group(group) for group in groups]
         until = (since or time.monotonic()) + minutes * 60 if minutes else None
         if not until:
-            run.check([_of_group(group) for group in groups if not group.is_emulated], lanes=2, fills=True)
+            light = [group for group in groups if not (group.is_emulated or group.runs_alone)]
+            run.check([_of_group(group) for group in light], lanes=2, fills=True)
             # No lane stays empty beside a long job, and no job waits behind one that runs alone.
             checks.sort(key=lambda check: (check.alone, -check.seconds))
         run.check(checks, lanes=2, until=until)
@@ -229,7 +230,7 @@ def _unit(name: str, suite: str, workers: int, *paths: str) -> Check:
 
 def _of_group(group: Group) -> Check:
     command = [*_PYTEST, f"--suite={group.suite}", f"--job={group.job}", group.path]
-    return replace(_check(group.name, command, group.size), alone=group.name == PRODUCTION)
+    return replace(_check(group.name, command, group.size), alone=group.runs_alone)
 
 
 def _check(name: str, command: Sequence[str], size: int = 1) -> Check:

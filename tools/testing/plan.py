@@ -8,19 +8,21 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-__all__ = ["PRODUCTION", "Group", "groups_of", "in_order", "is_too_long"]
+__all__ = ["Group", "groups_of", "in_order", "is_too_long"]
 
 _LONGEST = 600
 """Seconds that a job should take at most, because an interrupted job starts over."""
-PRODUCTION = "lab/production (long)"
+_PRODUCTION = "lab/production (long)"
 """Job whose two emulated servers fill both processors, and need longer than that for their installation alone."""
 _OVER_SSH = "lab/over_ssh (long)"
 """Job whose emulated server boots seven times, each time from the system before."""
+_TUTORIAL = "lab/tutorial (long)"
+"""Job whose idle cluster needs up to one processor. Beside another job, it has too little left for its updates."""
 _EMULATED = ("boot_host", "boot_parts", "console", "first_rack", "media", "netboot", "over_ssh", "production")
 
 
 def is_too_long(job: str, seconds: float) -> bool:
-    return seconds > _LONGEST and job not in (PRODUCTION, _OVER_SSH)
+    return seconds > _LONGEST and job not in (_PRODUCTION, _OVER_SSH)
 
 
 @dataclass(frozen=True)
@@ -46,6 +48,10 @@ class Group:
     def is_emulated(self) -> bool:
         """It boots emulated servers, which leave no processor time for a third job."""
         return self.path in (f"tests/lab/test_{name}.py" for name in _EMULATED)
+
+    @property
+    def runs_alone(self) -> bool:
+        return self.name in (_PRODUCTION, _TUTORIAL)
 
     @property
     def needs_modern_hosts(self) -> bool:

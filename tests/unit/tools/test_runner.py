@@ -126,16 +126,17 @@ def test_times_are_saved_unless_make_test_would_reject_them(full_run, monkeypatc
     assert commands._DURATIONS.exists() is is_saved
 
 
-def test_emulated_jobs_start_with_the_longest_and_end_with_the_one_that_runs_alone(run, monkeypatch):
-    names = ("production", "console", "over_ssh", "netboot")
+def test_emulated_jobs_start_with_the_longest_and_end_with_those_that_run_alone(run, monkeypatch):
+    names = ("production", "tutorial", "console", "over_ssh", "netboot")
     groups, started = [Group("long", f"lab/{name}", f"tests/lab/test_{name}.py") for name in names], []
     monkeypatch.setattr(commands, "_prepared", lambda *_: True)
     monkeypatch.setattr(commands, "_groups", lambda *_: groups)
-    monkeypatch.setattr(commands, "_durations", lambda: {"lab/over_ssh (long)": 2000, "lab/netboot (long)": 400})
+    durations = {"lab/production (long)": 4000, "lab/over_ssh (long)": 2000, "lab/netboot (long)": 400}
+    monkeypatch.setattr(commands, "_durations", lambda: durations)
     monkeypatch.setattr(run, "check", lambda checks, **_: started.extend(check.name for check in checks))
     monkeypatch.setattr(run, "retry", lambda *_, **__: None)
     commands._long(run, None, None, None)
-    assert started == [f"lab/{name} (long)" for name in ("over_ssh", "netboot", "console", "production")]
+    assert started == [f"lab/{name} (long)" for name in ("over_ssh", "netboot", "console", "production", "tutorial")]
 
 
 def test_the_full_run_prints_the_new_seeds_that_it_plays(full_run, capsys):
@@ -234,12 +235,12 @@ def test_a_job_that_is_known_to_be_long_gets_more_than_the_usual_time(run, monke
     assert run.results["long"].complete
 
 
-def test_only_the_production_test_runs_alone(run, monkeypatch):
+def test_only_the_production_test_and_the_tutorial_run_alone(run, monkeypatch):
     jobs = []
     monkeypatch.setattr("tools.testing.run.run_jobs", lambda given, *_, **__: jobs.extend(given))
-    groups = [Group("long", f"lab/{name}", f"tests/lab/test_{name}.py") for name in ("production", "netboot")]
+    groups = [Group("long", f"lab/{name}", f"tests/lab/test_{name}.py") for name in ("production", "tutorial", "netboot")]
     run.check([commands._of_group(group) for group in groups], lanes=2)
-    assert [job.alone for job in jobs] == [True, False]
+    assert [job.alone for job in jobs] == [True, True, False]
 
 
 def test_a_second_run_in_one_checkout_is_refused(tmp_path, monkeypatch):
