@@ -238,7 +238,8 @@ def test_a_job_that_is_known_to_be_long_gets_more_than_the_usual_time(run, monke
 def test_only_the_production_test_and_the_tutorial_run_alone(run, monkeypatch):
     jobs = []
     monkeypatch.setattr("tools.testing.run.run_jobs", lambda given, *_, **__: jobs.extend(given))
-    groups = [Group("long", f"lab/{name}", f"tests/lab/test_{name}.py") for name in ("production", "tutorial", "netboot")]
+    names = ("production", "tutorial", "netboot")
+    groups = [Group("long", f"lab/{name}", f"tests/lab/test_{name}.py") for name in names]
     run.check([commands._of_group(group) for group in groups], lanes=2)
     assert [job.alone for job in jobs] == [True, True, False]
 
