@@ -14,7 +14,7 @@ from tests.waiting import gone, wait_for
 pytestmark = pytest.mark.engine
 
 PROVIDERS = '''
-import os, threading
+import os, signal, threading
 from pathlib import Path
 from pulumi import dynamic
 from metalswarm.errors import MetalError
@@ -64,6 +64,15 @@ class Deaf(Base):
         (HERE / "waiting").write_text("yes")
         process.session.cancel_event().wait()
         (HERE / "cancelled").write_text("yes")
+        NEVER.wait()
+
+
+class Signalled(Base):
+    """Receives SIGINT in its own thread. Any thread may receive a signal that was sent to the process."""
+
+    def create(self, props):
+        signal.pthread_kill(threading.get_ident(), signal.SIGINT)
+        (HERE / "waiting").write_text("yes")
         NEVER.wait()
 
 
@@ -156,6 +165,14 @@ def test_second_interrupt_ends_the_server_by_itself(probe: Project, running: lis
     # Written by the server's own ending: the engine's SIGKILL, 5 s later, would leave no trace.
     assert (probe.folder / "cleaned").exists()
     wait_for("the server is gone", lambda: gone(probe.folder / "pid"))
+
+
+def test_server_ends_on_a_signal_that_misses_its_main_thread(
+    probe: Project, running: list[subprocess.Popen[str]]
+) -> None:
+    start(probe, running, "Signalled")
+    wait_for("the server is gone", lambda: gone(probe.folder / "pid"), seconds=10)
+    assert (probe.folder / "cleaned").exists()
 
 
 def test_server_ends_with_a_killed_engine(probe: Project, running: list[subprocess.Popen[str]]) -> None:

@@ -8,12 +8,12 @@ import signal
 import sys
 import threading
 from collections.abc import Callable
-from types import FrameType
 
 from metalswarm.runtime.provider.process import process
 
 __all__ = ["Ending"]
 
+_SIGNALS = (signal.SIGINT, signal.SIGTERM)
 _GRACE = 0.8
 _CLEANUP = 2.0
 
@@ -30,8 +30,14 @@ class Ending:
 
     def on_signals(self) -> None:
         """End on SIGINT and SIGTERM. The engine kills what has not ended 5 s after SIGINT."""
-        for number in (signal.SIGINT, signal.SIGTERM):
-            signal.signal(number, self._signalled)
+        # Python calls handlers in the main thread, which sleeps on if another thread has received the signal.
+        # It writes the signal's number to this pipe from any thread.
+        numbers, wakeup = os.pipe()
+        os.set_blocking(wakeup, False)
+        signal.set_wakeup_fd(wakeup)
+        for number in _SIGNALS:
+            signal.signal(number, lambda *_: None)
+        threading.Thread(target=self._await_signal, args=(numbers,), name="signal-watch", daemon=True).start()
 
     def with_engine(self) -> None:
         """End with the parent process.
@@ -52,11 +58,13 @@ class Ending:
         sys.stderr.flush()
         os._exit(0)
 
-    def _signalled(self, number: int, frame: FrameType | None) -> None:
+    def _await_signal(self, numbers: int) -> None:
+        number = 0
+        while number not in _SIGNALS:
+            (number,) = os.read(numbers, 1)
         if number == signal.SIGINT:
             process.session.note_stopped()
-        # In a thread, because the main thread may hold a lock that the shutdown needs.
-        threading.Thread(target=self.end, name="ending").start()
+        self.end()
 
     def _follow(self, engine: int) -> None:
         try:
