@@ -295,6 +295,8 @@ class HostResource(ResourceProvider):
 
         :param seen: its outputs, or its inputs if it has none yet.
         """
+        # Before the journal, where the next run would take a refused deletion for a begun one.
+        self._refuse_destroy(seen)
         with self._changing("delete", id_, seen), _under_way(seen):
             self._take_down(seen)
 
@@ -333,7 +335,6 @@ class HostResource(ResourceProvider):
         return "host" in seen and process.leaving(str(seen["host"])) is DeleteReason.REPLACED
 
     def _take_down(self, seen: dict[str, Any]) -> None:
-        self._refuse_destroy(seen)
         if seen.get("pending"):
             return
         self._learn_host_key(seen)

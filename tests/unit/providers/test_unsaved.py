@@ -20,6 +20,7 @@ from metalswarm.providers.boot_device import BootDeviceProvider
 from metalswarm.providers.docker_engine import DockerEngineProvider
 from metalswarm.providers.hook import HookProvider
 from metalswarm.providers.swarm_node import SwarmNodeProvider
+from metalswarm.runtime.command import cli_process
 from metalswarm.runtime.provider import leftovers
 from metalswarm.runtime.provider.presence import Presence
 from metalswarm.runtime.provider.process import process
@@ -191,6 +192,16 @@ def test_an_update_after_a_killed_destroy_creates_the_deleted_resource_again(beg
     end(killed=True)
     hooked(begin)
     assert HookProvider().diff("n1/g1/ready/hook/agent", props, props).replaces == ["begun"]
+
+
+def test_a_refused_deletion_replaces_nothing_even_if_its_run_is_killed(begin, end, monkeypatch) -> None:
+    _, props = hooked(begin)
+    monkeypatch.setattr(cli_process, "find_cli", lambda: cli_process.CliProcess("pulumi", ("up",)))
+    with pytest.raises(PlanRefused, match="nothing was touched"):
+        HookProvider().delete("n1/g1/ready/hook/agent", props)
+    end(killed=True)
+    hooked(begin)
+    assert not HookProvider().diff("n1/g1/ready/hook/agent", props, props).changes
 
 
 def test_a_destroy_passes_over_a_failing_hook_that_was_removed_from_the_settings(begin, act, told) -> None:
