@@ -8,6 +8,7 @@ from typing import Any
 from metalswarm.cluster.scheduled_job import schedule_of
 from metalswarm.docker.api import DockerApi
 from metalswarm.swarm.placement import NodeCandidate, Service, Task
+from metalswarm.swarm.restarts import is_endless
 from metalswarm.swarm.spec import HOST_LABEL
 
 __all__ = ["read_candidates", "read_services", "read_tasks", "service_of", "sortable", "task_of"]
@@ -53,6 +54,7 @@ def service_of(entry: Mapping[str, Any]) -> Service:
         ),
         labels=dict(spec.get("Labels") or {}),
         updating=(entry.get("UpdateStatus") or {}).get("State") in _UPDATING,
+        is_endless=is_endless(entry),
     )
 
 

@@ -84,6 +84,7 @@ class Service:
     :ivar replicas: wanted number; None for a global service or a job.
     :ivar platforms: (os, architecture) pairs of its image; empty means any.
     :ivar updating: an update or rollback is running or paused.
+    :ivar is_endless: its tasks are meant to keep running, so Swarm also replaces one that ends with success.
     """
 
     id: str
@@ -93,6 +94,7 @@ class Service:
     platforms: tuple[tuple[str, str], ...] = ()
     labels: Mapping[str, str] = field(default_factory=dict)
     updating: bool = False
+    is_endless: bool = False
 
 
 def fits(service: Service, candidate: NodeCandidate) -> bool:

@@ -50,6 +50,13 @@ def is_periodic(entry: Mapping[str, Any]) -> bool:
     return restarts_always and int(policy.get("Delay") or 0) >= _SHORTEST_SCHEDULE_NANOSECONDS
 
 
+def is_endless(entry: Mapping[str, Any]) -> bool:
+    """Return True if a service, as the API lists it, restarts every task that ends, and not as its schedule."""
+    policy = (entry["Spec"].get("TaskTemplate") or {}).get("RestartPolicy") or {}
+    restarts_always = (policy.get("Condition") or "any") == "any" and not policy.get("MaxAttempts")
+    return restarts_always and int(policy.get("Delay") or 0) < _SHORTEST_SCHEDULE_NANOSECONDS
+
+
 def without_next_runs(tasks: Sequence[Task]) -> list[Task]:
     """Return the tasks of a periodic service, without those that wait for their time after a successful run."""
     kept: list[Task] = []

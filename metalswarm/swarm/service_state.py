@@ -121,15 +121,25 @@ def _count(
 
     :param history: all tasks, the newest first.
     """
-    # With the restart condition `on-failure` or `none`, such a task gets no successor.
+    running = [task for task in wanted if task.state == "running"]
+    done = [] if service.is_endless else _done(history)
+    if service.replicas is not None:
+        # Swarm keeps the earlier tasks of a replica that was removed. They are no surplus.
+        vacant = max(service.replicas - len(running), 0)
+        return len(running) + min(len(done), vacant), service.replicas
+    fitting = {node.id for node in nodes if node.open and fits(service, node)}
+    return sum(task.node in fitting for task in (*running, *done)), len(fitting)
+
+
+def _done(history: Sequence[Task]) -> list[Task]:
+    """Return the tasks that have completed and have no successor, as with the restart condition `on-failure`.
+
+    :param history: all tasks, the newest first.
+    """
     newest: dict[tuple[int, str], Task] = {}
     for task in history:
         newest.setdefault(place_of(task), task)
-    done = sum(task.state == "complete" for task in newest.values())
-    if service.replicas is not None:
-        return done + sum(task.state == "running" for task in wanted), service.replicas
-    fitting = {node.id for node in nodes if node.open and fits(service, node)}
-    return done + sum(task.state == "running" and task.node in fitting for task in wanted), len(fitting)
+    return [task for task in newest.values() if task.state == "complete"]
 
 
 def most_attempts(tasks: Iterable[Task]) -> int:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -13,6 +14,7 @@ import pytest
 from lab.api import Lab
 from tests.lab.labs import small_lab
 from tests.lab.stack import IMAGE, LabStack, busybox_image
+from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.engine]
 COVERS = ("metalswarm/compose",)
@@ -194,3 +196,28 @@ def test_services_get_what_compose_would_give_them(stack: LabStack) -> None:
     kept = stack.project.state_text() + "".join(stack.said)
     assert "hunter2" not in kept
     assert f"{PORT}:8088" not in kept
+
+
+def test_the_last_run_of_a_removed_replica_does_not_count(stack: LabStack) -> None:
+    def deploy(replicas: int) -> None:
+        idle = {
+            "image": IMAGE,
+            "command": ["/bin/busybox", "sh", "-c", "trap 'exit 0' TERM; /bin/busybox sleep 3600 & wait"],
+            "deploy": {"replicas": replicas, "endpoint_mode": "dnsrr", "restart_policy": {"delay": "55s"}},
+        }
+        (stack.project.folder / "spare.yaml").write_text(json.dumps({"services": {"idle": idle}}))
+        stack.up().expect()
+
+    def states() -> list[str]:
+        found = stack.docker("/tasks", params={"filters": json.dumps({"service": ["shop_spare_idle"]})})
+        return sorted(task["Status"]["State"] for task in found)
+
+    stack.fleet["clusters"]["blue"].setdefault("stacks", {})["shop_spare"] = {"files": "spare.yaml"}
+    deploy(replicas=2)
+    stopped, _ = tasks(stack, "spare_idle", "running")
+    hosts = {node["id"]: name for name, node in stack.swarm_nodes().items()}
+    stack.ssh(hosts[stopped["NodeID"]], f"docker stop {stopped['Status']['ContainerStatus']['ContainerID']}")
+    deploy(replicas=1)
+    wait_for("Swarm has deleted the stopped task's successor", lambda: states() == ["complete", "running"])
+    shown = stack.metalswarm("status", "--stack", "dev").stdout
+    assert re.search(r"shop_spare +blue +1 +1 of 1 ", shown), shown

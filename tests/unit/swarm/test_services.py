@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from contextlib import contextmanager, nullcontext
+from dataclasses import replace
 from types import SimpleNamespace
 from typing import Any
 
@@ -11,7 +12,7 @@ import pytest
 
 from metalswarm.swarm import services
 from metalswarm.swarm.placement import NodeCandidate, Service, Task
-from metalswarm.swarm.service_state import Phase, ServiceState, changed_at, state_of
+from metalswarm.swarm.service_state import Phase, ServiceState, changed_at, examine_service, state_of
 from metalswarm.swarm.services import _seconds_until_rollback, _Watches, await_services, own_update_seconds
 from metalswarm.wait import Run
 
@@ -53,6 +54,8 @@ CASES: dict[str, tuple[int | None, str, list[Task], str]] = {
     ),
     "an update has ended": (1, "completed", [task("running")], ""),
     "a migration has done its work": (1, "", [task("complete", "shutdown")], ""),
+    "a removed replica has left its last run": (1, "", [task("running"), task("complete", "shutdown", slot=2)], ""),
+    "all replicas are removed after their work": (0, "", [task("complete", "shutdown")], ""),
     "one on each node": (None, "", [task("running", slot=0)], "1 of 2 tasks run"),
 }
 
@@ -61,6 +64,28 @@ CASES: dict[str, tuple[int | None, str, list[Task], str]] = {
 def test_progress(case: str) -> None:
     replicas, state, tasks, missing = CASES[case]
     assert str(state_of(Service("web", "web", replicas), {"State": state}, tasks, NODES)) == missing
+
+
+@pytest.mark.parametrize(
+    ("policy", "problem"),
+    [
+        ({}, "0 of 1 tasks run"),
+        ({"Condition": "any", "MaxAttempts": 0}, "0 of 1 tasks run"),
+        ({"Condition": "any", "MaxAttempts": 3}, ""),
+        ({"Condition": "any", "Delay": 3600 * 10**9}, ""),
+        ({"Condition": "on-failure"}, ""),
+        ({"Condition": "none"}, ""),
+    ],
+)
+def test_a_completed_task_is_no_replica_of_a_service_that_always_restarts(policy: dict[str, Any], problem: str) -> None:
+    spec = {"Name": "web", "Mode": {"Replicated": {"Replicas": 1}}, "TaskTemplate": {"RestartPolicy": policy}}
+    entry = {"ID": "web", "CreatedAt": "2026-01-01T00:00:00Z", "Spec": spec}
+    assert examine_service(entry, [task("complete", "shutdown")], NODES).problem == problem
+
+
+def test_a_task_that_has_completed_on_a_former_node_hides_no_missing_one() -> None:
+    tasks = [task("running", slot=0), replace(task("complete", "shutdown", slot=0), node="n9")]
+    assert str(state_of(Service("web", "web", None), {}, tasks, NODES)) == "1 of 2 tasks run"
 
 
 def test_a_global_service_without_a_fitting_node_waits_for_none() -> None:
