@@ -115,7 +115,11 @@ class LanguageHost(language_pb2_grpc.LanguageRuntimeServicer):
         return plugin_pb2.PluginInfo()
 
     def GetRequiredPlugins(self, request: Any, context: Any) -> Any:
-        return language_pb2.GetRequiredPluginsResponse()
+        """Name the built-in provider, which needs no download. The real host names `command` and `docker`.
+
+        Without any, the engine takes the versions of default providers from the state, and may start a second server.
+        """
+        return language_pb2.GetRequiredPluginsResponse(plugins=[{"name": "pulumi", "kind": "resource"}])
 
     def InstallDependencies(self, request: Any, context: Any) -> Iterator[Any]:
         """Install requirements.txt into the environment that Pulumi.yaml names, and make a missing one."""
