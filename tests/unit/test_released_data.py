@@ -16,7 +16,7 @@ from metalswarm.settings.data_folder import DataFolder
 from metalswarm.update_log import read_logs
 
 RELEASED = Path(__file__).parents[1] / "released"
-OWNERS = {"70effa7": "team/prod", "0.3": "metalswarm/dev", "0.4": "metalswarm/dev"}
+OWNERS = {"70effa7": "team/prod", "0.3": "metalswarm/dev", "0.4": "metalswarm/dev", "0.5": "metalswarm/dev"}
 
 pytestmark = pytest.mark.parametrize("release", OWNERS)
 
