@@ -12,13 +12,16 @@ import pytest
 
 from metalswarm.commands.cluster_backup.backup import check_snapshot, unseal
 from metalswarm.machine.records import HostRecords
+from metalswarm.settings.codec import decode
 from metalswarm.settings.data_folder import DataFolder
 from metalswarm.update_log import read_logs
+from metalswarm.volumes.known import Known
 
 RELEASED = Path(__file__).parents[1] / "released"
 OWNERS = {"70effa7": "team/prod", "0.3": "metalswarm/dev", "0.4": "metalswarm/dev", "0.5": "metalswarm/dev"}
+NOT_DEFAULT = {bool: True, int: 7, str: "text", list: ["text"], dict: {"cpus": 7}}
 
-pytestmark = pytest.mark.parametrize("release", OWNERS)
+each_release = pytest.mark.parametrize("release", OWNERS)
 
 
 @pytest.fixture
@@ -28,6 +31,7 @@ def data(tmp_path, release):
     return data
 
 
+@each_release
 def test_host_records_and_update_logs_are_read_whole(data):
     stored = json.loads((data.records / "n1.json").read_text())
     assert json.loads(json.dumps(asdict(HostRecords(data.records).read("n1")))).items() >= stored.items()
@@ -35,6 +39,23 @@ def test_host_records_and_update_logs_are_read_whole(data):
     assert len([operation for operation in log if operation.ended]) == file.read_text().count('"begins"') > 5
 
 
+@each_release
+def test_each_field_of_a_host_record_is_read_if_it_is_set(data):
+    """Most fields are set only during an installation, so the stored records have their defaults."""
+    file = data.records / "n1.json"
+    stored = {name: NOT_DEFAULT[type(value)] for name, value in json.loads(file.read_text()).items()}
+    file.write_text(json.dumps(stored))
+    assert json.loads(json.dumps(asdict(HostRecords(data.records).read("n1")))).items() >= stored.items()
+
+
+@pytest.mark.parametrize("release", [release for release in OWNERS if release != "70effa7"])
+def test_the_record_of_volumes_is_read_whole(data):
+    stored = json.loads((data.records / "volumes" / "blue.json").read_text())
+    assert stored["members"]
+    assert asdict(decode(Known, stored)).items() >= stored.items()
+
+
+@each_release
 def test_backups_open(data, release):
     seed = base64.b64decode((RELEASED / release / "seed").read_text())
     (consul, snapshot), (swarm, raft) = (unseal(seed, file.read_bytes()) for file in sorted(data.backups.iterdir()))
