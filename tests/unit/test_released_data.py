@@ -31,10 +31,15 @@ def data(tmp_path, release):
     return data
 
 
+def read_as_json(data, host):
+    """Return a host's record as today's code reads it, with the types of JSON."""
+    return json.loads(json.dumps(asdict(HostRecords(data.records).read(host))))
+
+
 @each_release
 def test_host_records_and_update_logs_are_read_whole(data):
     stored = json.loads((data.records / "n1.json").read_text())
-    assert json.loads(json.dumps(asdict(HostRecords(data.records).read("n1")))).items() >= stored.items()
+    assert read_as_json(data, "n1").items() >= stored.items()
     (log,), (file,) = read_logs(data.updates), data.updates.iterdir()
     assert len([operation for operation in log if operation.ended]) == file.read_text().count('"begins"') > 5
 
@@ -45,7 +50,7 @@ def test_each_field_of_a_host_record_is_read_if_it_is_set(data):
     file = data.records / "n1.json"
     stored = {name: NOT_DEFAULT[type(value)] for name, value in json.loads(file.read_text()).items()}
     file.write_text(json.dumps(stored))
-    assert json.loads(json.dumps(asdict(HostRecords(data.records).read("n1")))).items() >= stored.items()
+    assert read_as_json(data, "n1").items() >= stored.items()
 
 
 @pytest.mark.parametrize("release", [release for release in OWNERS if release != "70effa7"])
