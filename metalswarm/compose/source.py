@@ -56,6 +56,7 @@ class Source:
     :ivar dotenv: variables in a `.env` that is not read; None if `compose` is set, or the files are not the user's.
     :ivar awaited: services whose end another one waits for, which `files` no longer tell.
     :ivar depends: with `compose: true`, the names in `depends_on` of each service, which the translation drops.
+    :ivar unretried: with `compose: true`, the awaited jobs with `restart: "no"`, for which `files` still have retries.
     :ivar safe_updates: that key of its cluster.
     :ivar is_proxied: its cluster has `https`, and its files may have labels for the proxy.
     :ivar is_adapted: the translation has all adaptations that the files need.
@@ -82,6 +83,7 @@ class Source:
     dotenv: frozenset[str] | None = None
     awaited: frozenset[str] = frozenset()
     depends: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    unretried: frozenset[str] = frozenset()
     safe_updates: bool | None = False
     is_proxied: bool = False
     is_adapted: bool = False

@@ -9,21 +9,32 @@ from typing import Any, Optional
 
 _LONGEST_LINE = 350
 _MOST_UNSENT = 200
+_LONGEST_ABSENCE = 120
+_PLANNED_SECONDS = 3600
 
 
 @dataclass(frozen=True)
 class Fault:
     """Something that is wrong now.
 
-    :ivar patience: seconds for which it must last, and later be absent, before a message says so.
+    :ivar patience: seconds for which it must last before a message says so. To count as resolved, it must be absent
+        for the same time, but for at most two minutes.
+    :ivar advice: for the first message.
     """
 
     text: str
     patience: int = 0
+    advice: str = ""
 
 
 Faults = Mapping[str, Optional[Fault]]  # noqa: UP045
 """By subject. None is for a subject that is out of service as planned, or unknown: no alert begins or ends."""
+
+
+def planned(subject: str, state: str) -> dict[str, Fault | None]:
+    """Exempt a subject during planned work. The exemption ends, because a killed update never finishes that work."""
+    overdue = Fault(f"{subject} {state} for over an hour", _PLANNED_SECONDS, "`metalswarm status` shows what to do")
+    return {subject: None, f"{subject}, planned": overdue}
 
 
 @dataclass(frozen=True)
@@ -75,14 +86,15 @@ def _present(alert: Alert, fault: Fault | None, now: int) -> tuple[Alert | None,
         return None, ""
     if now - alert.since < alert.patience:
         return alert, ""
-    return replace(alert, text=_line(fault), announced=True), f"{_line(fault)} (since {_spell(alert.since)})"
+    message = f"{_line(fault)} (since {_spell(alert.since)})"
+    return replace(alert, text=_line(fault), announced=True), f"{message}. {fault.advice}" if fault.advice else message
 
 
 def _absent(alert: Alert, now: int) -> tuple[Alert | None, str]:
     if not alert.announced:
         return None, ""
     end = alert.absent_since or now
-    if now - end < alert.patience:
+    if now - end < min(alert.patience, _LONGEST_ABSENCE):
         return replace(alert, absent_since=end), ""
     return None, f"resolved at {_spell(end)}: {alert.text}"
 

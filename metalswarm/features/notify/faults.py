@@ -10,13 +10,35 @@ from dataclasses import dataclass
 
 from metalswarm.cluster.scheduled_job import jobs_in, schedule_of
 from metalswarm.cluster.timer_records import ENDED, Entry, host_of, unix_time
-from metalswarm.features.notify.alerts import Fault, Faults
+from metalswarm.features.notify.alerts import Fault, Faults, planned
 
 _PATIENCE = 30
 _START_SECONDS = 600
 _CRASHES, _CRASH_SECONDS = 3, 600
 _FAILED = ("failed", "rejected")
 _BOUND = re.compile(r"node\.labels\.(metalswarm\.volume\.[^\s=]+)")
+_TRIAL_LABEL = "metalswarm.trial"
+
+# An error may quote a command with a password, and a host does not know which words are secret. So a message has only
+# the part of an error that one of these patterns matches. The first pattern that matches counts.
+_TASK_ERRORS = (
+    r"task: non-zero exit \(\d{1,3}\)(: dockerexec: unhealthy container)?",
+    r"unhealthy container",
+    r"no suitable node( \(([a-z -]+ on \d+ nodes?(; )?)+\))?",
+    r"No such image",
+    r"executable file not found|bind source path does not exist|invalid mount config",
+    r"address already in use|port is already allocated",
+    r"no space left on device|permission denied|no such file or directory",
+    r"the node went down or was drained",
+    r"starting container failed",
+)
+_BACKUP_ERRORS = (
+    r"the repository is gone|its login is refused|its server does not answer|its certificate is not trusted",
+    r"the repository is locked|wrong password|no space left on device|disk quota exceeded",
+    r"needs [\d.]+[KMGT]?i?B free|less than [\d.]+[KMGT]?i?B are free|the copy took longer than [\d.]+ s",
+    r"backup\.volumes\.dump|saved at different times|is being moved|during the copy",
+    r"repository contains errors",
+)
 
 
 @dataclass(frozen=True)
@@ -36,13 +58,14 @@ class Swarm:
         faults = dict(self._of_nodes())
         for job in jobs_in(self.configs, self.services, self.tasks, self.nodes):
             if fault := job.fault(now):
-                faults[f"job {job.name}"] = Fault(f"job {job.name}: {fault}")
+                faults[f"job {job.name}"] = _of_scheduled_job(job.name, fault)
         tasks: dict[str, list[Entry]] = {}
         for task in sorted(self.tasks, key=lambda task: str(task["CreatedAt"])):
             if task["DesiredState"] != "remove":
                 tasks.setdefault(task.get("ServiceID", ""), []).append(task)
         for service in self.services:
-            if service["ID"] in tasks and not schedule_of(service["Spec"]):
+            is_trial = _TRIAL_LABEL in (service["Spec"].get("Labels") or {})  # its update reports the result
+            if service["ID"] in tasks and not schedule_of(service["Spec"]) and not is_trial:
                 faults.update(_Service(self, service, tasks[service["ID"]], now).faults())
         return faults
 
@@ -50,9 +73,12 @@ class Swarm:
         # A host that has joined again may still have its old entry.
         working = {host_of(node) for node in self.nodes if node["Status"]["State"] == "ready"}
         for node in self.nodes:
-            if (host := host_of(node)) not in working:
-                is_down = node["Status"]["State"] == "down" and node["Spec"]["Availability"] != "drain"
-                yield f"node {host}", Fault(f"node {host} is down", _PATIENCE) if is_down else None
+            if (host := host_of(node)) in working:
+                continue
+            if node["Status"]["State"] == "down" and node["Spec"]["Availability"] != "drain":
+                yield f"node {host}", Fault(f"node {host} is down", _PATIENCE)
+            else:
+                yield from planned(f"node {host}", "has been out of service").items()
 
     def is_out_of_service(self, node: str) -> bool:
         """Return True if somebody has drained or removed a node."""
@@ -75,21 +101,29 @@ class _Service:
         if self.entry["Spec"]["Mode"].get("Replicated", {}).get("Replicas") == 0:
             return {}
         if self._keeps_crashing():
-            return {subject: Fault(f"{subject} keeps restarting: {_cause(self.tasks)}", _PATIENCE)}
+            advice = _show_output(self.entry["Spec"]["Name"])
+            return {subject: Fault(f"{subject} keeps restarting: {_cause(self.tasks)}", _PATIENCE, advice)}
         if any(_state(task) == task["DesiredState"] == "running" for task in self.tasks) or self._has_done_its_work():
             return {}
-        if self._is_starting() or self._waits_for_its_data() or self._waits_for_a_drained_node():
-            return {subject: None}
+        if self._waits_for_its_data():
+            return planned(subject, "has been stopped, waiting for its volume,")
+        if self._waits_for_a_drained_node():
+            return planned(subject, "has been stopped, waiting for a drained node,")
+        if self._is_starting():
+            return planned(subject, "has been starting")
         return {subject: Fault(f"{subject} is down: {_cause(self.tasks)}", _PATIENCE)}
 
     def _of_job(self) -> Faults:
         """Check the latest run of a job of a release."""
-        subject = f"job {self.entry['Spec']['Name']}"
+        name = self.entry["Spec"]["Name"]
+        subject = f"job {name}"
         run = [task for task in self.tasks if task.get("JobIteration") == self.entry["JobStatus"]["JobIteration"]]
         attempts = [*{_replica(task): task for task in run}.values()]
         if failed := [task for task in attempts if _state(task) in _FAILED]:
-            return {subject: Fault(f"{subject} has failed: {_cause(failed)}", _PATIENCE)}
-        return {} if attempts and all(_state(task) in ENDED for task in attempts) else {subject: None}
+            return {subject: Fault(f"{subject} has failed: {_cause(failed)}", _PATIENCE, _show_output(name))}
+        if not attempts:  # Swarm has removed the tasks of an old run, or has yet to create them
+            return {subject: None}
+        return {} if all(_state(task) in ENDED for task in attempts) else planned(subject, "has been unfinished")
 
     def _keeps_crashing(self) -> bool:
         failed = (task for task in self.tasks if _state(task) in _FAILED and task["Spec"] == self.tasks[-1]["Spec"])
@@ -146,4 +180,26 @@ def _replica(task: Entry) -> str:
 
 
 def _cause(tasks: Sequence[Entry]) -> str:
-    return next((task["Status"]["Err"] for task in reversed(tasks) if task["Status"].get("Err")), "no task is running")
+    errors = [task["Status"]["Err"] for task in tasks if task["Status"].get("Err")]
+    return _kind_of(errors[-1], _TASK_ERRORS) if errors else "no task is running"
+
+
+def _of_scheduled_job(name: str, fault: str) -> Fault:
+    if failure := re.match(r"(its run of .*? failed on [^:]+): (.*)", fault, re.DOTALL):
+        return Fault(f"job {name}: {failure[1]}: {_kind_of(failure[2], _TASK_ERRORS)}", advice=_show_output(name))
+    return Fault(f"job {name}: {fault}")
+
+
+def backup_fault(subject: str, error: str) -> Fault:
+    """Return the fault for an error file of the backups. They are rewritten in place, so one look is no proof."""
+    text = f"{subject.removesuffix(' failed:')} failed: {_kind_of(error, _BACKUP_ERRORS)}"
+    return Fault(text, 5, "`metalswarm status` shows the whole error")
+
+
+def _show_output(service: str) -> str:
+    return f"`metalswarm logs {service}` shows its output"
+
+
+def _kind_of(error: str, kinds: Sequence[str]) -> str:
+    matches = (re.search(kind, error, re.IGNORECASE) for kind in kinds)
+    return next((match[0] for match in matches if match), "an error that is not posted, because it may have a secret")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import html
 import json
+import sys
 from collections.abc import Sequence
 from http.client import HTTPException
 from typing import Any
@@ -53,3 +54,10 @@ def _send(url: str, body: bytes | None, headers: dict[str, str]) -> None:
         raise Undelivered(str(error.reason)) from None
     except (OSError, HTTPException, ValueError) as error:
         raise Undelivered(type(error).__name__) from None
+
+
+if __name__ == "__main__":  # the test message is the argument, and the URL is on standard input
+    try:
+        post(sys.stdin.read(), sys.argv[1:])
+    except Undelivered as refusal:
+        sys.stdout.write(str(refusal))

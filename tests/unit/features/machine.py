@@ -53,9 +53,11 @@ class Machine:
     """The host, which is also its own SSH session.
 
     :ivar fails: name of the imitated operation that fails once.
+    :cvar posts_messages: it really posts the test message for a webhook.
     """
 
     host_key = _REPORT.host_key
+    posts_messages = False
 
     def __init__(self, root):
         self.root, self.fails = root, ""
@@ -180,6 +182,8 @@ class Machine:
             HostScript.run,
         )
         imitated["metalswarm-https"] = lambda *_: ""
+        if not self.posts_messages:
+            imitated["webhook.py"] = lambda *_, **__: ""
 
         def run_script(script, ssh, *arguments, **named):
             return imitated.get(script.name, partial(run, script, ssh))(*arguments, **named)

@@ -363,7 +363,7 @@ def test_the_webhook_hears_once_of_a_failed_backup_and_once_of_its_end(host: Hos
     host.configure(repository="missing")
     host.run("due")
     (failure,) = watch()
-    assert failure.startswith(f"blue: the backup of volume {VOLUME} on n1 failed: {PLACE}: ")
+    assert failure.startswith(f"blue: the backup of volume {VOLUME} on n1 failed: ")
     host.run("due")
     assert not watch()
     host.configure()

@@ -116,6 +116,82 @@ def test_a_service_may_wait_for_a_move_or_a_reinstall(world, watch, binding, mes
     assert len(watch()) == messages
 
 
+def after_an_hour(world, watch):
+    """Return the messages of the first hour's end, and check that none came earlier."""
+    assert not watch()
+    world.now += 3300
+    assert not watch()
+    return watch()
+
+
+def test_a_database_that_a_killed_move_has_left_stopped_is_reported_once_and_so_is_its_start(world, watch):
+    world.deploy("db", replicas=1, Placement={"Constraints": [*with_volumes((), ["data"])]})
+    world.labels[f"{VOLUME_LABEL}data"] = json.dumps(encode(Binding("n2", "n2", stopped=("db",))))
+    strand_task(world)
+    assert after_an_hour(world, watch) == [
+        "blue: service db has been stopped, waiting for its volume, for over an hour (since 2026-01-01 00:00 UTC). "
+        "`metalswarm status` shows what to do"
+    ]
+    world.now += 86400
+    assert not watch()
+    world.add_task("db")
+    (line,) = watch(160)
+    assert "resolved" in line
+
+
+def test_a_node_that_stays_drained_and_down_is_reported_with_its_service(world, watch):
+    world.deploy("db", replicas=1)
+    set_node(world, "down", "drain")
+    strand_task(world)
+    node, service = after_an_hour(world, watch)
+    assert "node n2 has been out of service for over an hour" in node
+    assert "service db has been stopped, waiting for a drained node," in service
+
+
+def test_a_migration_that_never_ends_is_reported(world, watch):
+    world.deploy("migrate", replicas=1)
+    world.tasks[-1] |= world.services["migrate"].setdefault("JobStatus", {"JobIteration": {"Index": 1}})
+    (line,) = after_an_hour(world, watch)
+    assert "job migrate has been unfinished for over an hour" in line
+
+
+def test_the_trial_of_a_release_is_no_outage(world, watch):
+    world.deploy("web-trial", replicas=1)
+    world.services["web-trial"]["Spec"]["Labels"]["metalswarm.trial"] = "web"
+    world.end_task("failed", "task: non-zero exit (1)")
+    assert not watch()
+
+
+NOT_FOUND = 'starting container failed: exec: "redis-server --requirepass correct-horse": executable file not found'
+NO_NODE = "no suitable node (scheduling constraints not satisfied on 2 nodes; insufficient resources on 1 node)"
+
+
+@pytest.mark.parametrize(
+    ("error", "posted"),
+    [
+        (NOT_FOUND, "executable file not found"),
+        ("No such image: correct-horse.test/shop:1", "No such image"),
+        ("a new error about correct-horse", "an error that is not posted, because it may have a secret"),
+        (NO_NODE, NO_NODE),
+    ],
+)
+def test_the_webhook_gets_only_the_kind_of_a_task_error(world, watch, error, posted):
+    world.deploy("cache", replicas=1)
+    world.end_task("failed", error)
+    assert watch() == [f"blue: service cache is down: {posted} (since 2026-01-01 00:00 UTC)"]
+
+
+def test_a_failed_scheduled_job_names_the_command_for_its_output_and_no_secret(world, watch):
+    world.deploy("report", "0 3 * * *", replicas=1)
+    world.end_task("failed", NOT_FOUND)
+    for _ in range(2):
+        job = world.job
+        world.engine.write_record(job.record_name, job.config, asdict(job.decide(world.now).record))
+    (line,) = watch()
+    assert "failed on n2: executable file not found (since " in line
+    assert line.endswith("UTC). `metalswarm logs report` shows its output")
+
+
 def test_a_slow_start_is_silent_for_ten_minutes(world, watch):
     world.deploy("db", replicas=1)
     world.tasks[0]["Status"]["State"] = "preparing"
@@ -150,13 +226,14 @@ def test_a_failed_migration_is_over_when_a_later_one_completes(world, watch):
         world.tasks[-1] |= iteration
         (line,) = watch()
         assert words in line
+        assert ("`metalswarm logs migrate` shows its output" in line) == (state == "failed")
 
 
 @pytest.mark.parametrize(
     ("path", "text", "leads", "message"),
     [
-        ("docker/volumes/data/.backup/error", "disk full\n", False, "backup of volume data on n1 failed: disk full"),
-        (f"{STATE}/check.error", "failed: damaged", False, "backup repository on n1 failed: damaged"),
+        ("docker/volumes/data/.backup/error", "No space left on device\n", False, "volume data on n1 failed: No space"),
+        (f"{STATE}/check.error", "failed: wrong password", False, "backup repository on n1 failed: wrong password"),
         (tick.CERTIFICATE_FAULTS, "shop.example.net was not renewed", True, ": was not renewed"),
     ],
 )
