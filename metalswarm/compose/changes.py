@@ -10,9 +10,11 @@ from typing import Any
 from metalswarm.actions import Line, Verb, named
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
+from metalswarm.compose.first_start import warn_of_ignored_passwords
 from metalswarm.compose.names import WORKLOADS
 from metalswarm.compose.safe_updates import UNGUARDED
 from metalswarm.compose.schedules import describe_schedule
+from metalswarm.compose.sites import Site, describe_outage, sites_in
 from metalswarm.compose.volumes import STAYS_WITH
 
 __all__ = ["Plans", "StacksUpdate"]
@@ -68,6 +70,7 @@ class StacksUpdate:
             keys = _changed(old["networks"][network], new["networks"][network])
             yield Line(f"network {network} is replaced ({', '.join(keys)})")
         yield from self._outages()
+        yield from self._ignored_passwords()
         for volume, options in old["volumes"].items():
             if options != new["volumes"].get(volume, options):
                 yield Line(f"volume {volume} keeps its old options on hosts that have it, until you remove it there")
@@ -91,9 +94,22 @@ class StacksUpdate:
                 text = f"service {service.name} stops, and {describe_schedule(service.name, schedule)}"
                 yield Line(text, [*stops, *again])
             elif service.ends:
-                yield Line(f"service {service.name} stops: scaled to 0 replicas", [*stops, *again])
+                domains = describe_outage(service.name, self._sites)
+                yield Line(f"service {service.name} stops: scaled to 0 replicas{domains}", [*stops, *again])
             elif service.interrupted:
-                yield Line(f"{service.interruption} ({service.reasons})", [*stops, *again])
+                yield Line(service.describe_interruption(self._sites), [*stops, *again])
+            elif service.changes_ingress:
+                text = (
+                    f"the published ports of service {service.name} close briefly, because they change; its tasks "
+                    "are replaced again to open them"
+                )
+                yield Line(text, may=named([service.name], Verb.OUTAGE))
+
+    def _ignored_passwords(self) -> Iterator[Line]:
+        before, after = _data_by_service(self.last), _data_by_service(self.now)
+        for service in self._kept_services:
+            if before.get(service.name, set()) & after.get(service.name, set()):
+                yield from map(Line, warn_of_ignored_passwords(service.name, service.will, service.keys))
 
     def additions(self) -> Iterator[Line]:
         """Describe rolling updates, new services, and stacks of which only the files are known."""
@@ -103,7 +119,7 @@ class StacksUpdate:
         for service in self._kept_services:
             deploys = service.name in deployed
             if not service.ends and not service.interrupted and (line := service.describe(deploys=deploys)):
-                yield Line(line, named([service.name], Verb.UPDATE_SERVICE))
+                yield Line(line + service.describe_risk(self._sites), named([service.name], Verb.UPDATE_SERVICE))
         yield from self._new_services()
         yield from self._jobs(stacks)
         for name in self.changed:
@@ -209,6 +225,11 @@ class StacksUpdate:
         """Services that are removed and created again."""
         return [service.name for service in self._kept_services if service.is_recreated]
 
+    @property
+    def restarted(self) -> frozenset[str]:
+        """Services whose tasks get other settings."""
+        return frozenset(service.name for service in self._kept_services if service._restarts or service.is_recreated)
+
     def restarted_host_ports(self) -> dict[str, set[str]]:
         """Return the TCP ports in host mode of each service whose tasks are replaced one after another."""
         return {
@@ -220,6 +241,10 @@ class StacksUpdate:
     def _is_known(self, stack: str) -> bool:
         """Return True if the services of a stack can be compared."""
         return all("services" in plans[stack] for plans in (self.last, self.now) if stack in plans)
+
+    @cached_property
+    def _sites(self) -> dict[str, Site]:
+        return sites_in(self.now)
 
     @cached_property
     def _old(self) -> _Objects:
@@ -298,12 +323,31 @@ class _Service:
             return True
         batch, tasks = int(self._batch), self.will.get("deploy.replicas")
         at_once = not batch or (tasks is not None and batch >= int(tasks))
-        stops = at_once and self.will["deploy.update_config.order"] == "stop-first"
-        return self._restarts and stops and not self._is_job and not self._idle
+        return self._restarts and at_once and self._stops_first and not self._is_job and not self._idle
 
     @property
-    def interruption(self) -> str:
-        return f"job {self.name} runs again" if self._is_job else f"service {self.name} stops, then starts again"
+    def changes_ingress(self) -> bool:
+        """True if tasks with different ingress ports meet. Docker forwards none of them until they are replaced."""
+        was, will = (
+            [port for port in side.get("ports", ()) if not port.endswith(" in host mode")]
+            for side in (self.was, self.will)
+        )
+        return bool(was) and bool(will) and was != will and not (self._idle or self._is_job)
+
+    def describe_interruption(self, sites: Mapping[str, Site]) -> str:
+        if self._is_job:
+            return f"job {self.name} runs again ({self.reasons})"
+        advice = sites[self.name].advice if self.name in sites and not self.is_recreated else ""
+        return (
+            f"service {self.name} stops, then starts again ({self.reasons}){describe_outage(self.name, sites)}{advice}"
+        )
+
+    def describe_risk(self, sites: Mapping[str, Site]) -> str:
+        """Return what to append to :meth:`describe` if only a label keeps a site from safe updates."""
+        site = sites.get(self.name)
+        if not (site and site.unshared and self._restarts and self._stops_first) or self._idle:
+            return ""
+        return f"; each task stops before its successor starts{site.advice}"
 
     def describe(self, *, deploys: bool) -> str:
         """Describe a change that interrupts nothing. Return an empty string without one.
@@ -335,6 +379,10 @@ class _Service:
         return str(self.will["deploy.update_config.parallelism"])
 
     @property
+    def _stops_first(self) -> bool:
+        return bool(self.will["deploy.update_config.order"] == "stop-first")
+
+    @property
     def _idle(self) -> bool:
         return self.was.get("deploy.replicas") == "0"
 
@@ -346,6 +394,12 @@ class _Service:
     def _restarts(self) -> bool:
         """True if the tasks change. A new constraint only moves those that no longer fit."""
         return any(not key.startswith(_OUTSIDE_TASKS) and key not in _CONSTRAINTS for key in self.keys)
+
+
+def _data_by_service(plans: Plans) -> dict[str, set[str]]:
+    """Return the volumes and directories that each service writes."""
+    consumers = (consumer for plan in plans.values() for consumer in plan.get("data", ()))
+    return {data["name"]: {*data.get("written", ()), *data.get("other_data", ())} for data in consumers}
 
 
 def _several(kind: str, names: Sequence[str]) -> str:

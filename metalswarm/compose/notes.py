@@ -82,7 +82,7 @@ def _scattered_volumes(stack: str, normal: Mapping[str, Any]) -> Iterator[str]:
 def _data_notes(stack: str, normal: Mapping[str, Any]) -> Iterator[str]:
     for (name, service), one in zip((normal.get("services") or {}).items(), consumers_in(stack, normal), strict=True):
         deploy = service.get("deploy") or {}
-        if one.is_bindable and any((deploy.get(key) or {}).get("order") == "start-first" for key in UPDATE_KEYS):
+        if one.stops_first and any((deploy.get(key) or {}).get("order") == "start-first" for key in UPDATE_KEYS):
             yield f"{name} is updated stop-first, not start-first, so that two containers never write its data at once"
         paths = [what for what in one.other_data if not what.startswith("anonymous")]
         labels = {**(service.get("labels") or {}), **(deploy.get("labels") or {})}

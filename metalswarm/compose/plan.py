@@ -14,7 +14,7 @@ from metalswarm.compose.notes import SILENTLY
 from metalswarm.compose.objects import networks_in, object_name, used_networks
 from metalswarm.compose.source import Source
 from metalswarm.compose.stages import Dependencies
-from metalswarm.compose.volumes import STAYS_WITH, consumers_in
+from metalswarm.compose.volumes import SHARED, STAYS_WITH, consumers_in, mounts_in, without_shared_label
 from metalswarm.settings.codec import encode
 
 __all__ = ["plan_stack"]
@@ -51,7 +51,7 @@ class _Plan:
         self._stack, self._normal, self._seed = source.name, normal, seed
         self._deployed = deployment_of(source, normal, seed).document
         self._source = source
-        self._bindable = {one.name for one in consumers_in(source.name, normal) if one.is_bindable}
+        self._stopping = {one.name for one in consumers_in(source.name, normal) if one.stops_first}
 
     def objects(self) -> dict[str, dict[str, Any]]:
         services = self._normal.get("services") or {}
@@ -62,7 +62,7 @@ class _Plan:
                 name: self._network(name, entry) for name, entry in self._own("networks", networks_in(self._normal))
             },
             "volumes": {
-                name: {"options": self._digest(name, entry)}
+                name: {"options": self._digest(name, without_shared_label(entry))}
                 for name, entry in self._own("volumes", volumes & {*(self._normal.get("volumes") or {})})
             },
             **{
@@ -106,7 +106,7 @@ class _Plan:
         fixed = {
             "deploy.mode": mode,
             "deploy.replicas": "" if mode.startswith("global") else str(count),
-            "deploy.update_config.order": "stop-first" if f"{self._stack}_{name}" in self._bindable else order,
+            "deploy.update_config.order": "stop-first" if f"{self._stack}_{name}" in self._stopping else order,
             "deploy.update_config.parallelism": str(update.pop("parallelism", 1)),
             "deploy.placement.max_replicas_per_node": str(placement.get("max_replicas_per_node") or ""),
         }
@@ -133,6 +133,8 @@ class _Plan:
             "networks": sorted(networks),
             "deploy.placement.constraints": placement.get("constraints") or [],
             STAYS_WITH: labels.get(STAYS_WITH),
+            # Docker keeps the labels of a volume in each task's mount, so a new label replaces the tasks.
+            SHARED: [mount.source for mount in mounts_in(self._stack, self._normal, service) if SHARED in mount.labels],
             SCHEDULE_LABEL: labels.get(SCHEDULE_LABEL),
             "deploy.placement.preferences": [one.get("spread") for one in placement.get("preferences") or ()],
         }

@@ -16,6 +16,7 @@ from metalswarm.compose.plan import plan_stack
 from metalswarm.compose.routes import with_routes
 from metalswarm.compose.safe_updates import warn_of_unguarded, with_safe_updates
 from metalswarm.compose.schedules import with_idle_jobs
+from metalswarm.compose.sites import plan_sites
 from metalswarm.compose.source import Source
 from metalswarm.compose.stacks import read_sources
 from metalswarm.errors import SettingsError
@@ -48,10 +49,11 @@ class Prepared:
 
         Without a normal form, it only says which stacks have changed.
         """
-        return {
-            source.name: plan_stack(source, self.normal.get(source.name), seed) | remembered(source)
-            for source in self.sources
-        }
+        return {source.name: self._plan_of(source, seed) for source in self.sources}
+
+    def _plan_of(self, source: Source, seed: bytes) -> dict[str, Any]:
+        normal = self.normal.get(source.name)
+        return plan_stack(source, normal, seed) | plan_sites(source, normal or {}) | remembered(source)
 
 
 def prepare_stacks(

@@ -7,7 +7,7 @@ from typing import Any
 
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.objects import object_name, used_networks
-from metalswarm.compose.volumes import Consumer, consumers_in
+from metalswarm.compose.volumes import Consumer, consumers_in, exclusive_mounts, mounts_in
 
 __all__ = ["UNGUARDED", "warn_of_unguarded", "with_safe_updates"]
 
@@ -32,7 +32,7 @@ def with_safe_updates(stack: str, normal: _Settings) -> dict[str, Any]:
             continue
         deploy = dict(service.get("deploy") or {})
         defaults = {"delay": _DELAY}
-        if not _has_data(service, consumer):
+        if not _has_exclusive_data(stack, normal, service, consumer):
             defaults["failure_action"] = "rollback"
             if _can_run_twice(stack, normal, service):
                 defaults["order"] = "start-first"
@@ -70,11 +70,9 @@ def _is_meant_to_end(service: _Settings) -> bool:
     return str(deploy.get("mode")).endswith("-job") or policy.get("condition") == "none" or is_periodic
 
 
-def _has_data(service: _Settings, consumer: Consumer) -> bool:
-    """Two versions must not write data at once, and an older one may be unable to read what a newer one wrote."""
-    mounts = service.get("volumes") or ()
-    writes_volume = any(mount.get("type") == "volume" and not mount.get("read_only") for mount in mounts)
-    return bool(consumer.written or consumer.other_data or writes_volume)
+def _has_exclusive_data(stack: str, normal: _Settings, service: _Settings, consumer: Consumer) -> bool:
+    """Two versions must not write such data at once, and an older one may be unable to read what a newer one wrote."""
+    return bool(consumer.exclusive or exclusive_mounts(mounts_in(stack, normal, service)))
 
 
 def _can_run_twice(stack: str, normal: _Settings, service: _Settings) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
+from metalswarm.compose.routes import is_routed
 from metalswarm.compose.translated import Service
 
 # The period ends with the first passed check, so it delays only the failure of a task that never gets healthy.
@@ -21,11 +22,21 @@ def adapt_health_check(service: Service) -> None:
         return
     risk = f"{service.name} is killed if it starts slowly, because its health check has no `start_period`"
     if "start_period" not in check and service.stack.adapts(risk):
-        has_data = service.consumer.written or service.consumer.other_data
-        check["start_period"] = _START_PERIOD_WITH_DATA if has_data else _START_PERIOD
+        _add_start_period(service)
     for name in _own_names_in_check(service):
         if service.stack.adapts(f"the health check of {service.name} cannot resolve {name} before it has passed"):
             _resolve_locally(service, name)
+
+
+def _add_start_period(service: Service) -> None:
+    """A database may need long for its recovery. A service with shared volumes is rolled back like a stateless one."""
+    has_data = service.consumer.exclusive or service.consumer.other_data
+    service.keys["healthcheck"]["start_period"] = _START_PERIOD_WITH_DATA if has_data else _START_PERIOD
+    if has_data and is_routed(service.keys):
+        service.note(
+            f"a version of {service.name} that never gets healthy is stopped only after 30 minutes, because the "
+            "service has data. Set `start_period` in its `healthcheck` to the time that its slowest start may take"
+        )
 
 
 def _own_names_in_check(service: Service) -> Iterator[str]:

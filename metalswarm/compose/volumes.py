@@ -19,6 +19,7 @@ __all__ = [
     "ONE_HOST",
     "PINNED",
     "SEVERAL_REPLICAS",
+    "SHARED",
     "STAYS_WITH",
     "UPDATE_KEYS",
     "VOLUME_LABEL",
@@ -27,12 +28,14 @@ __all__ = [
     "bound_volumes",
     "consumers_in",
     "custom_volumes",
+    "exclusive_mounts",
     "is_pin",
     "is_system_path",
     "local_device",
     "mounts_in",
     "pin_of",
     "with_volumes",
+    "without_shared_label",
 ]
 
 VOLUME_LABEL, HERE = "metalswarm.volume.", "here"
@@ -41,6 +44,8 @@ BY_HAND = "deployed by hand"
 """Obstacle of a service that is bound only when its host is drained or leaves."""
 DISPOSABLE = "metalswarm.disposable"
 """Label of a volume. With the value `true`, its services are not bound to it."""
+SHARED = "metalswarm.shared"
+"""Label of a volume. With the value `true`, two versions of a service may write it at once."""
 PINNED = "metalswarm.pinned"
 """Label of a service. With the value `true`, it stays on its host, which has the data of its bind mounts."""
 STAYS_WITH = "metalswarm.stays-with"
@@ -50,7 +55,7 @@ SEVERAL_REPLICAS = "several replicas"
 ONE_HOST = re.compile(r"\s*node\.(hostname|id|labels\.metalswarm\.host)\s*==")
 """Beginning of a constraint that only one host meets."""
 UPDATE_KEYS = ("update_config", "rollback_config")
-"""Keys under `deploy` with an `order`. That of a bound service is always `stop-first`."""
+"""Keys under `deploy` with an `order`. A bound service with an exclusive volume always gets `stop-first`."""
 
 _PIN = ".pinned"
 _PREFIX = f"{NODE_LABELS}{VOLUME_LABEL}"
@@ -96,6 +101,10 @@ class Mount:
     options: Mapping[str, str] = field(default_factory=dict)
     labels: Mapping[str, str] = field(default_factory=dict)
 
+    @property
+    def is_shared(self) -> bool:
+        return self.labels.get(SHARED) == "true"
+
 
 @dataclass(frozen=True)
 class Consumer:
@@ -104,6 +113,7 @@ class Consumer:
     :ivar obstacle: why it cannot be bound to a host; empty if it can.
     :ivar volumes: its named local volumes, except disposable ones.
     :ivar written: those of `volumes` that it may write.
+    :ivar shared: the volumes in `written` that two of its versions may use at once.
     :ivar other_data: descriptions of writable data outside named volumes.
     :ivar constraints: without those that bind it.
     :ivar cpus, memory: reservations of a task, in billionths of a CPU and in bytes.
@@ -126,6 +136,17 @@ class Consumer:
     labels: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     follows: str = ""
     tasks: int = 1
+    shared: tuple[str, ...] = ()
+
+    @property
+    def exclusive(self) -> tuple[str, ...]:
+        """The volumes that its old task must have left before a new task starts."""
+        return tuple(volume for volume in self.written if volume not in self.shared)
+
+    @property
+    def stops_first(self) -> bool:
+        """True if its binding overrides `order: start-first`."""
+        return bool(self.exclusive) and not self.obstacle
 
     @property
     def is_bindable(self) -> bool:
@@ -155,11 +176,25 @@ class Consumer:
             self,
             volumes=tuple(sorted({mount.source for mount in named})),
             written=tuple(sorted({mount.source for mount in named if not mount.read_only})),
+            shared=tuple(sorted({mount.source for mount in named if mount.is_shared and not mount.read_only})),
             follows=follows,
             disposable=tuple(disposable),
             other_data=tuple(other),
             labels={mount.source: mount.labels for mount in named if mount.labels},
         )
+
+
+def exclusive_mounts(mounts: Iterable[Mount]) -> list[Mount]:
+    """Return the mounts whose data two versions must not write at once, whether or not it is bound to a host."""
+    written = (mount for mount in mounts if not mount.read_only and not mount.is_shared)
+    return [mount for mount in written if mount.kind == "volume" or (mount.kind == "bind" and _describe(mount))]
+
+
+def without_shared_label(volume: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the definition of a volume without that label, which also works for a volume that exists already."""
+    labels = {key: value for key, value in (volume.get("labels") or {}).items() if key != SHARED}
+    others = {key: value for key, value in volume.items() if key != "labels"}
+    return {**volume, "labels": labels} if labels else others
 
 
 def local_device(options: Mapping[str, str]) -> str:

@@ -7,9 +7,9 @@ from dataclasses import replace
 
 from metalswarm.actions import Action, Verb
 from metalswarm.compose.deployment import Deployment
-from metalswarm.compose.volumes import UPDATE_KEYS, bound_volumes, consumers_in, pin_of, with_volumes
+from metalswarm.compose.volumes import UPDATE_KEYS, bound_volumes, consumers_in, exclusive_mounts, pin_of, with_volumes
 from metalswarm.deployment.drift import digest_services
-from metalswarm.deployment.objects import Entry, name_of, written_by
+from metalswarm.deployment.objects import Entry, mounts_of, name_of
 from metalswarm.swarm.listing import service_of
 from metalswarm.swarm.spec import OWNER_LABEL
 
@@ -23,12 +23,12 @@ _ORDERED = ("UpdateConfig", "RollbackConfig")
 
 
 def with_bindings(stack: Deployment, bound: Bound) -> Deployment:
-    """Return the stack with the constraints of its bound services. Those that write are updated stop-first."""
+    """Return the stack with the constraints of its bound services. An exclusive volume makes one stop-first."""
     services = dict(stack.document["services"])
     for name, consumer in zip(list(services), consumers_in(stack.name, stack.document), strict=True):
         volumes = bound.get(consumer.name, ())
         services[name] = _constrained(services[name], volumes)
-        if {*consumer.written} & {*volumes}:
+        if {*consumer.exclusive} & {*volumes}:
             services[name] = _stopping_first(services[name])
     return replace(stack, document={**stack.document, "services": services})
 
@@ -43,7 +43,7 @@ def rebound(entry: Entry, bound: Bound) -> Entry | None:
         constraints = [*with_volumes(service.constraints, volumes)]
         placement = {**(spec["TaskTemplate"].get("Placement") or {}), "Constraints": constraints}
         spec["TaskTemplate"] = {**spec["TaskTemplate"], "Placement": placement}
-    writes = volumes & {*written_by(entry), pin_of(service.name)}
+    writes = volumes & {*(mount.source for mount in exclusive_mounts(mounts_of(entry))), pin_of(service.name)}
     for key in _ORDERED:
         if writes and (spec.get(key) or {}).get("Order") == "start-first":  # as release 0.3 has deployed it
             spec[key] = {**spec[key], "Order": "stop-first"}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 
 from metalswarm.compose.deployment import Deployment
-from metalswarm.compose.volumes import bound_volumes, with_volumes
+from metalswarm.compose.volumes import bound_volumes, consumers_in, with_volumes
 from metalswarm.context import Context
 from metalswarm.deployment.objects import Entry, name_of
 from metalswarm.docker.image import full_name
@@ -55,6 +55,7 @@ def interrupted(
     The flag tells whether the image is new. Any other update stops at its first failure, and old tasks keep running.
     """
     wanted = {f"{one.name}_{name}": new for one in stacks for name, new in (one.document.get("services") or {}).items()}
+    stopping = {user.name for one in stacks for user in consumers_in(one.name, one.document) if user.exclusive}
     for entry in services:
         if (new := wanted.get(name_of(entry))) is None:
             continue
@@ -62,7 +63,7 @@ def interrupted(
         update, bound = deploy.get("update_config") or {}, bound_volumes(old.constraints)
         replicas = min(old.replicas or 0, int(deploy.get("replicas", 1)))
         at_once = 0 < replicas <= (int(update.get("parallelism", 1)) or replicas)
-        keeps_serving = not at_once or (update.get("order") == "start-first" and not bound)
+        keeps_serving = not at_once or (update.get("order") == "start-first" and not (bound and old.name in stopping))
         if keeps_serving and old.name not in also:
             continue
         volumes = _still_bound(bound, deploy)

@@ -69,10 +69,9 @@ class _VolumeUse:
     is_created: bool
 
     def lines(self, other_clusters: Collection[_VolumeUse]) -> Iterator[Line]:
-        if self._state_may_be_lost():
-            text = f"{self.name}: services that run already may restart, move with their volumes, or be removed"
-            may = named(["*"], Verb.OUTAGE, Verb.UPDATE_SERVICE, Verb.REMOVE_SERVICE, Verb.MOVE_VOLUME)
-            yield Line(text, may=may).about([self.id], text)
+        is_state_lost = self.is_created and bool(self.bound)
+        if is_state_lost:
+            yield self._unknown_services("services that run already")
         for volume in sorted(self._writers_now.keys() - self._used_before):
             yield self._new_volume(volume, other_clusters)
         yield from _describe_replacements(self.name, self.update, sorted(self._writers_before.keys() - self._used_now))
@@ -83,6 +82,14 @@ class _VolumeUse:
             )
         if self._may_hide_a_rename():
             yield Line(f"{self.name}: a service STARTS EMPTY if its volume or its stack has a new name")
+        # A preview contacts no host, so it cannot tell a new cluster from one whose state and data directory are lost.
+        if self._writers_now and not (is_state_lost or self.update.last or self.update.registered):
+            yield self._unknown_services("only if its hosts have run these stacks before, their services")
+
+    def _unknown_services(self, subject: str) -> Line:
+        text = f"{self.name}: {subject} may restart, move with their volumes, or be removed"
+        may = named(["*"], Verb.OUTAGE, Verb.UPDATE_SERVICE, Verb.REMOVE_SERVICE, Verb.MOVE_VOLUME)
+        return Line(text, may=may).about([self.id], text)
 
     @cached_property
     def with_data(self) -> set[str]:
@@ -108,12 +115,6 @@ class _VolumeUse:
     @cached_property
     def _used_now(self) -> set[str]:
         return _mounted(self.update.now)
-
-    def _state_may_be_lost(self) -> bool:
-        if self.is_created and self.bound:
-            return True
-        is_first_deployment = not (self.update.last or self.update.registered)
-        return is_first_deployment and bool(self._writers_now)
 
     def _new_volume(self, volume: str, other_clusters: Collection[_VolumeUse]) -> Line:
         service = self._writers_now[volume].name

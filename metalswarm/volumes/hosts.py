@@ -12,6 +12,7 @@ from metalswarm.deployment.deploy import read_stacks
 from metalswarm.settings.spec import HOST_LABEL, Availability
 from metalswarm.swarm.spec import merged_labels
 from metalswarm.volumes.observe import Seen
+from metalswarm.volumes.related import find_related
 from metalswarm.volumes.spec import Host
 
 __all__ = ["RunNotes", "is_busy", "list_hosts", "loses_member", "read_declared"]
@@ -23,11 +24,13 @@ class Declared:
 
     :ivar custom: volumes with another driver or mount options.
     :ivar idle: services with `replicas: 0`.
+    :ivar related: for each volume, the volumes whose host it prefers when it is new.
     """
 
     services: list[Consumer]
     custom: set[str]
     idle: set[str]
+    related: dict[str, frozenset[str]]
 
 
 @dataclass
@@ -74,6 +77,7 @@ def read_declared(ctx: Context, cluster: str) -> Declared:
                 for name, service in (normal.get("services") or {}).items()
                 if int((service.get("deploy") or {}).get("replicas", 1)) == 0
             },
+            related=find_related(stacks),
         )
     return declared[cluster]
 

@@ -15,7 +15,7 @@ from metalswarm.volumes.census import take_census
 from metalswarm.volumes.census_spec import UNREACHABLE, Census, Copy
 from metalswarm.volumes.copies import Volume
 from metalswarm.volumes.doubts import Doubt, give_up, is_abandoned
-from metalswarm.volumes.hosts import RunNotes, is_busy, list_hosts
+from metalswarm.volumes.hosts import RunNotes, is_busy, list_hosts, read_declared
 from metalswarm.volumes.locate import fall_back_choices, older_copies
 from metalswarm.volumes.move import await_running, find_obstacle, move
 from metalswarm.volumes.observe import Seen
@@ -346,9 +346,12 @@ def place_new(record: Record, seen: Seen, groups: Sequence[Group]) -> None:
     """Choose hosts for the volumes that do not exist yet. Without one that fits, their services stay pending."""
     ctx = record.ctx
     hosts, bindings = {host.name: host for host in list_hosts(ctx, record.cluster, seen)}, dict(seen.bindings)
-    for group in groups:
+    related = read_declared(ctx, record.cluster).related
+    # Volumes with few possible hosts come first, so that the others of their stack can join them.
+    for group in sorted(groups, key=lambda group: sum(host.fits(group.consumers) for host in hosts.values())):
         new = [name for name in group.volumes if name not in bindings]
-        host = next(iter(choose_hosts(group, bindings, hosts.values())), None)
+        beside = {other for name in new for other in related.get(name, ())}
+        host = next(iter(choose_hosts(group, bindings, hosts.values(), related=beside)), None)
         if not (new and host and host.node):
             continue
         census = take_census(ctx, [host.name])

@@ -55,12 +55,19 @@ def unbound_data(consumer: Consumer, bound: Collection[str], remote: Collection[
 
 
 def choose_hosts(
-    group: Group, bindings: Mapping[str, Binding], hosts: Collection[Host], *, leaving: str = ""
+    group: Group,
+    bindings: Mapping[str, Binding],
+    hosts: Collection[Host],
+    *,
+    leaving: str = "",
+    related: Collection[str] = (),
 ) -> list[Host]:
     """Return the hosts that can have a group now or later in this update, the best one first.
 
     :param leaving: host that must not have it.
+    :param related: volumes whose host is preferred.
     """
+    beside = Counter(bindings[name].host for name in related if name in bindings)
     own = Counter(bindings[name].host for name in group.volumes if name in bindings)
     pinned = {bindings[name].host for name in group.volumes if name in bindings and is_pin(name)}
     load = Counter(binding.host for binding in bindings.values())
@@ -77,6 +84,7 @@ def choose_hosts(
             host.erased,
             host.name not in pinned,
             -own[host.name],
+            -beside[host.name],
             host.facts.get("node.role") == "manager",
             load[host.name],
             host.name,

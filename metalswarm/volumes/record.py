@@ -117,8 +117,9 @@ class Record:
         self.ask(call)
 
     def constrain(self, service: str, *, volumes: Collection[str] = (), own: Sequence[str] | None = None) -> None:
-        """Change the constraints of a service. Swarm keeps a task whose node meets them. A writer becomes stop-first.
+        """Change the constraints of a service. Swarm keeps a task whose node meets them.
 
+        The writer of a volume that is not shared becomes stop-first.
         Jobs are left to the next deployment of their stack, because each update runs them again.
 
         :param volumes: more volumes to bind it to.
@@ -137,7 +138,7 @@ class Record:
                 template = dict(entry["Spec"]["TaskTemplate"])
                 template["Placement"] = {**(template.get("Placement") or {}), "Constraints": wanted}
                 spec = {**entry["Spec"], "TaskTemplate": template}
-                if (spec.get("UpdateConfig") or {}).get("Order") == "start-first" and consumer_of(entry).written:
+                if (spec.get("UpdateConfig") or {}).get("Order") == "start-first" and consumer_of(entry).exclusive:
                     spec["UpdateConfig"] = {**spec["UpdateConfig"], "Order": "stop-first"}
                 api.service_update(found.id, int(entry["Version"]["Index"]), spec)
 

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from metalswarm.actions import Action, Verb
 from metalswarm.cluster.rollout_state.disrupt import DRAINED_NOTE
 from metalswarm.compose.volumes import VOLUME_LABEL
+from metalswarm.deployment.objects import mounts_of
 from tests.simulator.hosts import DATA, Container, Directory, Host
 from tests.simulator.swarm import Node, replicas_of
 
@@ -191,7 +192,9 @@ class Ledger:
                 continue
             where = f"{container.service} with {volume} on {host.name}"
             writers = (other for other in host.containers.values() if directory in other.mounts.values())
-            if any(writer.single and not writer.was_cut_off for writer in writers):
+            mounts = mounts_of({"Spec": {"TaskTemplate": container.template}})
+            is_shared = any(mount.source == volume and mount.is_shared for mount in mounts)
+            if not is_shared and any(writer.single and not writer.was_cut_off for writer in writers):
                 self.report("two containers write one volume", where)
             is_bound = any(f".volume.{volume} " in one for one in container.template["Placement"]["Constraints"])
             entry = self._world.swarm.service(container.service)

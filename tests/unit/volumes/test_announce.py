@@ -49,8 +49,8 @@ def test_the_offered_key_needs_no_line(lines):
 
 
 def test_the_volume_of_a_stack_that_was_removed_earlier_is_offered_too(lines):
-    assert "`name: shop_data`" in lines({}, plans("store"), {"shop_data": "n2"})[-1]
-    assert lines({}, plans(), {"shop_data": "n2"})[-1].endswith("on n2, or STARTS EMPTY if that was deleted")
+    assert "`name: shop_data`" in lines({}, plans("store"), {"shop_data": "n2"})[0]
+    assert lines({}, plans(), {"shop_data": "n2"})[0].endswith("on n2, or STARTS EMPTY if that was deleted")
 
 
 def test_a_stack_that_changes_its_cluster_is_told_that_its_data_stays(tmp_path):
@@ -59,7 +59,7 @@ def test_a_stack_that_changes_its_cluster_is_told_that_its_data_stays(tmp_path):
     wanted["pools"]["engines"] = {"cluster": "green", "hosts": ["n3"]}
     updates = {"blue": StacksUpdate({}, {}), "green": StacksUpdate({}, plans())}
     known = {"blue": Known(hosts={"shop_data": "n2"})}
-    assert [*describe_new_volumes(small_fleet(tmp_path, wanted), updates, known)][-1] == (
+    assert next(describe_new_volumes(small_fleet(tmp_path, wanted), updates, known)) == (
         "green: service shop_db STARTS EMPTY, unless a host has its volume shop_data already. "
         "The data of shop_data in blue does not move to another cluster"
     )
@@ -126,4 +126,15 @@ def test_the_database_starts_empty_and_not_its_migration(lines):
     stack = normal()
     stack["services"]["migrate"] = normal(mode="replicated-job")["services"]["db"]
     now = {"shop": plan_stack(Source("shop", {}), stack, SEED)}
-    assert lines({}, now)[-1].startswith("blue: service shop_db starts empty")
+    assert lines({}, now)[0].startswith("blue: service shop_db starts empty")
+
+
+def test_a_first_deployment_speaks_of_running_services_only_as_a_condition(lines, tmp_path):
+    assert lines({}, plans()) == [
+        "blue: service shop_db starts empty, unless a host has its volume shop_data already",
+        "blue: only if its hosts have run these stacks before, their services may restart, move with their volumes, "
+        "or be removed",
+    ]
+    known, updates = {"blue": Known(hosts={"shop_data": "n2"})}, {"blue": StacksUpdate({}, plans())}
+    first, _ = describe_new_volumes(small_fleet(tmp_path), updates, known, created=["blue"])
+    assert first.startswith("blue: services that run already may restart")

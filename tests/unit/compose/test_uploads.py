@@ -1,0 +1,158 @@
+"""An application with uploads and a database: its update settings, and what the preview says about its domain."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from metalswarm.compose.changes import StacksUpdate
+from metalswarm.compose.deployment import deployment_of
+from metalswarm.compose.prepare import Prepared
+from metalswarm.deployment.changed import with_bindings
+from metalswarm.volumes.related import find_related
+from tests.unit.compose.projects import SEED, prepare, services
+
+pytestmark = pytest.mark.usefixtures("compose_bin")
+
+CLUSTER = {"safe_updates": True, "https": {"email": "ops@shop.test"}}
+SHARED = '{labels: {metalswarm.shared: "true"}}'
+ADVICE = (
+    "If two versions may use volume shop_media at once, as with uploads but not with a database, give it the label "
+    '`metalswarm.shared: "true"`'
+)
+APPLICATION = """
+services:
+  web:
+    image: cms:{version}
+    environment: {{POSTGRES_PASSWORD: {password}}}
+    volumes: [{mounts}]
+    depends_on: {{migrate: {{condition: service_completed_successfully}}}}
+    healthcheck: {{test: "true"}}
+    deploy: {{replicas: {replicas}, labels: {{metalswarm.domain: "cms.example.net:8000"}}}}
+  migrate:
+    image: cms:{version}
+    restart: "no"
+    depends_on: [db]
+  db:
+    image: {database}
+    environment: {{{variable}: {password}}}
+    volumes: [data:/data]
+volumes: {{data: , cache: , media: {media}}}
+"""
+_USUAL = {"version": 1, "replicas": 1, "media": "", "mounts": "media:/media"}
+_DATABASE = {"database": "postgres:17", "variable": "POSTGRES_PASSWORD", "password": "old"}
+
+
+def application(root: Path, **values: Any) -> Prepared:
+    return prepare(root, APPLICATION.format_map(_USUAL | _DATABASE | values), cluster=CLUSTER, compose=True)
+
+
+def preview(before: Prepared, after: Prepared) -> list[str]:
+    update = StacksUpdate(before.plan(SEED), after.plan(SEED))
+    return [line for line in (*update.losses(), *update.additions()) if "shop_migrate" not in line]
+
+
+@pytest.mark.parametrize(
+    ("values", "order", "action", "start_period"),
+    [
+        ({"media": SHARED}, "start-first", "rollback", "5m0s"),
+        ({"media": SHARED, "replicas": 2}, "start-first", "rollback", "5m0s"),
+        ({}, None, None, "30m0s"),
+        ({"media": SHARED, "mounts": "media:/media, cache:/cache"}, None, None, "30m0s"),
+        ({"media": SHARED, "mounts": "media:/media, /srv/files:/files"}, None, None, "30m0s"),
+    ],
+)
+def test_a_bound_service_keeps_safe_updates_if_all_its_data_is_shared(tmp_path, values, order, action, start_period):
+    prepared = application(tmp_path, **values)
+    stack = deployment_of(prepared.sources[-1], prepared.normal["shop"], SEED)
+    web = with_bindings(stack, {"shop_web": ["shop_media"]}).document["services"]["web"]
+    update = web["deploy"]["update_config"]
+    assert "node.labels.metalswarm.volume.shop_media == here" in web["deploy"]["placement"]["constraints"]
+    assert (update.get("order"), update.get("failure_action")) == (order, action)
+    assert web["healthcheck"]["start_period"] == start_period
+    assert any("stopped only after 30 minutes" in note for note in prepared.notes) == (order is None)
+
+
+@pytest.mark.parametrize(
+    ("values", "line"),
+    [
+        ({}, f"service shop_web stops, then starts again ({{}}), which interrupts cms.example.net. {ADVICE}"),
+        (
+            {"replicas": 2},
+            "tasks of service shop_web are replaced, 1 at a time ({}); each task stops before its successor starts. "
+            + ADVICE,
+        ),
+        ({"media": SHARED}, "tasks of service shop_web are replaced, 1 at a time ({})"),
+        (
+            {"mounts": "/srv/files:/files"},
+            "service shop_web stops, then starts again ({}), which interrupts cms.example.net",
+        ),
+    ],
+)
+def test_the_preview_names_the_interrupted_domain_and_the_label_if_it_helps(tmp_path, values, line):
+    shown = preview(application(tmp_path, **values), application(tmp_path, **values, version=2))
+    assert shown == [line.format("image cms:1 to cms:2")]
+
+
+def test_the_label_itself_replaces_the_tasks_without_an_interruption(tmp_path):
+    (line,) = preview(application(tmp_path), application(tmp_path, media=SHARED))
+    assert line.startswith("tasks of service shop_web are replaced, 1 at a time")
+    assert (
+        "shop_web" in StacksUpdate(*(application(tmp_path, media=media).plan(SEED) for media in ("", SHARED))).restarted
+    )
+
+
+def test_a_restart_of_the_database_names_the_domains_that_need_it(tmp_path):
+    assert preview(application(tmp_path), application(tmp_path, database="postgres:18")) == [
+        "service shop_db stops, then starts again (image postgres:17 to postgres:18), which may interrupt "
+        "cms.example.net"
+    ]
+
+
+@pytest.mark.parametrize(
+    ("database", "variable", "command"),
+    [
+        ("postgres:17", "POSTGRES_PASSWORD", "ALTER ROLE"),
+        ("postgis/postgis:17", "POSTGRES_PASSWORD", "ALTER ROLE"),
+        ("mariadb:11", "MARIADB_ROOT_PASSWORD", "ALTER USER"),
+        ("mongo:8", "MONGO_INITDB_ROOT_PASSWORD", "db.changeUserPassword"),
+        ("redis:8", "REDIS_PASSWORD", None),
+    ],
+)
+def test_only_the_database_is_said_to_ignore_a_new_password(tmp_path, database, variable, command):
+    before, after = (application(tmp_path, database=database, variable=variable, password=word) for word in "ab")
+    warning = (
+        f"warning: service shop_db ignores a new {variable}, because its data has the old password. Clients with the "
+        f"new password fail, unless you first set it with `{command}`"
+    )
+    assert [line for line in preview(before, after) if "ignores" in line] == [warning] * bool(command)
+
+
+@pytest.mark.parametrize(("volume", "is_ignored"), [("data", True), ("fresh", False)])
+def test_a_password_from_a_file_is_ignored_unless_the_volume_is_new_too(tmp_path, volume, is_ignored):
+    def database(volume: str, password: str) -> Prepared:
+        text = f"""
+        services:
+          db:
+            image: postgres:17
+            environment: {{POSTGRES_PASSWORD_FILE: /run/secrets/word}}
+            secrets: [word]
+            volumes: ["{volume}:/data"]
+        secrets: {{word: {{file: word.txt}}}}
+        volumes: {{{volume}: }}
+        """
+        return prepare(tmp_path, {"compose.yaml": text, "word.txt": password})
+
+    shown = preview(database("data", "old"), database(volume, "new"))
+    assert any("ignores a new password in secret word" in line for line in shown) == is_ignored
+
+
+def test_uploads_and_database_prefer_one_host_but_the_members_of_a_cluster_do_not(tmp_path):
+    normal = application(tmp_path).normal["shop"]
+    assert find_related({"shop": normal})["shop_media"] == {"shop_data", "shop_media"}
+    database = services(application(tmp_path))["db"]
+    standby = {**database, "volumes": [{**database["volumes"][0], "source": "cache"}]}
+    replicated = {**normal, "services": {**normal["services"], "standby": standby}}
+    assert find_related({"shop": replicated}) == {"shop_media": {"shop_media"}}
