@@ -219,7 +219,9 @@ class HttpsArgs(TypedDict, total=False):
     email: Required[Input[str]]
     image: Input[str]
     options: Input[Sequence[str | int]]
+    ports: Input[Sequence[int | str]]
     server: Input[str]
+    subnet: Input[str | None]
 
 
 class IdentityArgs(TypedDict, total=False):

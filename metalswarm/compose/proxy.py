@@ -28,6 +28,11 @@ _OPTIONS = (
     "--entrypoints.websecure.address=:443",
     "--entrypoints.websecure.asdefault=true",
     "--entrypoints.websecure.http.tls=true",
+    # This limits the time for a whole upload. Traefik's default is 60 s.
+    "--entrypoints.websecure.transport.respondingtimeouts.readtimeout=1h",
+    # The managers ask the API from inside the proxy's network namespace. No other container or host can reach it.
+    "--api=true",
+    "--entrypoints.metalswarm.address=127.0.0.1:8403",
     "--ping.manualrouting=true",
     "--providers.file.directory=/certificates",
     "--providers.swarm.exposedbydefault=false",
@@ -59,10 +64,13 @@ def proxy_stack(cluster: ClusterSpec, root: Path, values: Mapping[str, str], pro
             inputs[f"certificate-{number}"] = certificate.chain + certificate.key
             names = ", ".join(certificate.names)
             notes.append(f"{HTTPS}: your certificate for {names} is served; it expires on {certificate.ends:%Y-%m-%d}")
+    network: dict[str, Any] = {"name": NETWORK}
+    if https.subnet:
+        network["ipam"] = {"config": [{"subnet": https.subnet}]}
     document = {
         "version": "3.8",
         "services": {"proxy": proxy_service(https)},
-        "networks": {"proxy": {"name": NETWORK}},
+        "networks": {"proxy": network},
     }
     files = {"https.yml": write_document(escape(document))}
     return Source(HTTPS, files, secrets=inputs, place=f"clusters.{cluster.name}.https", notes=tuple(notes))
@@ -73,7 +81,7 @@ def proxy_service(https: HttpsSpec) -> dict[str, Any]:
         "image": https.image,
         "command": [*_OPTIONS, *https.options],
         # Host mode keeps the client's address.
-        "ports": [{"target": port, "published": port, "mode": "host"} for port in (80, 443)],
+        "ports": [_in_host_mode(port) for port in published_ports(https)],
         "volumes": [f"{_SOCKET}:{_SOCKET}:ro", f"{PROXY_DIRECTORY}:/certificates:ro"],
         "networks": ["proxy"],
         # Traefik gives open requests 10 s.
@@ -85,3 +93,13 @@ def proxy_service(https: HttpsSpec) -> dict[str, Any]:
             "update_config": {"delay": "10s", "failure_action": "rollback"},
         },
     }
+
+
+def published_ports(https: HttpsSpec) -> list[str]:
+    """Return the proxy's ports, like `443/tcp`."""
+    return list(dict.fromkeys(("80/tcp", "443/tcp", *https.ports)))
+
+
+def _in_host_mode(port: str) -> dict[str, Any]:
+    number, _, protocol = port.partition("/")
+    return {"target": int(number), "published": int(number), "protocol": protocol, "mode": "host"}

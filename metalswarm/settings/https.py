@@ -6,8 +6,8 @@ import re
 from dataclasses import dataclass
 from typing import Annotated
 
-from metalswarm.settings.fields import Line, Profile, Url
-from metalswarm.settings.rules import Rules, Setting, problem
+from metalswarm.settings.fields import Cidr, Line, Profile, Url
+from metalswarm.settings.rules import Rules, Setting, as_written, problem
 
 __all__ = ["LETS_ENCRYPT", "HttpsSpec", "OwnCertificate"]
 
@@ -42,6 +42,16 @@ def _option(value: str) -> str:
     return value
 
 
+def _port(value: str) -> str:
+    port = re.fullmatch(r"([1-9][0-9]{0,4})(/tcp|/udp)?", value)
+    if not port or int(port[1]) > 65535:
+        raise problem("is not a port", "like 5432 or 443/udp")
+    return port[1] + (port[2] or "/tcp")
+
+
+_Port = Annotated[str, Rules(_port, before=as_written, schema={"type": ["integer", "string"]})]
+
+
 @dataclass(frozen=True)
 class OwnCertificate(Setting):
     """A certificate that you obtain and renew yourself.
@@ -62,13 +72,18 @@ class HttpsSpec(Setting):
     :ivar server: directory URL of the ACME server.
     :ivar ca: text of the CA certificate for connections to `server`; default: the CAs that the hosts trust.
     :ivar certificates: your own certificates. The domains that they cover get none from `server`.
-    :ivar image: image of Traefik 3.3 or newer.
+    :ivar image: image of Traefik 3.6.1 or newer.
     :ivar options: more options for Traefik, like `--accesslog=true`.
+    :ivar ports: more ports to publish on the managers, for entry points in `options`, like `5432` or `443/udp`.
+    :ivar subnet: subnet of the proxy's network; default: one from `swarm.address_pool`. A change stops the proxies and
+        all routed services, then starts them again.
     """
 
     email: Annotated[str, Rules(_email)]
     server: Annotated[Url, Rules(_encrypted)] = LETS_ENCRYPT
     ca: Annotated[str, Rules(_authority)] | None = None
     certificates: tuple[OwnCertificate, ...] = ()
-    image: Annotated[str, Rules(pattern=r"^[a-z0-9][A-Za-z0-9_./:@-]*$")] = "traefik:v3.7.1"
+    image: Annotated[str, Rules(pattern=r"^[a-z0-9][A-Za-z0-9_./:@-]*$")] = "traefik:v3.7.23"
     options: tuple[Annotated[Line, Rules(_option)], ...] = ()
+    ports: tuple[_Port, ...] = ()
+    subnet: Cidr | None = None

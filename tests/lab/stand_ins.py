@@ -18,6 +18,7 @@ from lab.mirror import ensure_packages
 from lab.process import made_once, put_link
 from lab.registry import busybox_root, write_image
 from lab.spec import LabSpec
+from metalswarm.settings.https import HttpsSpec
 from metalswarm.wait import Run
 from tests.lab.postgres import BIN, postgres_root
 from tools.acme import TRAEFIK_VERSION, traefik
@@ -50,15 +51,18 @@ def ensure_stand_in(spec: LabSpec, name: str) -> Path:
         with TemporaryDirectory() as work:
             _RECIPES[name](spec, image, Path(work))
 
-    key = hashlib.sha256(Path(__file__).read_bytes() + TRAEFIK_VERSION.encode()).hexdigest()[:12]
+    key = hashlib.sha256(Path(__file__).read_bytes() + f"{TRAEFIK_VERSION} {HttpsSpec.image}".encode()).hexdigest()[:12]
     return made_once(spec.cache / f"stand-in-{name}-{key}", make)
 
 
 def _traefik(spec: LabSpec, image: Path, work: Path) -> None:
-    """conda-forge's build needs no library, but the dynamic loader, which is in /lib64 or /lib."""
+    """conda-forge's build needs no library, but the dynamic loader, which is in /lib64 or /lib.
+
+    It gets the tag of the default image, whose patch release conda-forge may not have.
+    """
     loader = _loader(spec)
     files = {"traefik": traefik(), f"lib64/{loader.name}": loader, f"lib/{loader.name}": loader}
-    write_image(image, [f"v{TRAEFIK_VERSION}"], [_layer(files)], {"Entrypoint": ["/traefik"]})
+    write_image(image, [HttpsSpec.image.partition(":")[2]], [_layer(files)], {"Entrypoint": ["/traefik"]})
 
 
 def _python(spec: LabSpec, image: Path, work: Path) -> None:

@@ -27,13 +27,18 @@ def configuration(records: Records) -> str:
 
 
 def _challenge_routes(address: str, marker: str) -> dict[str, Any]:
-    """Send challenges to lego. The marker's path answers as soon as a proxy does that."""
+    """Send challenges to lego. The marker's path answers as soon as a proxy does that.
+
+    A challenge arrives on port 443 if a CDN in front of the proxy redirects all requests to HTTPS.
+    """
     to_lego = {"rule": f"PathPrefix(`{_CHALLENGES}`)", "service": "lego", "priority": _PRIORITY}
     to_marker = {"rule": f"Path(`{_CHALLENGES}{marker}`)", "service": "ping@internal", "priority": _PRIORITY + 1}
-    return {
-        "routers": {"lego": {**to_lego, "entryPoints": ["web"]}, "lego-marker": {**to_marker, "entryPoints": ["web"]}},
-        "services": {"lego": {"loadBalancer": {"servers": [{"url": f"http://{address}"}]}}},
+    routers = {
+        "lego": {**to_lego, "entryPoints": ["web"]},
+        "lego-secure": {**to_lego, "entryPoints": ["websecure"]},
+        "lego-marker": {**to_marker, "entryPoints": ["web"]},
     }
+    return {"routers": routers, "services": {"lego": {"loadBalancer": {"servers": [{"url": f"http://{address}"}]}}}}
 
 
 def has_marker(address: str, marker: str) -> bool | None:

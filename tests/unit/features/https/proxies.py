@@ -84,6 +84,7 @@ class Swarm(socketserver.ThreadingUnixStreamServer):
         options = (
             f"--entrypoints.web.address={address}:80",
             f"--entrypoints.websecure.address={address}:443",
+            f"--entrypoints.metalswarm.address={address}:8403",
             f"--providers.file.directory={home}/proxy",
             f"--providers.swarm.endpoint=unix://{self.server_address}",
         )
