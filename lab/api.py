@@ -23,6 +23,7 @@ from lab.machine.power import prepare_machine
 from lab.machine.system import remove_cgroups
 from lab.mirror import ensure_mirror, mirror_daemon
 from lab.network import ensure_network, remove_network
+from lab.own_kernel import ensure_own_kernel
 from lab.process import locked, output, put_link, running
 from lab.register import add_lab, other_lab, remove_lab
 from lab.spec import LabError, LabSpec, lab_file, read_lab, refuse_other_lab, write_lab
@@ -140,12 +141,20 @@ class Lab:
             return ensure_mirror(self.spec, self._run)
         _ensure_key(self.spec.key, f"metalswarm-{self.spec.name}")
         ensure_login(self.spec.bmc_login)
-        put_link(self.spec.directory / "image", ensure_image(self.spec.cache, self.spec.system, self._run))
+        self._link_system()
         started = False
         for host in self.hosts:
             prepare_machine(self.spec, host.spec)
             started |= host.plug()
         return started
+
+    def _link_system(self) -> None:
+        """Link to the base system of the next network installs, and to the kernel of hosts that have their own."""
+        image = ensure_image(self.spec.cache, self.spec.system, self._run)
+        if self.spec.own_kernel:
+            kernel, image = ensure_own_kernel(self.spec, self._run)
+            put_link(self.spec.directory / "kernel", kernel)
+        put_link(self.spec.directory / "image", image)
 
     def _part_down(self, part: Part) -> bool:
         changed = False

@@ -211,8 +211,10 @@ class LabHost:
     def wait_for_ssh(self, *, seconds: float = 60.0) -> None:
         """Wait for the SSH server.
 
+        :param seconds: a host with its own kernel gets five times as long.
         :raises LabError: no greeting within `seconds`; with the state of the host.
         """
+        seconds *= 5 if self._lab.own_kernel else 1
         wait_until(
             "SSH answers",
             # An emulated server greets late, and each connection that is given up makes it slower.

@@ -22,6 +22,7 @@ __all__ = ["docker_cli", "docker_compose", "fill_cache", "install", "install_pac
 _NEEDED = {
     "curl": ("curl",),
     "debian-archive-keyring": (),
+    "e2fsprogs": ("mke2fs",),
     "gcc": ("gcc",),
     "iproute2": ("ip",),
     "ipmitool": ("ipmitool",),

@@ -6,12 +6,11 @@ import re
 import shutil
 from collections.abc import Sequence
 from pathlib import Path
-from tempfile import TemporaryDirectory
 
 from lab.machine.modern import LINK
 from lab.mirror import ensure_program, index_repository
 from lab.process import made_once, output, put_link
-from lab.sources import machine_source
+from lab.sources import download_packages
 from lab.spec import LabSpec, System
 
 __all__ = ["ENGINE_PACKAGES", "download_testing", "make_modern"]
@@ -31,14 +30,7 @@ def make_modern(lab: LabSpec, hosts: Sequence[str]) -> None:
 
 def download_testing(directory: Path, system: System, packages: Sequence[str]) -> None:
     """Download packages of Debian's testing release, without their dependencies."""
-    source = machine_source(system)
-    with TemporaryDirectory(dir=directory) as state:
-        Path(state, "lists/partial").mkdir(parents=True)
-        Path(state, "sources.list").write_text(f"deb {source.options} {source.uri} testing main\n")
-        apt = ["apt-get", "-qq", f"-oDir::Etc::sourcelist={state}/sources.list", "-oDir::Etc::sourceparts=/dev/null"]
-        apt += [f"-oDir::State::lists={state}/lists", f"-oDir::Cache={state}", "-oAPT::Sandbox::User=root"]
-        output([*apt, "update"])
-        output(["env", f"--chdir={directory}", *apt, "download", *packages])
+    download_packages(directory, system, "testing", packages)
 
 
 def _collect(target: Path, system: System, dockerd: Path, uutils: Path) -> None:

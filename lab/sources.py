@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 import subprocess
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -12,7 +13,7 @@ from tempfile import TemporaryDirectory
 from lab.process import namespaced, output
 from lab.spec import System
 
-__all__ = ["DebianSource", "choose_source", "default_source", "machine_source"]
+__all__ = ["DebianSource", "choose_source", "default_source", "download_packages", "machine_source"]
 
 # Ubuntu's apt neither lists Debian's archives nor trusts their keys; the lab installs the package with the keys.
 _KEYS = "[signed-by=/usr/share/keyrings/debian-archive-keyring.gpg]"
@@ -80,3 +81,15 @@ def default_source(system: System) -> DebianSource:
         listed = (root / "etc/apt/sources.list").read_text()
     (base, _), *updates = re.findall(r"^deb (?:\[.*\] )?(\S+) (\S+) main$", listed, re.MULTILINE)
     return DebianSource(base, system.suite, tuple(f"deb {_KEYS} {uri} {suite} main" for uri, suite in updates), _KEYS)
+
+
+def download_packages(directory: Path, system: System, release: str, packages: Sequence[str]) -> None:
+    """Download packages of a Debian release from the archive that has `system`, without their dependencies."""
+    source = machine_source(system)
+    with TemporaryDirectory(dir=directory) as state:
+        Path(state, "lists/partial").mkdir(parents=True)
+        Path(state, "sources.list").write_text(f"deb {source.options} {source.uri} {release} main\n")
+        apt = ["apt-get", "-qq", f"-oDir::Etc::sourcelist={state}/sources.list", "-oDir::Etc::sourceparts=/dev/null"]
+        apt += [f"-oDir::State::lists={state}/lists", f"-oDir::Cache={state}", "-oAPT::Sandbox::User=root"]
+        output([*apt, "update"])
+        output(["env", f"--chdir={directory}", *apt, "download", *packages])

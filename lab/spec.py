@@ -137,6 +137,7 @@ class LabSpec:
         network like real servers, and take a minute instead of a second.
     :ivar redundant: emulated machines have two system disks, two network cards on a switch with LACP and VLANs, and
         Secure Boot with UEFI.
+    :ivar own_kernel: the hosts that are not emulated run User-mode Linux, instead of sharing this machine's kernel.
     :ivar system: system of the next network installs; `up` changes it in an existing lab.
     :ivar cache: folder that all labs share, with image, packages and programs.
     """
@@ -152,6 +153,7 @@ class LabSpec:
     bios: int = 0
     uefi: int = 0
     redundant: bool = False
+    own_kernel: bool = False
     system: System = field(default=System.DEBIAN_13, compare=False)
     directory: Path = CHECKOUT / ".metalswarm" / "lab"
     cache: Path = _CACHE
@@ -271,6 +273,7 @@ class LabSpec:
             bios=int(values.get("bios", 0)),
             uefi=int(values.get("uefi", 0)),
             redundant=bool(values.get("redundant")),
+            own_kernel=bool(values.get("own_kernel")),
             system=System(str(values.get("system", cls.system))),
             directory=Path(str(values["directory"])),
             cache=Path(str(values["cache"])),

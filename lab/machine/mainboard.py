@@ -24,6 +24,7 @@ from lab.machine.bios import Bios
 from lab.machine.disk import DiskState, MachineDisk, install_system
 from lab.machine.emulator import Emulator
 from lab.machine.system import REBOOT_STATUS, boot_command, end_everything, ensure_cgroups, start_system
+from lab.machine.user_mode import shut_down, start_kernel, write_disk_image
 from lab.process import output, replace_file
 from lab.spec import HostSpec, LabSpec, read_lab
 
@@ -104,7 +105,16 @@ class _Mainboard:
         self._disk.mount(image)
         if decision is Boot.INSTALL:
             install_system(self._disk.root, self._lab, self._host)
+            if self._lab.own_kernel:
+                write_disk_image(self._disk.root, self._lab, self._host)
             self._disk.finish(image)
+        return self._run_kernel() if self._lab.own_kernel else self._run_container()
+
+    def _run_kernel(self) -> _End:
+        kernel = start_kernel(self._lab, self._host)
+        return self._watch(kernel, soft=partial(shut_down, self._host), restarts=REBOOT_STATUS.__eq__)
+
+    def _run_container(self) -> _End:
         every = [Fault(0, "", tuple(rule for kind in KINDS for rule in kind.rules()), 0)]
         install_units(self._disk.root, fault_units(read_faults(self._host.faults)), fault_units(every))
         cgroups = ensure_cgroups(self._lab.cgroup, self._host.name)

@@ -113,6 +113,14 @@ def lab(
             rich_help_panel=_MAKING,
         ),
     ] = False,
+    own_kernel: Annotated[
+        bool,
+        typer.Option(
+            "--own-kernel",
+            help="Hosts run User-mode Linux: slower, but with ingress ports and virtual addresses.",
+            rich_help_panel=_MAKING,
+        ),
+    ] = False,
     system: Annotated[
         System,
         typer.Option(help="What the next network installs put on a host.", rich_help_panel=_MAKING),
@@ -131,6 +139,7 @@ def lab(
         "bios": bios,
         "uefi": uefi,
         "redundant": redundant,
+        "own_kernel": own_kernel,
         "system": system,
     }
     context.obj = _Asked(folder, {key: value for key, value in described.items() if _was_given(context, key)})

@@ -136,6 +136,7 @@ def small_lab(
     bios: int = 0,
     uefi: int = 0,
     redundant: bool = False,
+    own_kernel: bool = False,
     system: System = LabSpec.system,
     modern: Sequence[str] = (),
 ) -> Iterator[Lab]:
@@ -143,6 +144,7 @@ def small_lab(
 
     With METALSWARM_TEST_LAB=keep it stays, and the next such run of the test module continues with it.
 
+    :param own_kernel: the hosts run User-mode Linux, so that ingress ports and virtual addresses work.
     :param modern: hosts of the lab's second kind. With METALSWARM_TEST_MODERN=no, they are ordinary hosts.
     """
     if os.geteuid() != 0:
@@ -152,9 +154,8 @@ def small_lab(
     keeper = current_test()[0] if os.environ.get("METALSWARM_TEST_LAB") == "keep" else ""
     with free_slot(keeper) as slot:
         ports = {"bmc_port": bmc_port, "redfish_port": redfish_port}
-        lab = Lab.from_spec(
-            replace(slot, hosts=hosts, **ports, bios=bios, uefi=uefi, redundant=redundant, system=system)
-        )
+        kinds = {"bios": bios, "uefi": uefi, "redundant": redundant, "own_kernel": own_kernel}
+        lab = Lab.from_spec(replace(slot, hosts=hosts, **ports, **kinds, system=system))
         STANDING.append(lab.spec)
         try:
             lab.up()
@@ -242,7 +243,7 @@ def ssh(lab: Lab, name: str, command: str) -> str:
         check=True,
         capture_output=True,
         text=True,
-        timeout=30,
+        timeout=240 if lab.spec.own_kernel else 30,
     ).stdout.strip()
 
 
