@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from metalswarm.advice import on_host
+from metalswarm.advice import Problem, on_host
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.names import BUILT_LABEL, FOR_HOSTS
 from metalswarm.compose.volumes import VOLUME_LABEL, bound_volumes, with_volumes
@@ -19,7 +19,20 @@ from metalswarm.swarm.listing import read_candidates, service_of
 from metalswarm.swarm.placement import NodeCandidate, Service, Task, fits
 from metalswarm.swarm.spec import NAMESPACE
 
-__all__ = ["SwarmServices", "advise", "missing_hosts", "needs_login", "pull_advice", "read_swarm", "settings_of"]
+__all__ = [
+    "STAYS_CLOSED",
+    "PortProblem",
+    "SwarmServices",
+    "advise",
+    "missing_hosts",
+    "needs_login",
+    "pull_advice",
+    "read_swarm",
+    "settings_of",
+]
+
+STAYS_CLOSED = "new tasks have not corrected that"
+"""Cause of a failed release whose ports a node does not forward."""
 
 # An answer of Docker, not of the registry. Sources: Go's packages net, net/http and crypto/tls.
 _NO_REGISTRY = r"dial |lookup |timeout|refused|no route|unreachable|EOF|reset by peer|handshake|certificate|exceeded"
@@ -27,8 +40,22 @@ _NO_LOGIN = r"denied|unauthorized|authentication|login"
 _LIMITED = r"(?i)too ?many ?requests|rate limit|(?:status|code|HTTP):? 429\b"
 _FAULTY = r"(?i)internal server error|bad gateway|unavailable|gateway time|(?:status|code|HTTP):? 5\d\d\b"
 _NO_SPACE = r"no space left"
+_NO_GOSSIP = (
+    "run `metalswarm doctor`, which checks the ports between the hosts. If it finds nothing, restart Docker Engine on "
+    "the named hosts, which restarts the containers there"
+)
 # Longest list of hosts in one advice.
 _SHOWN = 5
+
+
+@dataclass(frozen=True)
+class PortProblem(Problem):
+    """A problem with the published ports of a service.
+
+    :ivar is_warning: the ports could not be checked, or a host's kernel is unable to forward them.
+    """
+
+    is_warning: bool = False
 
 
 @dataclass(frozen=True)
@@ -41,6 +68,7 @@ class SwarmServices:
     :ivar files: first Compose file of each Docker stack, by the stack's name.
     :ivar manager: host of the manager that was asked.
     :ivar unsupplied: hosts that lack the built image of a service, by its name.
+    :ivar closed_ports: by the service's name.
     """
 
     entries: Sequence[Mapping[str, Any]] = ()
@@ -51,6 +79,7 @@ class SwarmServices:
     files: Mapping[str, str] = field(default_factory=dict)
     manager: str = ""
     unsupplied: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    closed_ports: Mapping[str, PortProblem] = field(default_factory=dict)
 
 
 def read_swarm(api: DockerApi, fleet: Fleet | None = None, cluster: str = "") -> SwarmServices:
@@ -135,6 +164,7 @@ class _Case:
             (r"No such image: ([^\s()]+)(?: \((.*)\))?", self._image),
             (r"port already in use", self._port),
             (r"(?:address already in use|port is already allocated)(?: \((.*)\))?", self._taken_port),
+            (STAYS_CLOSED, lambda _: _NO_GOSSIP),
             (r"max replicas per node", lambda _: self._enlarge("raise `max_replicas_per_node`")),
             (r"insufficient resources", self._resources),
             (r"missing plugin", lambda _: f"install the plugin that {self.name} needs on the hosts"),

@@ -1,0 +1,215 @@
+"""Published ports that the nodes do not forward, and the replacement of tasks that opens them.
+
+A node ignores each task that starts while a task of its service with other ingress ports still runs. So a rolling
+change of ports ends with closed ports, or with only some of the tasks behind them. Source: moby, issue 41364.
+After a second change, a node may also lose rules that it only writes for the first task of a service.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator, Sequence
+from dataclasses import dataclass, field
+
+from metalswarm.advice import UP
+from metalswarm.cluster.preview import names_in_short
+from metalswarm.consul.connect import reachable_hosts
+from metalswarm.context import Context
+from metalswarm.deployment.ingress_restart import (
+    Restart,
+    is_wanted,
+    ready_nodes,
+    running_tasks,
+    services_named,
+    tasks_of,
+    update_status,
+)
+from metalswarm.deployment.objects import Entry, id_of, name_of
+from metalswarm.deployment.verify import await_rollbacks
+from metalswarm.docker.api import DockerApi
+from metalswarm.errors import Cancelled, MetalError
+from metalswarm.parallel import in_parallel
+from metalswarm.swarm.advice import STAYS_CLOSED, PortProblem
+from metalswarm.swarm.forwarding import Forwarding, Gap, describe_gaps, find_gaps, ingress_ports, read_forwarding
+from metalswarm.swarm.images import connect
+from metalswarm.swarm.listing import read_candidates
+from metalswarm.swarm.service_state import Phase, ServiceState, is_job
+from metalswarm.swarm.services import Managers
+from metalswarm.wait import Pending, wait_until
+
+# Time in which Swarm's gossip tells all nodes about a task. A status has less time than an update.
+_GOSSIP_SECONDS, _QUICK_GOSSIP_SECONDS = 60.0, 8.0
+# In these states, tasks come and go, or a replacement would start more tasks of a version that fails.
+_UNSETTLED = ("updating", "paused", "rollback_started", "rollback_paused")
+
+
+@dataclass
+class _Survey:
+    """The answers of the nodes about some services.
+
+    :ivar gaps: by service.
+    :ivar unread: the reason, by host.
+    """
+
+    services: Sequence[str] = ()
+    gaps: dict[str, list[Gap]] = field(default_factory=dict)
+    without_ipvs: list[str] = field(default_factory=list)
+    unread: dict[str, str] = field(default_factory=dict)
+
+    @property
+    def locally_wrong(self) -> set[str]:
+        """The services for which waiting does not help, because a node is wrong about one of its own tasks."""
+        return {name for name, gaps in self.gaps.items() if any(gap.is_local for gap in gaps)}
+
+    def problems(self) -> Iterator[tuple[str, PortProblem]]:
+        for name in self.services:
+            if name in self.gaps:
+                cure = f"{UP}: it replaces the tasks of {name}, which corrects its ports"
+                yield name, PortProblem(describe_gaps(self.gaps[name]), cure)
+            elif self.without_ipvs:
+                what = f"its ingress ports are closed on {names_in_short(self.without_ipvs)}, whose kernel has no IPVS"
+                cure = "install a kernel with the module ip_vs, or publish the ports with `mode: host`"
+                yield name, PortProblem(what, cure, is_warning=True)
+            elif self.unread:
+                why = next(iter(self.unread.values()))
+                what = f"its ingress ports were not checked on {names_in_short(list(self.unread))} ({why})"
+                yield name, PortProblem(what, "run `metalswarm doctor`, which examines the hosts", is_warning=True)
+
+
+def port_problems(ctx: Context, cluster: str, api: DockerApi, services: Sequence[Entry]) -> dict[str, PortProblem]:
+    """Ask the nodes about the ingress ports of these services. Return the problems by the service's name."""
+    return dict(_survey(ctx, cluster, api, services, _QUICK_GOSSIP_SECONDS).problems())
+
+
+def closed_services(ctx: Context, cluster: str, api: DockerApi, services: Sequence[Entry]) -> set[str]:
+    """Return the names of the services whose ports :func:`open_ports` can correct."""
+    return set(_survey(ctx, cluster, api, services, _QUICK_GOSSIP_SECONDS).gaps)
+
+
+def open_ports(
+    ctx: Context,
+    cluster: str,
+    managers: Managers,
+    services: Collection[str],
+    before: Sequence[Entry],
+    named: Collection[str],
+    warn: Callable[[str], None],
+) -> dict[str, ServiceState]:
+    """Replace tasks until the nodes forward the ports of deployed services. Return the services for which that fails.
+
+    A service whose restart the preview has not named gets only a warning.
+
+    :param services: names of those that the update has deployed and awaited.
+    :param before: the services before the update, as the API lists them.
+    :param named: services whose restart the preview has named, even if the update has not changed them.
+    """
+    earlier = {name_of(entry): entry for entry in before}
+    with managers() as api:
+        entries = [entry for entry in services_named(api, services) if _is_settled(entry)]
+        changed = [entry for entry in entries if _has_other_ports(earlier.get(name_of(entry), entry), entry)]
+        kept = _with_kept_tasks(changed, running_tasks(api, changed) if changed else [])
+    may_restart = {*named, *(name_of(entry) for entry in entries if _was_started(earlier.get(name_of(entry)), entry))}
+
+    def ask_nodes(settling: Collection[str] = ()) -> _Survey:
+        with managers() as api:
+            return _survey(ctx, cluster, api, services_named(api, services), _GOSSIP_SECONDS, settling)
+
+    survey = ask_nodes()
+    failures: dict[str, ServiceState] = {}
+    if replaced := kept | (survey.gaps.keys() & may_restart):
+        failures = Restart(ctx, cluster, managers, replaced).in_turn()
+        survey = ask_nodes(replaced)
+    # An interruption cannot help a node that only does not hear of the tasks of other nodes.
+    if stuck := (survey.locally_wrong & replaced) - failures.keys():
+        failures |= Restart(ctx, cluster, managers, stuck).all_at_once()
+        survey = ask_nodes(replaced)
+    await_rollbacks(ctx, managers, replaced)
+
+    for name, problem in survey.problems():
+        if problem.is_warning or name not in replaced:
+            warn(f"{ctx.fleet.clusters[cluster].name}: service {name}: {problem.what}; {problem.next_step}")
+        else:
+            failures.setdefault(name, ServiceState(Phase.FAILS, problem.what, STAYS_CLOSED))
+    return failures
+
+
+def _survey(
+    ctx: Context,
+    cluster: str,
+    api: DockerApi,
+    services: Sequence[Entry],
+    seconds: float,
+    settling: Collection[str] = (),
+) -> _Survey:
+    """Ask the nodes, and ask those again that may only be late.
+
+    :param settling: services whose tasks were replaced, although Swarm may still watch that update.
+    """
+    published = [entry for entry in services if ingress_ports(entry)]
+    published = [entry for entry in published if _is_settled(entry) or name_of(entry) in settling]
+    if not published:
+        return _Survey()
+    ready = ready_nodes(api)
+    hosts = reachable_hosts(ctx, ctx.fleet.clusters[cluster].hosts)
+    nodes = {node.host: node.id for node in read_candidates(api) if node.id in ready and node.host in hosts}
+    survey = _Survey([*map(name_of, published)])
+
+    def read(host: str) -> Forwarding | None:
+        try:
+            return read_forwarding(connect(ctx, host))
+        except Cancelled:
+            raise
+        except MetalError as error:
+            survey.unread[host] = error.brief
+            return None
+
+    def probe() -> bool | Pending:
+        tasks = [*filter(is_wanted, running_tasks(api, published))]
+        asked = sorted({gap.host for gaps in survey.gaps.values() for gap in gaps} or nodes)
+        survey.gaps = {}
+        for host, seen in in_parallel(read, asked).items():
+            if seen and not seen.has_ipvs:
+                survey.without_ipvs.append(host)
+            elif seen:
+                for entry in published:
+                    for gap in find_gaps(host, nodes[host], seen, ingress_ports(entry), tasks_of(entry, tasks)):
+                        survey.gaps.setdefault(name_of(entry), []).append(gap)
+        if survey.gaps.keys() - survey.locally_wrong:
+            return Pending("; ".join(f"{name}: {describe_gaps(gaps)}" for name, gaps in survey.gaps.items()), False)
+        return True
+
+    wait_until("the nodes forward the published ports", probe, deadline=ctx.run.deadline(seconds), interval=2.0)
+    return survey
+
+
+def _with_kept_tasks(services: Sequence[Entry], tasks: Sequence[Entry]) -> set[str]:
+    """Return the services with a task that has outlived a change of ports, in either mode.
+
+    Swarm overlooks new ports if the placement differs too, and the task's node still fits. The second deployment of
+    a service is such a case, because it drops the image's platforms. Source: swarmkit, IsTaskDirty.
+    """
+    return {
+        name_of(service)
+        for service in services
+        for task in tasks_of(service, tasks)
+        if is_wanted(task) and _placement(task["Spec"]) != _placement(service["Spec"]["TaskTemplate"])
+    }
+
+
+def _was_started(before: Entry | None, now: Entry) -> bool:
+    """Return True if this update has started the tasks of a service, or has changed its ports."""
+    if before is None or id_of(before) != id_of(now) or _has_other_ports(before, now):
+        return True
+    return update_status(now).get("StartedAt") not in (None, update_status(before).get("StartedAt"))
+
+
+def _has_other_ports(before: Entry, now: Entry) -> bool:
+    was, will = ((service["Spec"].get("EndpointSpec") or {}).get("Ports") or [] for service in (before, now))
+    return was != will
+
+
+def _is_settled(service: Entry) -> bool:
+    return not is_job(service) and update_status(service).get("State") not in _UNSETTLED
+
+
+def _placement(template: Entry) -> Entry:
+    return {key: value for key, value in (template.get("Placement") or {}).items() if value}
