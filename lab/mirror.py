@@ -262,8 +262,10 @@ def ensure_mirror(spec: LabSpec, run: Run) -> bool:
 
 class _Handler(SimpleHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
+    # BuildKit tries TLS first, and continues without it only if the refusal begins with a status line.
+    default_request_version = "HTTP/1.0"
     # A mirror of another version is started anew. Increase the number when this class changes.
-    server_version = "LabMirror/2"
+    server_version = "LabMirror/3"
     timeout = 60
 
     def guess_type(self, path: str | os.PathLike[str]) -> str:
