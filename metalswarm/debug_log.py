@@ -18,6 +18,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from metalswarm.errors import InputError
+from metalswarm.masking import masked
 
 _LEVEL, _FILE = "METALSWARM_LOG", "METALSWARM_LOG_FILE"
 _DEFAULT_FILE = ".metalswarm/debug.log"
@@ -83,7 +84,7 @@ def logged(protocol: str, host: str, request: str) -> Iterator[Call]:
 
 
 def _shown(request: str) -> str:
-    words = request.split()
+    words = masked(request).split()
     if _has_secret_settings.is_set():
         return " ".join(words[:1])
     return _PRIVATE_PARTS.sub("[hidden]", " ".join(words))[:_LONGEST]

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import IO, Any
 
 from metalswarm.actions import Action, Verb
+from metalswarm.masking import masked
 
 __all__ = ["Operation", "UpdateLog", "read_log", "read_logs"]
 
@@ -77,14 +78,14 @@ class UpdateLog:
         try:
             yield
         except BaseException as error:
-            self._write(urn, ends=self.mask(str(error)).partition("\n")[0] or type(error).__name__)
+            self._write(urn, ends=masked(str(error)).partition("\n")[0] or type(error).__name__)
             raise
         self._write(urn, ends="")
 
     def progress(self, urn: str | None, line: str) -> None:
         """Log a progress line of an operation."""
         if urn and self._file:
-            self._write(urn, says=self.mask(line))
+            self._write(urn, says=masked(line))
 
     def record(self, urn: str | None, action: Action) -> None:
         """Log an action of an operation."""

@@ -36,6 +36,14 @@ def pytest_collection() -> Iterator[None]:
         gc.enable()
 
 
+@pytest.fixture(autouse=True)
+def no_earlier_secrets() -> None:
+    """Forget the secrets of other tests, as a new process would."""
+    from metalswarm import masking
+
+    masking._known = masking._Known()
+
+
 @pytest.fixture(scope="session")
 def pulumi_bin() -> Path:
     """Give the path of the Pulumi CLI, which the first run on a machine may have to build."""

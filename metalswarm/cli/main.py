@@ -6,7 +6,6 @@ import sys
 from collections.abc import Sequence
 from importlib import import_module
 from importlib.metadata import version
-from io import StringIO, TextIOWrapper
 from itertools import pairwise
 from typing import Annotated, Any
 
@@ -15,6 +14,7 @@ from typer.core import TyperGroup
 
 from metalswarm.advice import naming_stack
 from metalswarm.cli.help import GROUPS, prepare_help, write_commands
+from metalswarm.cli.streams import prepare_streams
 from metalswarm.debug_log import start_debug_log
 from metalswarm.errors import InputError, MetalError, SettingsError
 from metalswarm.project.checkout import CHECKOUT
@@ -76,7 +76,7 @@ def main() -> None:
 
     Exit code 2 means invalid arguments or settings, 1 any other error.
     """
-    _prepare_output()
+    prepare_streams(sys.argv[1:])
     try:
         _refuse_empty(sys.argv[1:])
         if log := start_debug_log():
@@ -95,16 +95,6 @@ def main() -> None:
         sys.stderr.write(f"metalswarm: {error.filename or 'failed'}: {error.strerror or error}\n")
         # An error with a file name is mostly a wrong path in the arguments.
         sys.exit(2 if error.filename else 1)
-
-
-def _prepare_output() -> None:
-    for name in ("stdout", "stderr"):
-        stream = getattr(sys, name)
-        if stream is None:  # closed by the caller, as with `>&-`
-            setattr(sys, name, StringIO())
-        elif isinstance(stream, TextIOWrapper):
-            # A file name may have bytes that are no text.
-            stream.reconfigure(errors="backslashreplace")
 
 
 def _stack_option(arguments: Sequence[str]) -> str:

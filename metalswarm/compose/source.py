@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import errno
 import hashlib
-import json
 import os
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from functools import cached_property
 from pathlib import Path, PurePosixPath
 from typing import Any, NamedTuple
 
@@ -18,6 +18,7 @@ from metalswarm.compose.document import Map, Text, check_aliases, entries, read_
 from metalswarm.compose.newer_forms import awaited_services, find_refused, older_forms
 from metalswarm.compose.variables import escape, find_faults, substitute
 from metalswarm.errors import SettingsError
+from metalswarm.masking import BY_CHANCE, Mask, as_variables
 from metalswarm.settings.problems import Path as Place
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import DockerStackSpec
@@ -25,7 +26,6 @@ from metalswarm.settings.yaml_files import decode
 
 __all__ = ["Fault", "Source", "below", "read_file", "read_source", "secret_values", "variables_in"]
 
-_BY_CHANCE = 3
 _LARGEST_FILE = 16 * 2**20
 
 
@@ -111,17 +111,15 @@ class Source:
 
     def holds_secret(self, text: str) -> bool:
         """Return True if a secret of the stack is in a text. A short one is in any text by chance."""
-        return any(len(secret) > _BY_CHANCE and secret in text for secret in (*self.secrets.values(), *self.hidden))
+        return any(len(secret) > BY_CHANCE and secret in text for secret in (*self.secrets.values(), *self.hidden))
 
     def masked(self, text: str) -> str:
-        """Return a text with the name of each secret in place of its value."""
-        names = {**self.hidden, **{value: name for name, value in self.secrets.items()}}
-        # Docker writes some values in quotes, with escapes.
-        names |= {json.dumps(value)[1:-1]: name for value, name in names.items()}
-        values = sorted((value for value in names if len(value) > _BY_CHANCE), key=len, reverse=True)
-        return (
-            re.sub("|".join(map(re.escape, values)), lambda found: f"${{{names[found[0]]}}}", text) if values else text
-        )
+        """Mask a text for the state, which must not depend on the other secrets that this process has read."""
+        return self._mask(text)
+
+    @cached_property
+    def _mask(self) -> Mask:
+        return Mask(as_variables({**self.hidden, **{value: name for name, value in self.secrets.items()}}))
 
 
 _ABSOLUTE = ".absolute"

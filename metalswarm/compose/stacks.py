@@ -15,8 +15,10 @@ from metalswarm.compose.program import find_compose
 from metalswarm.compose.project import Workspace, read_project
 from metalswarm.compose.proxy import proxy_stack
 from metalswarm.compose.routes import may_have_routes
+from metalswarm.compose.secret_values import secrets_of
 from metalswarm.compose.source import Source, read_source
 from metalswarm.compose.workloads import translate_workloads
+from metalswarm.masking import keep_stack_secrets
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.problems import Path as Place
 from metalswarm.settings.problems import Problems
@@ -62,7 +64,9 @@ def read_sources(
     if spec.workloads:
         found.append(translate_workloads(spec, root, values, problems))
     problems.raise_if_any()
-    return tuple(_in_cluster(source, spec) for source in found if source is not None)
+    sources = tuple(_in_cluster(source, spec) for source in found if source is not None)
+    keep_stack_secrets(cluster, secrets_of(sources, public=" ".join([spec.name, *fleet.hosts, *spec.stacks])))
+    return sources
 
 
 def _read_projects(cluster: ClusterSpec, workspace: Workspace, problems: Problems) -> dict[str, Source | None]:

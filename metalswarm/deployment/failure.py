@@ -15,6 +15,7 @@ from metalswarm.deployment.release import Release
 from metalswarm.deployment.steps import Steps
 from metalswarm.deployment.verify import running_images
 from metalswarm.errors import ClusterError
+from metalswarm.masking import masked_output
 from metalswarm.swarm.advice import SwarmServices, advise, read_swarm
 from metalswarm.swarm.listing import service_of, task_of
 from metalswarm.swarm.service_state import is_job
@@ -32,15 +33,13 @@ def explain_failures(steps: Steps, sources: Sequence[Source]) -> ClusterError:
     ctx = steps.ctx
     with steps.managers() as api:
         swarm, tasks = read_swarm(api, ctx.fleet, steps.cluster), api.all_tasks()
-    by_name = {source.name: source for source in sources}
     before = {name_of(entry): entry for entry in steps.before}
     causes, details, cures, ways_back = list[str](), list[str](), list[str](), list[str]()
     for release in steps.releases:
         if release.has_failed:
             failure = _Failure(ctx, release, swarm, tasks)
-            masked = secrets_mask(by_name[release.name], release.stack)
-            causes += map(masked, failure.causes())
-            details += (masked(line)[:_LONGEST_LINE] for line in (*failure.versions(), *failure.output()))
+            causes += map(masked_output, failure.causes())
+            details += (masked_output(line)[:_LONGEST_LINE] for line in (*failure.versions(), *failure.output()))
             cures += failure.cures()
             ways_back += failure.way_back(before)
     cluster = ctx.fleet.clusters[steps.cluster].name
@@ -52,13 +51,7 @@ def explain_failures(steps: Steps, sources: Sequence[Source]) -> ClusterError:
 
 
 def secrets_mask(source: Source, stack: Deployment) -> Callable[[str], str]:
-    """Return a function that hides a stack's secrets in a line. A task may print them, and the state keeps errors."""
-    values = {**source.unshown, **source.hidden, **{value: name for name, value in source.secrets.items()}}
-    for name, entry in (stack.document.get("secrets") or {}).items():
-        if entry.get("file"):
-            values[stack.files[entry["file"].removeprefix("./")].decode(errors="replace")] = name
-    lines = {line.strip(): name for value, name in values.items() for line in value.splitlines()}
-    return replace(source, hidden=lines).masked
+    return masked_output
 
 
 class _Failure:

@@ -12,6 +12,7 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
+from metalswarm.masking import keep_secrets
 from metalswarm.settings.seeds import Seeds, seed_of
 
 __all__ = ["SEED_BYTES", "ClusterSecrets", "Rotation", "derive", "derive_ec_key", "derive_serial", "fingerprint"]
@@ -93,6 +94,9 @@ class ClusterSecrets:
     _seed: bytes = field(repr=False)
     _acl: int = field(repr=False)
 
+    def __post_init__(self) -> None:
+        keep_secrets({self.gossip_key: "consul-gossip-key", self.management_token: "consul-token"})
+
     @classmethod
     def derive(cls, seed: Seeds, cluster: str, identity: Rotation) -> ClusterSecrets:
         """Return the secrets of `cluster` at the given rotation numbers."""
@@ -107,7 +111,7 @@ class ClusterSecrets:
 
     def agent_token(self, host: str) -> str:
         """Return the secret id of the Consul agent on `host`, a UUID."""
-        return self._token("agent", host)
+        return _kept_secret(self._token("agent", host))
 
     def agent_accessor(self, host: str) -> str:
         """Return the accessor id (not secret) of :meth:`agent_token`, a UUID."""
@@ -115,7 +119,7 @@ class ClusterSecrets:
 
     def swarm_token(self, host: str) -> str:
         """Return the secret id with which `host` registers its Swarm node in Consul, a UUID."""
-        return self._token("swarm", host)
+        return _kept_secret(self._token("swarm", host))
 
     def swarm_accessor(self, host: str) -> str:
         """Return the accessor id (not secret) of :meth:`swarm_token`, a UUID."""
@@ -133,6 +137,11 @@ class ClusterSecrets:
 def gossip_key(seed: bytes, cluster: str, generation: int) -> str:
     """Return Consul's gossip key for one generation, 32 bytes in base64. A rotation also needs the previous one."""
     return base64.b64encode(derive(seed, cluster, "gossip", generation)).decode()
+
+
+def _kept_secret(token: str) -> str:
+    keep_secrets({token: "consul-token"})
+    return token
 
 
 def _uuid(seed: bytes, *labels: str | int) -> str:

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 from metalswarm.errors import SettingsError
+from metalswarm.masking import keep_secrets
 from metalswarm.settings.seeds import seed_name, store_seed
 from metalswarm.settings.spec import Fleet
 from metalswarm.settings.ssh_login import SshLogin, has_passphrase
@@ -116,6 +117,9 @@ class Credentials:
         """
         if not project and any(not key.startswith(f"{_PROJECT}:") for key in config):
             project = _nearest_project()
+        for source, text in (*config.items(), *env.items()):
+            if source.startswith((f"{_PROJECT}:", f"{_PROJECT.upper()}_")) and not source.endswith("_FILE"):
+                _keep_secret(source, text)
         return cls(
             {key: value for key, value in config.items() if key.startswith((f"{_PROJECT}:", f"{project}:"))},
             {key: value for key, value in env.items() if key.startswith(f"{_PROJECT.upper()}_") or key == _AGENT},
@@ -190,6 +194,7 @@ class Credentials:
         """
         if ":" in profile:
             if key := self._config.get(profile, "").strip():
+                keep_secrets({key: profile})
                 return key
             raise SettingsError(
                 [f"{profile}: is missing; allowed: a secret of this Pulumi project with the vendor's key"],
@@ -292,10 +297,12 @@ class Credentials:
         if f"{variable}_FILE" in self._env:
             path = Path(self._env[f"{variable}_FILE"])
             try:
-                return path.read_text(encoding="utf-8"), f"{variable}_FILE"
+                text = path.read_text(encoding="utf-8")
             except (OSError, UnicodeDecodeError) as error:
                 reason = error.strerror if isinstance(error, OSError) else "is not text"
                 _refuse(f"{variable}_FILE", f"names {path}: {reason}; allowed: a readable text file")
+            _keep_secret(key, text)
+            return text, f"{variable}_FILE"
         raise SettingsError(
             [f"{key}: is missing; allowed: a stack secret, or the environment's {variable} or {variable}_FILE"],
             next_step=correction(key),
@@ -335,6 +342,19 @@ def _names(kind: str, profile: str | None) -> tuple[str, str]:
     """Return the names of a secret in the stack's configuration and in the environment."""
     key = f"{_PROJECT}:{kind}" + (f"-{profile}" if profile else "")
     return key, "_".join([_PROJECT, kind, *([profile] if profile else [])]).upper().replace("-", "_")
+
+
+def _keep_secret(source: str, text: str) -> None:
+    """Hide a secret in all messages.
+
+    :param source: a key of the stack's configuration, or a variable.
+    """
+    name = source.lower().replace("_", "-").removeprefix(f"{_PROJECT}-").removeprefix(f"{_PROJECT}:")
+    kind = name.partition("-")[0]
+    if kind not in _COMMANDS or (kind == "ssh" and "PRIVATE KEY" not in text):
+        return
+    password = _login(text.strip("\r\n"))[1] if kind in ("bmc", "registry") else ""
+    keep_secrets(dict.fromkeys([text, password], name.removeprefix("secret-")))
 
 
 def _login(text: str) -> tuple[str, str]:

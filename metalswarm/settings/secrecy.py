@@ -6,22 +6,14 @@ import json
 import os
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
-from functools import cached_property
-from typing import Any, TypeVar, cast
+from typing import Any
 
-__all__ = ["MASK", "NAMES", "Secrecy", "secure_values"]
+from metalswarm.masking import BY_CHANCE, UNNAMED, Mask
 
-T = TypeVar("T")
-
-MASK = "[secret]"
+__all__ = ["NAMES", "Secrecy", "secure_values"]
 
 NAMES = ("owner", "host", "hook", "cluster", "authority")
 """Inputs that say which resource it is. They are never secret, because URNs and ids have them too."""
-
-# A text up to this length is in any other by chance.
-_BY_CHANCE = 3
-# Messages end a long value with this.
-_CUT = "..."
 
 
 @dataclass(frozen=True)
@@ -58,39 +50,9 @@ class Secrecy:
         """Return True if the text of a secret is in a value."""
         return any(_is_in(text, leaf) for leaf in _leaves(value) for text in self.texts)
 
-    def masked(self, value: T) -> T:
-        """Replace the secrets in a text, or in the texts of maps and sequences."""
-        if not self.texts:
-            return value
-        if isinstance(value, Mapping):
-            return cast(T, {key: self.masked(member) for key, member in value.items()})
-        if isinstance(value, list | tuple):
-            return cast(T, type(value)(map(self.masked, value)))
-        return cast(T, self._masked(value)) if isinstance(value, str) else value
-
-    def _masked(self, text: str) -> str:
-        for piece in self._pieces:
-            text = text.replace(piece, MASK)
-        *cut, rest = text.split(_CUT)
-        return _CUT.join([*map(self._without_beginning, cut), rest])
-
-    def _without_beginning(self, text: str) -> str:
-        """Mask the beginning of a secret at the end of a text."""
-        starts = (
-            at
-            for piece in self._pieces
-            for at in range(max(0, len(text) - len(piece)), len(text) - _BY_CHANCE)
-            if piece.startswith(text[at:])
-        )
-        at = min(starts, default=None)
-        return text if at is None else text[:at] + MASK
-
-    @cached_property
-    def _pieces(self) -> list[str]:
-        """The forms of the secrets in messages, the longest first. An error may quote one line of a script."""
-        lines = {line.strip() for text in self.texts for line in (text, *text.splitlines())}
-        forms = {form for line in lines if len(line) > _BY_CHANCE for form in (line, _quoted(line))}
-        return sorted(forms, key=len, reverse=True)
+    def masked(self, text: str) -> str:
+        """Replace the secrets in a text."""
+        return Mask(dict.fromkeys(self.texts, UNNAMED))(text)
 
 
 def secure_values(stored: Any, decrypted: Any) -> Iterator[Any]:
@@ -109,7 +71,7 @@ def secure_values(stored: Any, decrypted: Any) -> Iterator[Any]:
 
 
 def _is_in(secret: str, text: str) -> bool:
-    return secret == text or (len(secret) > _BY_CHANCE and (secret in text or _quoted(secret) in text))
+    return secret == text or (len(secret) > BY_CHANCE and (secret in text or _quoted(secret) in text))
 
 
 def _quoted(text: str) -> str:

@@ -5,12 +5,14 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 
-from metalswarm.compose.source import Source
+from metalswarm.compose.stacks import read_sources
 from metalswarm.context import Context
 from metalswarm.errors import Cancelled, MetalError, SettingsError
 from metalswarm.escape_codes import strip_escape_codes
 from metalswarm.host.script import HostScript
+from metalswarm.masking import knows_stack_secrets, masked, masked_output
 from metalswarm.swarm.placement import NodeCandidate, Task, cause_of
 
 __all__ = ["TaskErrors", "plain_lines"]
@@ -22,6 +24,7 @@ _LONGEST_PULL = 500
 
 _OUTPUT_LINES = 10
 _SCRIPT = HostScript.load(__package__, "task_errors.sh")
+_COMMAND = re.compile(r"exec: ")
 _KINDS = (
     ("image", r"^No such image: [^\s()]+$"),
     ("port", r":(\d+)\b.*(address already in use|port is already allocated)$"),
@@ -33,12 +36,10 @@ class TaskErrors:
     """Adds details to the errors of tasks. It asks a host once for each service and error, and after a new exit.
 
     :param ctx: its run may be cancelled.
-    :param masks: each hides the secrets of a Docker stack in a line of output. Without any, `explain` hides the
-        secrets that the configuration gives to services.
     """
 
     def __init__(self, ctx: Context, masks: Sequence[Callable[[str], str]] = ()) -> None:
-        self._ctx, self._masks = ctx, masks
+        self._ctx = ctx
         self._known: dict[tuple[str, str], str] = {}
         self._silent: set[str] = set()
 
@@ -54,8 +55,10 @@ class TaskErrors:
         for service, own in tasks.items():
             cause = cause_of(own, overcome=overcome)
             detail = self._detail_of([task for task in own if task.message == cause and task.node in hosts], hosts)
-            message = f"{cause} ({detail})" if detail else cause
-            explained[service] = [replace(task, message=message) if task.message == cause else task for task in own]
+            suffixes = {cause: f" ({detail})"} if detail else {}
+            explained[service] = [
+                replace(task, message=self._error_of(task, hosts) + suffixes.get(task.message, "")) for task in own
+            ]
         return explained
 
     def last_output(self, tasks: Sequence[Task], nodes: Sequence[NodeCandidate]) -> list[str]:
@@ -65,7 +68,8 @@ class TaskErrors:
         if not ended:
             return []
         newest = max(ended, key=lambda task: task.created)
-        return plain_lines(self._ask(hosts[newest.node], "output", newest.id, ""))[-_OUTPUT_LINES:]
+        host = hosts[newest.node]
+        return plain_lines(self._masked(self._ask(host, "output", newest.id, ""), host))[-_OUTPUT_LINES:]
 
     def _detail_of(self, failed: Sequence[Task], hosts: Mapping[str, str]) -> str:
         """Return what a host knows about the error that these tasks share."""
@@ -82,22 +86,31 @@ class TaskErrors:
         if key not in self._known:
             host = hosts[task.node]
             answer = self._ask(host, kind, task.id, port)
-            if answer and kind == "output":
-                for mask in self._masks or [self._without_configured_secrets]:
-                    answer = mask(answer)
-            self._known[key] = _detail(answer, kind, host)
+            self._known[key] = _detail(self._masked(answer, host) if kind == "output" else masked(answer), kind, host)
         return self._known[key]
 
-    def _without_configured_secrets(self, output: str) -> str:
-        profiles = {profile for cluster in self._ctx.fleet.clusters.values() for profile in cluster.secrets}
-        hidden: dict[str, str] = {}
-        for profile in sorted(profiles):
+    def _error_of(self, task: Task, hosts: Mapping[str, str]) -> str:
+        """Docker quotes a command that it cannot start, which may have a password."""
+        if quote := _COMMAND.search(task.message):
+            return task.message[: quote.end()] + self._masked(task.message[quote.end() :], hosts.get(task.node, ""))
+        return task.message
+
+    def _masked(self, output: str, host: str) -> str:
+        """Hide the secrets in a text of a task. `status` and the check of a host first have to read the stacks."""
+        if not output:
+            return ""
+        ctx = self._ctx
+        member = ctx.fleet.hosts.get(host)
+        for cluster in [member.cluster] if member and member.cluster else ctx.fleet.clusters:
+            if knows_stack_secrets(cluster):
+                continue
             try:
-                value = self._ctx.credentials.secret(profile)
-            except SettingsError:
-                return f"output not shown: it may contain the secret {profile}, which is not set here"
-            hidden |= {line.strip(): profile for line in value.splitlines()}
-        return Source("", {}, hidden=hidden).masked(output)
+                values = {profile: ctx.credentials.secret(profile) for profile in ctx.fleet.clusters[cluster].secrets}
+                read_sources(ctx.fleet, cluster, ctx.folder, values, partial(ctx.last_plans, cluster))
+            except SettingsError as error:
+                cause = error.problems[0].partition("; allowed")[0]
+                return f"output not shown, because its secrets are unknown here: {cause}"
+        return masked_output(strip_escape_codes(output))
 
     def _ask(self, host: str, kind: str, task: str, port: str) -> str:
         """Return the output of the script; empty if the host does not answer."""

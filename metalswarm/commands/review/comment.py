@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from metalswarm.commands.review.approval import Loss, Verdict, decide
 from metalswarm.commands.review.pull_request import Repository
+from metalswarm.masking import masked
 
 __all__ = ["StackComment"]
 
@@ -41,5 +42,6 @@ class StackComment:
 
     def write(self, text: str) -> None:
         """Replace the text. An empty one deletes the comment."""
+        text = masked(text)
         if [comment.body for comment in self._before] != [text]:
             self._repository.write_comment(self._number, self._before, text)

@@ -13,6 +13,7 @@ import httpx
 from metalswarm.commands.review.approval import LABEL, Label, Loss, comment_mark
 from metalswarm.errors import InputError, MetalError
 from metalswarm.logged_http import LoggedClient
+from metalswarm.masking import masked
 
 __all__ = ["Comment", "Repository"]
 
@@ -90,7 +91,7 @@ class Repository:
 
     def create_pull(self, branch: str, base: str, title: str, body: str) -> dict[str, Any]:
         """Open a pull request, and return it."""
-        wanted = {"head": branch, "base": base, "title": title, "body": body}
+        wanted = {"head": branch, "base": base, "title": masked(title), "body": masked(body)}
         return dict(self._ask("POST", "pulls", json=wanted).json())
 
     def set_check(self, commit: str, *, passed: bool) -> bool:

@@ -8,8 +8,8 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from metalswarm.actions import Action
+from metalswarm.masking import masked
 from metalswarm.settings.codec import decode, encode
-from metalswarm.settings.secrecy import Secrecy
 from metalswarm.settings.seeds import describe_number
 
 __all__ = ["Report", "Settings", "changed_settings"]
@@ -40,9 +40,13 @@ class Report:
     will: tuple[Action, ...] = ()
     may: tuple[Action, ...] = ()
 
-    def masked(self, secrecy: Secrecy) -> Report:
-        """Return the report without the secrets among the settings."""
-        return replace(self, lines=secrecy.masked(self.lines), settings=secrecy.masked(self.settings))
+    def masked(self) -> Report:
+        """Return the report without secrets."""
+        settings = {
+            host: {key: tuple(map(masked, values)) for key, values in changes.items()}
+            for host, changes in self.settings.items()
+        }
+        return replace(self, lines=tuple(map(masked, self.lines)), settings=settings)
 
     def message(self) -> str:
         """Return the log message that carries the report to `metalswarm plan`.

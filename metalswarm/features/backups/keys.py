@@ -15,6 +15,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from metalswarm.errors import SettingsError
+from metalswarm.masking import keep_secrets
 from metalswarm.pki.secrets import derive
 from metalswarm.settings.credentials import Credentials, correction
 
@@ -23,12 +24,18 @@ _VARIABLE = re.compile(r"(AWS_[A-Z_]+|RESTIC_(?:REST_USERNAME|REST_PASSWORD|PASS
 
 
 def repository_password(seed: bytes, cluster: str) -> str:
-    return derive(seed, cluster, "volume backups", "password").hex()
+    return _password(seed, cluster, "password")
 
 
 def keeper_password(seed: bytes, cluster: str) -> str:
     """Return the HTTP password with which members read a keeper's repository and add to it."""
-    return derive(seed, cluster, "volume backups", "login").hex()
+    return _password(seed, cluster, "login")
+
+
+def _password(seed: bytes, cluster: str, purpose: str) -> str:
+    password = derive(seed, cluster, "volume backups", purpose).hex()
+    keep_secrets({password: f"backup-{purpose}"})
+    return password
 
 
 def keeper_login(seed: bytes, cluster: str) -> str:

@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 
 from metalswarm.debug_log import hide_arguments
+from metalswarm.masking import keep_secret_settings, masked
 from metalswarm.runtime.command.selected import for_stack
 from metalswarm.settings.secrecy import Secrecy
 
@@ -59,18 +60,19 @@ class Session:
         """Add to the secrets."""
         with self._lock:
             self.secrecy |= secrecy
+        keep_secret_settings(secrecy.texts)
         if secrecy:
             hide_arguments()
 
     def progress(self, line: str) -> None:
         """Show one line on the current resource while the operation runs; without an engine, write it to stderr."""
-        line = self.secrecy.masked(line)
+        line = masked(line)
         if self._teller is None or not self._teller(self._urn.get(), line):
             sys.stderr.write(line + "\n")
 
     def warn(self, line: str) -> None:
         """Attach a warning to the current resource; without an engine, write it to stderr."""
-        line = self.secrecy.masked(line)
+        line = masked(line)
         if urn := self._urn.get():
             line = for_stack(line, urn.split(":")[2])
         if self._warner is None or not self._warner(self._urn.get(), line):

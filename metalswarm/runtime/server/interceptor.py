@@ -15,6 +15,7 @@ from pulumi.runtime.proto import provider_pb2
 
 from metalswarm.compat.docker_requests import answer_released
 from metalswarm.errors import Cancelled, MetalError
+from metalswarm.masking import masked
 from metalswarm.runtime.command.selected import RUN, for_stack
 from metalswarm.runtime.provider.partial import guard_partial
 from metalswarm.runtime.provider.process import process
@@ -88,10 +89,10 @@ class RequestInterceptor(grpc.ServerInterceptor):  # type: ignore[misc]
         error = raised.cause if isinstance(raised, Unfinished) else raised
         if not isinstance(error, MetalError):
             trace = "".join(traceback.format_exception(error))
-            self._debug(process.session.current_urn(), process.session.secrecy.masked(trace))
+            self._debug(process.session.current_urn(), masked(trace))
         # For UNKNOWN and INTERNAL the engine warns that the resource's state may be corrupt.
         code = grpc.StatusCode.CANCELLED if isinstance(error, Cancelled) else grpc.StatusCode.FAILED_PRECONDITION
-        text = process.session.secrecy.masked(error_text(error))
+        text = masked(error_text(error))
         if urn := process.session.current_urn():
             text = for_stack(text, urn.split(":")[2])
         if isinstance(raised, Unfinished):
@@ -118,7 +119,7 @@ class RequestInterceptor(grpc.ServerInterceptor):  # type: ignore[misc]
 def _with_masked_failures(answer: Any) -> Any:
     if isinstance(answer, provider_pb2.CheckResponse):
         for failure in answer.failures:
-            failure.reason = process.session.secrecy.masked(failure.reason)
+            failure.reason = masked(failure.reason)
     return answer
 
 

@@ -57,7 +57,7 @@ def workers(environment: str | None) -> int:
 
 def _summary(log: EngineLog, owner: str) -> dict[str, Any]:
     report = process.preview.report(read_built(owner), is_update=process.has_registered())
-    report = report.masked(process.session.secrecy)
+    report = report.masked()
     log.debug(None, report.message())  # `metalswarm plan` reads it in the events of the engine
     return {"lines": list(report.lines)}
 

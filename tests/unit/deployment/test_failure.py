@@ -1,20 +1,10 @@
-"""What a failed release leaves in its error and in the state."""
+"""What a failed release leaves in the state."""
 
 from __future__ import annotations
 
-from metalswarm.compose.deployment import deployment_of
-from metalswarm.compose.source import Source
-from metalswarm.deployment.failure import secrets_mask
 from metalswarm.deployment.record import Record
 
 STACKS = {"shop": "1", "wiki": "1"}
-
-
-def test_the_output_of_a_task_is_shown_without_its_secrets():
-    key, token = {"key.pem": b"first-half\nsecond-half\n"}, {"TOKEN": "t0ken"}
-    source = Source("shop", {}, attached=key, secrets=token, unshown={"hunter2": "PASSWORD"})
-    masked = secrets_mask(source, deployment_of(source, {"secrets": {"key": {"file": "key.pem"}}}, b"seed"))
-    assert masked("refused: hunter2 t0ken second-half") == "refused: ${PASSWORD} ${TOKEN} ${key}"
 
 
 def test_a_failed_update_of_release_0_4_repeats_all_stacks():

@@ -10,12 +10,14 @@ from typing import Any
 
 import pytest
 
-from metalswarm.compose.source import Source
+from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault
+from metalswarm.masking import keep_stack_secrets
 from metalswarm.settings.credentials import Credentials
 from metalswarm.swarm.placement import NodeCandidate, Task
 from metalswarm.swarm.task_errors import TaskErrors
 from metalswarm.wait import Run
+from tests.unit.small_fleet import document, small_fleet
 
 NODES = [NodeCandidate("id4", "n4", "n4", "worker", open=True)]
 TOKEN = "made-up" * 40
@@ -50,10 +52,11 @@ def ask(tmp_path: Path) -> Callable[..., tuple[str, int]]:
             return SimpleNamespace(stdout=subprocess.run(command, env=path, capture_output=True, text=True).stdout)
 
         ssh = SimpleNamespace(script=script)
-        fleet = SimpleNamespace(facts=lambda _: SimpleNamespace(hold=None))
+        fleet = SimpleNamespace(facts=lambda _: SimpleNamespace(hold=None), hosts={}, clusters=["blue"])
         ctx: Any = SimpleNamespace(run=Run(), fleet=fleet, ssh=SimpleNamespace(connect=lambda *_, **__: ssh))
         ctx.access = lambda _: None
-        errors = TaskErrors(ctx, [Source("shop", {}, secrets={"TOKEN": TOKEN}).masked])
+        keep_stack_secrets("blue", {TOKEN: "TOKEN"})
+        errors = TaskErrors(ctx)
         if output:
             return " ".join(errors.last_output(tasks, NODES)), len(asked)
         if tasks[-1].message:  # a wait sees the first failure before the others
@@ -117,18 +120,38 @@ def test_a_service_that_runs_again_and_a_silent_host_are_left_alone(ask: Callabl
     assert ask(error, programs={}, is_silent=True) == (error.message, 1)
 
 
+STACK = """
+services:
+  web: {image: shop, env_file: web.env, environment: {DB: "${DB}"}, secrets: [key]}
+secrets:
+  key: {file: key.pem}
+"""
+
+
+def explained(project: Path, config: dict[str, str], error: str) -> str:
+    """Return what `status` says about a task."""
+    wanted = document()
+    wanted["clusters"]["blue"]["stacks"] = {"shop": {"files": "shop.yml", "secrets": {"DB": "db"}}}
+    for name, text in {"shop.yml": STACK, "web.env": "PASSWORD=horse\n", "key.pem": "first line\nsecond\n"}.items():
+        (project / name).write_text(text)
+    with Context.open(small_fleet(project, wanted), Credentials(config, {}), Run(), folder=project) as ctx:
+        return TaskErrors(ctx).explain({"web": [task(error, "failed")]}, NODES)["web"][0].message
+
+
 @pytest.mark.parametrize(
     ("config", "shown"),
     [
-        ({"metalswarm:secret-db": f"{TOKEN}\n"}, "refused ${db}"),
-        ({}, "output not shown: it may contain the secret db, which is not set here"),
+        ({"metalswarm:secret-db": f"{TOKEN}\n"}, "refused ${DB} ${PASSWORD} ${key}"),
+        ({}, "output not shown, because its secrets are unknown here: metalswarm:secret-db: is missing"),
     ],
 )
-def test_status_and_host_checks_hide_the_configured_secrets(
-    monkeypatch: pytest.MonkeyPatch, config: dict[str, str], shown: str
+def test_status_and_host_checks_hide_the_secrets_of_the_configuration_and_of_files(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, config: dict[str, str], shown: str
 ) -> None:
-    monkeypatch.setattr(TaskErrors, "_ask", lambda *_: f"refused {TOKEN}")
-    fleet = SimpleNamespace(clusters={"blue": SimpleNamespace(secrets={"db"})})
-    ctx: Any = SimpleNamespace(fleet=fleet, credentials=Credentials(config, {}))
-    (explained,) = TaskErrors(ctx).explain({"web": [task("task: non-zero exit (1)", "failed")]}, NODES)["web"]
-    assert explained.message == f"task: non-zero exit (1) ({shown})"
+    monkeypatch.setattr(TaskErrors, "_ask", lambda *_: f"refused {TOKEN} horse second")
+    assert explained(tmp_path, config, "task: non-zero exit (1)") == f"task: non-zero exit (1) ({shown})"
+
+
+def test_status_hides_a_password_in_a_command_that_cannot_start(tmp_path: Path) -> None:
+    error = 'starting container failed: exec: "redis-server --requirepass {}": executable file not found'
+    assert explained(tmp_path, {"metalswarm:secret-db": TOKEN}, error.format("horse")) == error.format("${PASSWORD}")

@@ -1,0 +1,49 @@
+"""The values of Docker stacks that no message may show."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterable, Iterator
+from pathlib import PurePosixPath
+
+from metalswarm.compose.document import entries, read_document
+from metalswarm.compose.source import Source
+from metalswarm.compose.variables import substitute
+
+_ASSIGNMENT = re.compile(r"^[ \t]*([^\s#=]+)=(.*?)\r?$", re.MULTILINE)
+
+
+def secrets_of(sources: Iterable[Source], public: str) -> dict[str, str]:
+    """Return the name of each secret value.
+
+    :param public: text with the names of hosts and clusters. A variable with such a value gives nothing away.
+    """
+    names: dict[str, str] = {}
+    for source in sources:
+        variables = {**dict(_env_file_values(source)), **source.unshown, **source.hidden}
+        names |= {value: name for value, name in variables.items() if value not in public}
+        names |= {content.decode(errors="replace"): name for name, content in _secret_files(source)}
+        names |= {value: name for name, value in source.secrets.items()}
+    return names
+
+
+def _env_file_values(source: Source) -> Iterator[tuple[str, str]]:
+    """Yield values with their names, for a stack that Docker Compose has not read."""
+    for content in source.env_files.values():
+        for name, value in _ASSIGNMENT.findall(content.decode(errors="replace")):
+            if not any(value in text for text in (*source.files.values(), "true false")):
+                yield value, name
+
+
+def _secret_files(source: Source) -> Iterator[tuple[str, bytes]]:
+    for build in source.builds:
+        yield from build.recipe.secrets.items()
+    if not source.attached:
+        return
+    directory = PurePosixPath(next(iter(source.files))).parent
+    for text in source.files.values():
+        for name, entry in entries(read_document(text), "secrets"):
+            path = os.path.normpath(directory / substitute(str(entry.get("file") or ""), source.environment))
+            if path in source.attached:
+                yield name, source.attached[path]

@@ -1,0 +1,111 @@
+"""The mask for secrets."""
+
+from __future__ import annotations
+
+import base64
+import json
+import shlex
+import subprocess
+import sys
+from urllib.parse import quote
+
+import pytest
+
+from metalswarm.compose.stacks import read_sources
+from metalswarm.deployment.builds.builder import Builder, DockerFailed
+from metalswarm.masking import keep_secret_settings, keep_secrets, masked, masked_output
+from metalswarm.settings.credentials import Credentials
+from metalswarm.wait import Run
+from tests.unit.small_fleet import document, small_fleet
+
+ODD = 'it\'s "c0rrect" $hörse/\\'
+NPMRC = "registry=https://npm.test/\r\n//npm.test/:_authToken=correct-horse\r\n"
+
+
+@pytest.mark.parametrize(
+    "form",
+    [
+        ODD,
+        json.dumps(ODD)[1:-1],
+        json.dumps(ODD, ensure_ascii=False)[1:-1],
+        repr(ODD)[1:-1],
+        shlex.quote(ODD)[1:-1],
+        ODD.replace("$", "$$"),
+        quote(ODD, safe=""),
+        base64.b64encode(ODD.encode()).decode().rstrip("="),
+    ],
+)
+def test_a_secret_is_hidden_however_a_program_quotes_it(form):
+    keep_secrets({f"{ODD}\n": "db"})
+    assert masked(f"refused <{form}>") == "refused <${db}>"
+
+
+@pytest.mark.parametrize(
+    ("secret", "message", "shown"),
+    [
+        (NPMRC, "#7 0.21 //npm.test/:_authToken=correct-horse\n", "#7 0.21 ${db}\n"),
+        (NPMRC, "token correct-horse is invalid", "token ${db} is invalid"),
+        ("postgres://shop:correct-horse@db/shop", "password correct-horse failed", "password ${db} failed"),
+        ('{"api_key": "correct-horse"}', "correct-horse", "${db}"),
+        ("correct-horse-battery", "value correct-ho...: too long", "value ${db}...: too long"),
+        ("https://hooks.test/correct-horse", "allowed: https://...", "allowed: https://..."),
+        ("AWS_DEFAULT_REGION=eu-west-1\n", "s3.eu-west-1.test", "s3.eu-west-1.test"),
+    ],
+)
+def test_the_parts_of_a_secret_are_hidden(secret, message, shown):
+    keep_secrets({secret: "db"})
+    assert masked(message) == shown
+
+
+@pytest.mark.parametrize("value", ["error", "ADMIN", "8080", "shop.example.net", "10.0.0.0/24", "/srv/data"])
+def test_an_ordinary_word_is_hidden_in_the_output_of_programs_and_as_an_encrypted_setting(value):
+    keep_secrets({value: "VALUE"})
+    assert (masked(value), masked_output(value)) == (value, "${VALUE}")
+    keep_secret_settings([value])
+    assert masked(value) == "[secret]"
+
+
+def test_all_credentials_are_hidden_before_their_first_use_but_no_public_key():
+    config = {"metalswarm:bmc-default": "root:bmc-horse", "metalswarm:ssh-default": "ssh-ed25519 AAAA1"}
+    Credentials.from_config(config | {"metalswarm:fleet": "fleet-1"}, {"METALSWARM_HOOK_JOIN": "hook-horse"})
+    shown = masked("bmc-horse hook-horse ssh-ed25519 AAAA1 fleet-1")
+    assert shown == "${bmc-default} ${hook-join} ssh-ed25519 AAAA1 fleet-1"
+
+
+PRINT = """
+import sys, typer
+from metalswarm.cli.streams import prepare_streams
+from metalswarm.masking import keep_secrets
+prepare_streams(sys.argv[1:])
+keep_secrets({"correct-horse": "db"})
+typer.echo("correct-horse")
+sys.stdout.writelines(["correct-horse"])
+raise ValueError("correct" + "-horse")
+"""
+
+
+@pytest.mark.parametrize(("command", "shown"), [("status", "${db}"), ("volume password", "correct-horse")])
+def test_the_command_line_prints_a_secret_only_on_request(command, shown):
+    done = subprocess.run([sys.executable, "-c", PRINT, *command.split()], capture_output=True, text=True)
+    assert done.stdout == f"{shown}\n{shown}"
+    assert done.stderr.endswith("ValueError: ${db}\n")
+
+
+def test_a_failed_build_hides_a_secret_with_several_lines(tmp_path, compose_bin, monkeypatch):
+    text = "services: {web: {build: {context: ., secrets: [npmrc]}}}\nsecrets: {npmrc: {file: npmrc}}\n"
+    # A step prints the file and fails. BuildKit puts the step's number and time before each line.
+    docker = """#!/bin/sh
+    case $1 in version) echo 26 ;; build) printf %s "$METALSWARM_BUILD_0" | sed 's/^/#7 0.21 /'; exit 1 ;; esac"""
+    files = {"shop/compose.yaml": text, "shop/Dockerfile": "FROM scratch\n", "shop/npmrc": NPMRC, "bin/docker": docker}
+    for name, content in files.items():
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text(content)
+    wanted = document()
+    wanted["clusters"]["blue"]["stacks"] = {"shop": {"files": "shop/compose.yaml", "compose": True, "build": True}}
+    fleet = small_fleet(tmp_path, wanted)
+    (source,) = read_sources(fleet, "blue", tmp_path, {})
+    (tmp_path / "bin/docker").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path / "bin"), prepend=":")
+    with pytest.raises(DockerFailed) as failure:
+        Builder(Run().deadline(30), masked_output).build(source.builds[0], "amd64")
+    assert failure.value.seen.endswith("#7 0.21 ${npmrc}\n    #7 0.21 ${npmrc}")
