@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pulumi
-from pulumi.dynamic import CheckFailure, CheckResult, ConfigureRequest, DiffResult, Resource
+from pulumi.dynamic import CheckFailure, CheckResult, DiffResult, Resource
 
 from metalswarm.cluster.diff import plain
 from metalswarm.cluster.dissolving import (
@@ -37,7 +37,6 @@ from metalswarm.cluster.fleet_plan import (
     without_services,
 )
 from metalswarm.cluster.quorum import Judgement
-from metalswarm.commands.environments.sharing import KEEP_SEED
 from metalswarm.compat.plan import read_plan
 from metalswarm.errors import PlanRefused
 from metalswarm.features.plan import FEATURES
@@ -46,7 +45,7 @@ from metalswarm.pki.seed_traces import lacks_mark, seed_outputs
 from metalswarm.policy import REINSTALLS
 from metalswarm.providers.resource import HostResource
 from metalswarm.rollout.disks import reinstalled_hosts
-from metalswarm.runtime.provider.other_stacks import allow_shared_seed, compare_with_other_stacks
+from metalswarm.runtime.provider.other_stacks import compare_with_other_stacks
 from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.provider.stack_state import find_empty, has_swarm
 from metalswarm.settings.codec import decode, encode
@@ -65,10 +64,6 @@ class FleetPlanProvider(HostResource):
 
     def identity(self, props: dict[str, Any]) -> str:
         return f"{props['owner']}/plan"
-
-    def configure(self, req: ConfigureRequest) -> None:
-        super().configure(req)
-        allow_shared_seed(str(req.config.get(KEEP_SEED) or ""))
 
     def check(self, olds: dict[str, Any], news: dict[str, Any]) -> CheckResult:
         process.session.keep_secret(decode(Secrecy, plain(olds or {}).get("secrecy", {})))

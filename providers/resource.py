@@ -155,19 +155,8 @@ class HostResource(ResourceProvider):
         if olds:
             return CheckResult(news, self.validate(self._full(olds), spec))
         self._note(Operation.CREATE, {}, spec)
-        return CheckResult({**self._dropped_inputs(news), **news}, self.validate({}, spec))
-
-    def _dropped_inputs(self, news: dict[str, Any]) -> dict[str, Any]:
-        """Return the inputs that only the replaced resource had, with the values that their absence stands for.
-
-        A saved plan does not record that the replacement of a dependent resource drops an input. The engine would then
-        stop the update halfway, as a violation of the plan.
-        """
-        usual = defaults(self.inputs) if self.inputs else {}
-        return {name: usual.get(name, "") for name in process.replaced_inputs.get(self._subject(news), ())}
-
-    def _subject(self, props: dict[str, Any]) -> tuple[Any, ...]:
-        return self._kind(), props.get("host") or props.get("cluster"), props.get("hook")
+        complete = process.replaced_inputs.complete(self._kind(), news, self._full({}))
+        return CheckResult(complete, self.validate({}, spec))
 
     def diff(self, id_: str, olds: dict[str, Any], news: dict[str, Any]) -> DiffResult:
         seen, spec = self._full(olds), self._full(news)
@@ -191,7 +180,7 @@ class HostResource(ResourceProvider):
         evicts = self.evicts and wants_eviction(seen, spec)
         if replaces:
             # For a dependent of a replaced resource, `news` are its old inputs.
-            process.replaced_inputs[self._subject(news)] = tuple(news)
+            process.replaced_inputs.note(self._kind(), news)
             self._note(Operation.REPLACE, seen, spec, keys=tuple(replaces))
         elif verdict.updates or evicts:
             rolls = self.disruptive.intersection(verdict.updates)

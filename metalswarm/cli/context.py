@@ -96,18 +96,25 @@ def context(
     write_private(tls_folder, tls)
     write_private(meta_folder, {"meta.json": json.dumps(meta)})
     typer.echo(f"docker --context {name} node ls")
-    for line in other_access(fleet, spec, credentials, _accepts):
-        typer.echo(line.replace("metalswarm consul", f"metalswarm consul --stack {stack}") if stack else line, err=True)
+    for line in other_access(fleet, spec, credentials, _accepts, stack=stack or ""):
+        typer.echo(line, err=True)
 
 
 def other_access(
-    fleet: Fleet, cluster: ClusterSpec, credentials: Credentials, accepts: Callable[[str, int], bool] = lambda *_: True
+    fleet: Fleet,
+    cluster: ClusterSpec,
+    credentials: Credentials,
+    accepts: Callable[[str, int], bool] = lambda *_: True,
+    *,
+    stack: str = "",
 ) -> list[str]:
     """Tell how to reach the cluster's Consul and its container manager.
 
     :param accepts: returns True if an address accepts connections on a port.
+    :param stack: the value of `--stack`, which the printed command needs too.
     """
-    lines = [f'Consul: eval "$(metalswarm consul {cluster.name})"']
+    option = f" --stack {stack}" if stack else ""
+    lines = [f'Consul: eval "$(metalswarm consul{option} {cluster.name})"']
     if portainer := cluster.manager.portainer:
         password = credentials.command("secret", portainer.password)
         lines.append(f"Portainer: {console_url(fleet, cluster)}; user admin, password: {password}")

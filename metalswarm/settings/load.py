@@ -211,7 +211,7 @@ _TOP_LEVEL_KEY = re.compile(r"^([A-Za-z][\w.:-]*):(?!\S)", re.MULTILINE)
 
 
 def load_fleet(
-    document: Mapping[str, Any] | None, *, root: Path, owner: str, warnings: list[str] | None = None
+    document: Mapping[str, Any] | None, *, root: Path, owner: str, warnings: list[str] | None = None, stack: str = ""
 ) -> Fleet:
     """Read the settings with their included files and inventories, and check everything.
 
@@ -219,10 +219,11 @@ def load_fleet(
     :param root: the project's folder; paths in the document are relative to it.
     :param owner: `project/stack`, with the present names.
     :param warnings: a list to which probable mistakes are added.
+    :param stack: the stack's present name, if `owner` comes from the state and may have an earlier one.
     :raises SettingsError: with every problem found.
     """
+    stack = stack or owner.rpartition("/")[2]
     if not document and not isinstance(document, list):
-        stack = owner.rpartition("/")[2]
         raise SettingsError(
             [f"Pulumi.{stack}.yaml: config.{FLEET_KEY}: is missing; allowed: the fleet document, a map"],
             next_step="write the first configuration, with the addresses of your servers and BMCs. For example: "
@@ -232,7 +233,7 @@ def load_fleet(
     if not isinstance(document, Mapping):
         problems.add(FLEET_KEY, "has the wrong type", "the fleet document, a map")
         problems.raise_if_any()
-    document = _as_written(document, root / f"Pulumi.{owner.rpartition('/')[2]}.yaml")
+    document = _as_written(document, root / f"Pulumi.{stack}.yaml")
     merged = with_includes(document, root, problems)
     if any(isinstance(file, Mapping) for file in _named_inventory(merged)):
         problems.place = PROGRAM
@@ -242,7 +243,7 @@ def load_fleet(
         read_inventory(_named_inventory(document), root, problems)
         problems.raise_if_any()
     intent = with_boot_files(read_intent(merged, problems), root, problems)
-    _check_new_name(intent.renamed, owner.rpartition("/")[2], problems)
+    _check_new_name(intent.renamed, stack, problems)
     if intent.inventory == []:
         problems.add("inventory", "is missing", "a list of inventory files")
     inventory = read_inventory(intent.inventory or [], root, problems)

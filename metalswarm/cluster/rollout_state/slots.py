@@ -6,7 +6,7 @@ import threading
 import time
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, field, replace
 from functools import partial
 
@@ -263,31 +263,26 @@ class RolloutSlots:
                 return _PASSED_OVER
             return self._cures.get(host) or f"correct the error of {host}"
 
-    @contextmanager
-    def under_way(self, host: str) -> Iterator[None]:
+    def under_way(self, host: str) -> AbstractContextManager[None]:
         """Mark the host as busy during an operation.
 
         Other hosts that find it unavailable then keep waiting for the result.
         """
-        with self._lock:
-            self._busy[host] += 1
-        try:
-            yield
-        finally:
-            with self._lock:
-                self._busy[host] -= 1
-                self._idle_since[host] = time.monotonic()
+        return self._counted(self._busy, host)
+
+    def awaiting_others(self, host: str) -> AbstractContextManager[None]:
+        """Mark an operation that waits for other hosts before it begins, so that it is not taken for a missing one."""
+        return self._counted(self._awaiting, host)
 
     @contextmanager
-    def awaiting_others(self, host: str) -> Iterator[None]:
-        """Mark an operation that waits for other hosts before it begins, so that it is not taken for a missing one."""
+    def _counted(self, operations: Counter[str], host: str) -> Iterator[None]:
         with self._lock:
-            self._awaiting[host] += 1
+            operations[host] += 1
         try:
             yield
         finally:
             with self._lock:
-                self._awaiting[host] -= 1
+                operations[host] -= 1
                 self._idle_since[host] = time.monotonic()
 
     def is_under_way(self, host: str) -> bool:

@@ -6,11 +6,11 @@ import subprocess
 import time
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
 from metalswarm.commands.environments.sharing import (
+    KEEP_SEED,
     describe_shared_seed,
     exposed_stacks,
     needs_keys,
@@ -23,6 +23,7 @@ from metalswarm.commands.environments.states import Environment, environment_of,
 from metalswarm.errors import SettingsError
 from metalswarm.runtime.command.pulumi_cli import ask_pulumi
 from metalswarm.runtime.command.saved_state import read_state
+from metalswarm.runtime.command.selected import RUN
 from metalswarm.runtime.provider.process import process
 from metalswarm.settings.spec import Fleet
 
@@ -31,31 +32,16 @@ _GUARD_SECONDS = 120
 _WARNING_SECONDS = 5
 
 
-@dataclass
-class _Consent:
-    """The stack that the configuration allows to keep its seed; empty for none."""
-
-    stack: str = ""
-
-
-_consent = _Consent()
-
-
-def allow_shared_seed(stack: str) -> None:
-    """Note the value of `metalswarm:keep-seed`."""
-    _consent.stack = stack
-
-
 def compare_with_other_stacks(last: Fleet, new: Fleet) -> None:
     """Refuse a stack that would start with the owner or a seed of another. Warn a stack that runs already.
 
     :param last: settings of the last update.
     :raises PlanRefused: also if a new stack cannot be compared.
     """
-    if not (urn := process.session.current_urn()):
+    if not RUN.stack:
         return  # only Metalswarm's provider server knows the stack's name
-    own = Environment(urn.split(":")[2], new.owner, fleet=new)
-    keeps_seed = _consent.stack == own.name
+    own = Environment(RUN.stack, new.owner, fleet=new)
+    keeps_seed = process.setting(KEEP_SEED) == own.name
     seeds = _seeds() if needs_keys(new) else ()
     if not last.owner or (needs_keys(new) and not needs_keys(last)):
         others = _guard(own, seeds, keeps_seed=keeps_seed)
@@ -87,7 +73,7 @@ def _guard(own: Environment, seeds: Sequence[bytes], *, keeps_seed: bool) -> lis
 def _has_keys(own: Environment) -> bool:
     """Return True if the stack only looks new: for a forced replacement, the engine passes on no earlier settings."""
     with suppress(SettingsError):
-        return bool(environment_of(own.name, read_state(own.owner)).traces)
+        return environment_of(own.name, read_state(own.owner)).has_keys
     return False
 
 

@@ -23,6 +23,7 @@ from metalswarm.runtime.command import cli_process
 from metalswarm.runtime.command.selected import RUN
 from metalswarm.runtime.provider.presence import Presence
 from metalswarm.runtime.provider.preview import Preview
+from metalswarm.runtime.provider.replaced_inputs import ReplacedInputs
 from metalswarm.runtime.provider.session import Session
 from metalswarm.runtime.provider.stall import Stalls
 from metalswarm.runtime.provider.unsaved import Unsaved
@@ -59,8 +60,7 @@ class ProviderProcess:
         self.unsaved = Unsaved(self.data, session, self.seeds)
         self.presence = Presence(session)
         self.stalls = Stalls()
-        # Names of the inputs of each resource that this run replaces.
-        self.replaced_inputs: dict[tuple[Any, ...], tuple[str, ...]] = {}
+        self.replaced_inputs = ReplacedInputs()
         # The first operations of a run begin, and may fail, before its context is open.
         self.slots = RolloutSlots()
         self.update_log = UpdateLog(lambda text: session.secrecy.masked(text))
@@ -130,6 +130,11 @@ class ProviderProcess:
                 "restore `plugins.providers` in Pulumi.yaml"
             )
 
+    def setting(self, key: str) -> str:
+        """Return a value of the stack's configuration; empty if it is not set."""
+        with self._lock:
+            return self._config.get(key, "")
+
     def ctx(self, owner: str) -> Context:
         """Return the context of this run, opened at first use and closed at the end of the process.
 
@@ -141,16 +146,11 @@ class ProviderProcess:
         from metalswarm.runtime.provider.stored_keys import StoredKeys
         from metalswarm.settings.credentials import Credentials
         from metalswarm.settings.load import load_fleet
-        from metalswarm.settings.parse import with_includes
-        from metalswarm.settings.problems import Problems
         from metalswarm.wait import Run
 
         with self._lock:
             if self._ctx is None:
-                document = self.document()
-                is_renamed = "renamed" in with_includes(document, Path.cwd(), Problems())
-                present = f"{owner.rpartition('/')[0]}/{RUN.stack_of(owner)}" if is_renamed else owner
-                fleet = load_fleet(document, root=Path.cwd(), owner=present)
+                fleet = load_fleet(self.document(), root=Path.cwd(), owner=owner, stack=RUN.stack_of(owner))
                 run = Run(
                     cancel=self.session.cancel_event(),
                     progress=self._progress,
