@@ -135,8 +135,11 @@ def assert_staging_opens_only_itself(reader: Reader) -> None:
     trusted, keys = (Path(context["Storage"]["TLSPath"], "docker") for context in contexts)
     client = f"curl --silent --show-error --fail --noproxy '*' --cert {keys}/cert.pem --key {keys}/key.pem"
     reader.type(f"{client} --cacert {keys}/ca.pem https://{reader.address('n4')}:2475/_ping")
-    refusal = reader.refused(f"{client} --cacert {trusted}/ca.pem https://{reader.address('n1')}:2475/_ping")
-    assert re.search("unknown ca|bad certificate|certificate required", refusal), refusal
+    # The reason is in Docker's log. The client can lose it, because the connection is reset.
+    count = "journalctl --unit docker | grep -c 'certificate signed by unknown authority' || true"
+    before = ssh(reader.lab, "n1", count)
+    reader.refused(f"{client} --cacert {trusted}/ca.pem https://{reader.address('n1')}:2475/_ping")
+    wait_for("Docker has refused the certificate", lambda: ssh(reader.lab, "n1", count) != before)
 
     (token,) = re.findall(r'"agent": "([^"]+)"', ssh(reader.lab, "n4", "cat /etc/consul.d/*.json"))
     ask = f"curl -s --cacert /etc/consul.d/tls/ca.pem -H 'X-Consul-Token: {token}' https://localhost:8501/v1/acl/token/self"
