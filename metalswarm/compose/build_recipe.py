@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from metalswarm.compose.builds.context import BuildContext
+from metalswarm.compose.builds.context import BuildContext, TooDeep
 from metalswarm.compose.builds.ignore import IgnoreRules, literal
 from metalswarm.compose.builds.spec import Recipe
 from metalswarm.compose.source import read_file
@@ -28,7 +28,8 @@ _HINTS = {
 _READ = ("additional_contexts", "args", "context", "dockerfile", "dockerfile_inline", "secrets")
 # The hosts decide the platform, and the inputs the tag.
 _NEEDLESS = ("platforms", "tags")
-_KEYS = sorted([*_OPTIONS, *_HINTS, *_READ, *_NEEDLESS])
+_ATTESTATIONS = ("provenance", "sbom")
+_KEYS = sorted([*_OPTIONS, *_HINTS, *_READ, *_NEEDLESS, *_ATTESTATIONS])
 _REMOTE = re.compile(r"[\w+-]+://|git@|service:|github\.com/")
 # These have secrets or change during an update, so no `!` in .dockerignore brings them back.
 _PRIVATE = ("**/.metalswarm", "**/.pulumi")
@@ -51,6 +52,9 @@ class RecipeReader:
     :ivar unneeded: files that describe the deployment. Only a `!` in .dockerignore adds them to a context.
     :ivar private: directories that no context gets.
     :ivar secrets: content of the top-level secrets that this machine has, by name.
+    :ivar secret_files: a context gets one only if a `!` in .dockerignore has its name.
+    :ivar inherits: says whether a path in a context is treated as in release 0.5.
+    :ivar contexts: those that have been read, by their directory and the file with their rules.
     """
 
     root: Path
@@ -58,18 +62,18 @@ class RecipeReader:
     unneeded: Collection[str]
     private: Collection[Path]
     secrets: Mapping[str, bytes] = field(repr=False)
-    _contexts: dict[tuple[Path, Path], BuildContext] = field(default_factory=dict)
+    secret_files: Collection[Path] = ()
+    inherits: Callable[[str], bool] = lambda path: False
+    contexts: dict[tuple[Path, Path], BuildContext] = field(default_factory=dict)
 
     def read(self, keys: Mapping[str, Any]) -> Recipe:
         """Return the recipe.
 
         :raises BadBuild: with the first fault.
         """
-        for key in keys:
-            if key not in _KEYS and not key.startswith("x-"):
-                raise BadBuild(key, "is not supported", ", ".join(_KEYS))
+        _check_keys(keys)
         directory = self._directory("context", keys.get("context", "."))
-        dockerfile = directory / keys.get("dockerfile", "Dockerfile")
+        dockerfile = _find_dockerfile(directory, keys.get("dockerfile", "Dockerfile"))
         text = keys.get("dockerfile_inline", "").encode() or _read_dockerfile(dockerfile)
         _check_target(keys.get("target", ""), text)
         image_contexts, local_contexts = self._more_contexts(keys.get("additional_contexts", {}))
@@ -86,7 +90,7 @@ class RecipeReader:
     def _more_contexts(self, contexts: Mapping[str, str]) -> tuple[list[str], dict[str, BuildContext]]:
         options, local = [], {}
         for name, place in contexts.items():
-            if place.startswith("docker-image://"):
+            if place.startswith(("docker-image://", "service:")):
                 options.append(f"--build-context={name}={place}")
             else:
                 local[name] = self._context("additional_contexts", self._directory("additional_contexts", place))
@@ -101,15 +105,27 @@ class RecipeReader:
 
     def _context(self, key: str, directory: Path, own_rules: Path | None = None) -> BuildContext:
         file = own_rules if own_rules and own_rules.is_file() else directory / ".dockerignore"
-        if (directory, file) not in self._contexts:
+        if (directory, file) not in self.contexts:
             try:
-                self._contexts[directory, file] = BuildContext.read(directory, self._rules(directory, file))
+                self.contexts[directory, file] = self._read_context(directory, self._rules(directory, file))
             except OSError as error:
                 what = f"{error.filename} cannot be read ({error.strerror})"
                 raise BadBuild(key, what, "readable files, and those that .dockerignore lists") from None
+            except TooDeep as error:
+                raise BadBuild(key, str(error), "fewer levels, or that directory in .dockerignore") from None
             except ValueError as error:
                 raise BadBuild(key, str(error), "paths with *, **, ? and [a-z]") from None
-        return self._contexts[directory, file]
+        return self.contexts[directory, file]
+
+    def _read_context(self, directory: Path, rules: IgnoreRules) -> BuildContext:
+        # The patterns for `unneeded` miss a file with a symbolic link on its way.
+        written = (Path(os.path.normpath(self.root.resolve() / path)) for path in self.unneeded)
+        linked = [path for path in written if _real(path.parent) != path.parent or path.is_symlink()]
+        files = {*self.secret_files, *linked}
+        real = {path for file in files for path in (_real(file), _real(file.parent) / file.name)}
+        secret = {os.path.relpath(path, directory) for path in real}
+        transient = {f"{os.path.relpath(above, directory)}/" for path in self.private for above in _real(path).parents}
+        return BuildContext.read(directory, rules, secret=secret, transient=transient, inherits=self.inherits)
 
     def _rules(self, directory: Path, file: Path) -> IgnoreRules:
         def pattern(path: str) -> str:
@@ -119,7 +135,8 @@ class RecipeReader:
         # With these, each commit and each change of `replicas` would be a new image.
         usual = ["**/.git", "**/__pycache__", *map(pattern, self.unneeded)]
         private = [pattern(str(path.resolve())) for path in self.private]
-        return IgnoreRules([*usual, *written, *_PRIVATE, *private, *(f"{pattern('.')}/{name}" for name in _OF_PROJECT)])
+        of_project = [f"{pattern('.')}/{name}" for name in _OF_PROJECT]
+        return IgnoreRules(written, before=usual, after=[*_PRIVATE, *private, *of_project])
 
     def _secret(self, used: Mapping[str, str]) -> tuple[str, bytes]:
         name = used["source"]
@@ -133,6 +150,26 @@ def key_of(flag: str) -> str:
     """Return the key below `build` that an option of `docker build` comes from."""
     flags = {**_OPTIONS, **_HINTS, "additional_contexts": "--build-context"}
     return next(key for key in flags if flags[key] == flag)
+
+
+def _real(path: Path) -> Path:
+    """Unlike `Path.resolve`, accept a loop of links."""
+    return Path(os.path.realpath(path))
+
+
+def _check_keys(keys: Mapping[str, Any]) -> None:
+    for key, value in keys.items():
+        if key not in _KEYS and not key.startswith("x-"):
+            raise BadBuild(key, "is not supported", ", ".join(_KEYS))
+        if key in _ATTESTATIONS and str(value).lower() != "false":
+            raise BadBuild(key, "asks for an attestation, which Docker's classic image store cannot hold", "false")
+
+
+def _find_dockerfile(directory: Path, name: str) -> Path:
+    """Docker also takes the default name in lower case."""
+    if name == "Dockerfile" and not (directory / name).exists() and (directory / "dockerfile").is_file():
+        return directory / "dockerfile"
+    return directory / name
 
 
 def _read_dockerfile(path: Path) -> bytes:

@@ -3,44 +3,61 @@
 from __future__ import annotations
 
 import os
-import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
 from metalswarm.cluster.preview import names_in_short
+from metalswarm.compose.build_bases import BaseImages, short_name, with_tag
 from metalswarm.compose.build_recipe import BadBuild, RecipeReader, key_of
+from metalswarm.compose.builds.context import BuildContext
+from metalswarm.compose.builds.ignore import literal
 from metalswarm.compose.builds.project_files import ProjectFiles
 from metalswarm.compose.builds.spec import Build, Recipe
 from metalswarm.compose.document import entries
-from metalswarm.compose.names import BUILT_LABEL, FOR_HOSTS, FOR_REGISTRY
+from metalswarm.compose.names import BUILT_LABEL, FOR_HOSTS, FOR_REGISTRY, WARNING
 from metalswarm.compose.project_notes import names_registry
+from metalswarm.compose.secret_files import find_secret_files
 from metalswarm.compose.source import Source
 from metalswarm.compose.translated import Translated
 
 
 def tag_built_images(
-    result: Translated, source: Source, root: Path, folder: str, left_out: ProjectFiles | None
+    result: Translated,
+    source: Source,
+    root: Path,
+    folder: str,
+    left_out: ProjectFiles | None,
+    inherits: Callable[[str], bool],
 ) -> tuple[Build, ...]:
     """Write the images into the translation, with faults and notes. Return the builds that make them.
 
     :param source: has the stack's secrets and the names of its files.
     :param folder: directory of the first Compose file, relative to `root`.
+    :param inherits: says whether a path in a context is treated as in release 0.5.
     """
     secret_files = [
         os.path.join(folder, entry["file"]) for _, entry in entries(result.read, "secrets") if "file" in entry
     ]
     left_out = left_out or ProjectFiles()
-    unneeded, private = [*source.written, *secret_files, *left_out.unneeded], left_out.private
-    reader = RecipeReader(root, root / folder, unneeded, private, dict(_secret_contents(result, source.secrets)))
-    recipes = _read_recipes(result, reader, source)
-    services = result.document["services"]
-    # As in Compose, a service without `build` can use the image that another one builds.
-    by_image = {services[name]["image"].removesuffix(":latest"): recipe for name, recipe in recipes.items()}
+    reader = RecipeReader(
+        root,
+        root / folder,
+        unneeded=[*source.written, *secret_files, *left_out.unneeded],
+        private=left_out.private,
+        secrets=dict(_secret_contents(result, source.secrets)),
+        secret_files={*_secret_files(left_out, root), *(root / file for file in secret_files)},
+        inherits=inherits,
+    )
+    written = _read_recipes(result, reader, source)
+    bases = BaseImages(result, written)
+    recipes = _link_recipes(result, bases, written)
     builds: dict[tuple[str, bool], Build] = {}
-    for name, service in services.items():
-        if recipe := recipes.get(name) or by_image.get(service.get("image", "").removesuffix(":latest")):
-            service["image"] = image = f"{_repository(service['image'])}:{recipe.tag}"
+    for name, service in result.document["services"].items():
+        # As in Compose, a service without `build` can use the image that another one builds.
+        builder = bases.builders.get(short_name(service.get("image", "")), "")
+        if recipe := recipes.get(name) or recipes.get(builder):
+            service["image"] = image = with_tag(service["image"], recipe)
             has_registry = names_registry(image)
             labels = service.setdefault("deploy", {}).setdefault("labels", {})
             labels[BUILT_LABEL] = FOR_REGISTRY if has_registry else FOR_HOSTS
@@ -48,12 +65,14 @@ def tag_built_images(
             others = builds[key].services if key in builds else {}
             builds[key] = Build(recipe, {**others, name: image}, has_registry)
     _drop_build_secrets(result)
-    result.notes += [note for recipe in recipes.values() for note in _uncommitted_files(recipe, root)]
+    for (_, rules), context in reader.contexts.items():
+        result.notes += _context_notes(context, os.path.relpath(rules, root.resolve()))
     return tuple(builds.values())
 
 
-def _repository(image: str) -> str:
-    return re.sub(r"(:[^/@]*)?(@.*)?$", "", image).lower()
+def _secret_files(project: ProjectFiles, root: Path) -> Iterator[Path]:
+    for files, environment in project.docker_stacks:
+        yield from find_secret_files([root / file for file in files], environment)
 
 
 def _read_recipes(result: Translated, reader: RecipeReader, source: Source) -> dict[str, Recipe]:
@@ -66,6 +85,16 @@ def _read_recipes(result: Translated, reader: RecipeReader, source: Source) -> d
             if names_registry(service.get("image", "")):
                 recipes[name] = replace(recipes[name], platform=service.get("platform", ""))
             _check_exposure(recipes[name], source)
+        except BadBuild as fault:
+            result.refuse(("services", name, "build", fault.key), fault.what, fault.allowed)
+    return recipes
+
+
+def _link_recipes(result: Translated, bases: BaseImages, services: Iterable[str]) -> dict[str, Recipe]:
+    recipes: dict[str, Recipe] = {}
+    for name in services:
+        try:
+            recipes[name] = bases.link(name)
             _check_shared_tag(recipes[name], recipes)
         except BadBuild as fault:
             result.refuse(("services", name, "build", fault.key), fault.what, fault.allowed)
@@ -111,11 +140,25 @@ def _drop_build_secrets(result: Translated) -> None:
         result.section("secrets").pop(name, None)
 
 
-def _uncommitted_files(recipe: Recipe, root: Path) -> Iterator[str]:
-    for context in (recipe.context, *recipe.more_contexts.values()):
-        if paths := context.uncommitted:
-            rules = os.path.relpath(context.directory / ".dockerignore", root.resolve())
-            yield (
-                f"the build gets {names_in_short(paths)}, which git ignores, so another clone may build another "
-                f"image. List what the image does not need in {rules}"
-            )
+def _context_notes(context: BuildContext, rules: str) -> Iterator[str]:
+    """Name the files that the user should decide about.
+
+    :param rules: path of the context's .dockerignore.
+    """
+    if paths := context.with_content(context.inherited):
+        yield (
+            f"{WARNING}the build gets {', '.join(paths)}, so its image may have secrets. {_edit(paths, rules)}. "
+            "Either edit builds a new image"
+        )
+    if paths := context.with_content(context.withheld):
+        yield f"the build does not get {', '.join(paths)}, which may have secrets. {_edit(paths, rules)}"
+    if paths := context.uncommitted:
+        yield (
+            f"the build gets {names_in_short(paths)}, which git ignores, so another clone may build another "
+            f"image. List what the image does not need in {rules}"
+        )
+
+
+def _edit(paths: Sequence[str], rules: str) -> str:
+    lines = " and ".join(f"`{literal(path)}`" for path in paths)
+    return f"Add {lines} to {rules}, or a line like `!{literal(paths[0])}` if the build needs that file"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from metalswarm.compose.builds.inheritance import BUILD_FACTS, build_facts
 from metalswarm.compose.names import WARNING
 from metalswarm.errors import SettingsError
 
@@ -20,12 +21,12 @@ _ADAPTED, _DOTENV, _NO_DOTENV = "adapted", "dotenv", "no_dotenv"
 def remembered(source: Source) -> dict[str, Any]:
     """Return the facts for the plan of a Docker stack."""
     facts = {_ADAPTED: source.is_adapted, _DOTENV: source.used_dotenv, _NO_DOTENV: source.missing_dotenv}
-    return {key: value for key, value in facts.items() if value}
+    return {key: value for key, value in facts.items() if value} | build_facts(source.builds)
 
 
 def only_remembered(plan: Mapping[str, Any]) -> dict[str, Any]:
     """Return those facts without the rest of a plan, which may hold a secret setting."""
-    return {key: plan[key] for key in (_ADAPTED, _DOTENV, _NO_DOTENV) if key in plan}
+    return {key: plan[key] for key in (_ADAPTED, _DOTENV, _NO_DOTENV, *BUILD_FACTS) if key in plan}
 
 
 def runs_unadapted(stack: str, last_plans: LastPlans) -> bool:

@@ -21,6 +21,7 @@ from metalswarm.compose.output_cache import Output, OutputCache
 from metalswarm.compose.source import Source, below
 from metalswarm.compose.variables import WITH_COMPOSE
 from metalswarm.errors import SettingsError
+from metalswarm.workstation import docker_temporary
 
 __all__ = ["MTU_OPTION", "ConfigCommand", "config_command", "has_docker", "normalise_here", "read_config"]
 
@@ -96,7 +97,7 @@ def normalise_here(source: Source, outputs: OutputCache | None = None) -> dict[s
 
 
 def _run_here(program: str, command: ConfigCommand) -> Output:
-    with tempfile.TemporaryDirectory() as temporary:
+    with tempfile.TemporaryDirectory(dir=docker_temporary()) as temporary:
         for path, content in command.files.items():
             file = Path(temporary, path)
             file.parent.mkdir(parents=True, exist_ok=True)

@@ -26,6 +26,10 @@ _SECONDS = 60
 # Source: docker/cli, cli-plugins/manager/manager_unix.go.
 _PLUGINS = ("/usr/local/lib", "/usr/local/libexec", "/usr/lib", "/usr/libexec")
 _RELATIVE = "--no-path-resolution"
+_SSH_KEY = (
+    "build.ssh: has a key with a path, which Docker Compose cannot pass on; allowed: `ssh: [default]`, after "
+    "`ssh-add` has given the key to your agent"
+)
 
 
 @dataclass(frozen=True)
@@ -88,6 +92,8 @@ def read_with_compose(
         said = re.sub(r"(line \d+: (?:unterminated quoted value|unexpected character)).*", r"\1 in a variable", said)
         broken = "a value has a `${` that begins no variable; put it in single quotes"
         said = re.sub("(?i)invalid template.*", broken, said)
+        if re.search(r"MarshalJSON for type \*?types\.SSHKey", said):
+            said = _SSH_KEY
         raise SettingsError([said.replace(f"{folder.resolve()}/", "") or f"exit status {asked.status}"])
     unset = re.findall(r'The \\?"(\w+)\\?" variable is not set', asked.stderr)
     return Reading(json.loads(asked.stdout.replace("$$", "$")), tuple(sorted(set(unset))))

@@ -14,7 +14,9 @@ from itertools import islice
 from pathlib import Path
 from typing import Any
 
+from metalswarm.compose.builds.inheritance import inherited_paths, without_state
 from metalswarm.compose.builds.project_files import ProjectFiles
+from metalswarm.compose.builds.spec import Build
 from metalswarm.compose.built_images import tag_built_images
 from metalswarm.compose.document import check_aliases, entries, read_document, texts, write_document
 from metalswarm.compose.history import LastPlans, runs_unadapted, unadapted_warning
@@ -90,7 +92,7 @@ def read_project(
         # As in a new clone, where the update would take away the passwords.
         what = f"no value for {', '.join(reading.unset)}, and there is no {project.dotenv}"
         result.refuse((), what, "a value in that file, or in `environment` or `secrets` of the stack")
-    builds = tag_built_images(result, project.source(), root, project.folder, workspace.left_out) if spec.build else ()
+    builds = _read_builds(result, project, workspace, problems) if spec.build else ()
     by_default = spec.adapt is None and result.adapt and bool(result.risks)
     source = replace(project.source(result), renamed=renamed, is_adapted=result.adapt, adapts_by_default=by_default)
     source = replace(source, builds=builds, builder=spec.builder)
@@ -104,6 +106,17 @@ def read_project(
     services = reading.document.get("services") or {}
     depends = {key: tuple(service.get("depends_on") or ()) for key, service in services.items()}
     return replace(source, depends=depends, notes=tuple(f"{name}: {note}" for note in dict.fromkeys(notes)))
+
+
+def _read_builds(result: Translated, project: _Project, workspace: Workspace, problems: Problems) -> tuple[Build, ...]:
+    root, inherits = workspace.root, inherited_paths(result.stack, workspace.last_plans)
+    try:
+        builds = tag_built_images(result, project.source(), root, project.folder, workspace.left_out, inherits)
+    except SettingsError as error:
+        problems.lines += error.problems
+        return ()
+    result.notes += without_state(builds, workspace.last_plans)
+    return builds
 
 
 def _check_builder(spec: DockerStackSpec, problems: Problems, place: Place) -> None:

@@ -27,6 +27,7 @@ from metalswarm.ssh.loop import LoopThread
 from metalswarm.ssh.process import OUTPUT_LIMIT, Completed, Overflow, Vanished, command_line, end, execute
 from metalswarm.ssh.trace import note_round_trips
 from metalswarm.wait import Run
+from metalswarm.workstation import docker_temporary
 
 __all__ = ["ABSENT", "LOADER", "READ", "REMOVE", "WRITE", "File", "Ssh"]
 
@@ -421,7 +422,7 @@ def _tail(text: str) -> str:
 
 
 def _private_folder() -> Path:
-    folder = Path(tempfile.mkdtemp(prefix="ms-"))
+    folder = Path(tempfile.mkdtemp(prefix="ms-", dir=docker_temporary()))
     if len(str(folder)) > _SOCKET_FOLDER_LIMIT:
         folder.rmdir()
         folder = Path(tempfile.mkdtemp(prefix="ms-", dir="/tmp"))

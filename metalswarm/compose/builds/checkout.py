@@ -19,11 +19,13 @@ class Checkout:
     :ivar converted: files that have CRLF only in this clone, as with `core.autocrlf`.
     :ivar executable: the committed flag of each file, if this file system does not keep it.
     :ivar ignored: files and directories that other clones lack.
+    :ivar tracked: files that other clones have.
     """
 
     converted: frozenset[str] = frozenset()
     executable: Mapping[str, bool] = field(default_factory=dict)
     ignored: frozenset[str] = frozenset()
+    tracked: frozenset[str] = frozenset()
 
 
 def read_checkout(directory: Path) -> Checkout:
@@ -33,12 +35,12 @@ def read_checkout(directory: Path) -> Checkout:
         executable[path] = staged.startswith("100755")
         if line_ends.split()[:2] == ["i/lf", "w/crlf"] and "eol=crlf" not in line_ends:
             converted.add(path)
-    if not executable:
+    if not (tracked := frozenset(executable)):
         return Checkout()
     if _git(directory, "config", "-z", "--bool", "core.fileMode") != ["false"]:
         executable = {}
     ignored = _git(directory, "ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory")
-    return Checkout(frozenset(converted), executable, frozenset(path.rstrip("/") for path in ignored))
+    return Checkout(frozenset(converted), executable, frozenset(path.rstrip("/") for path in ignored), tracked)
 
 
 def _git(directory: Path, *arguments: str) -> list[str]:

@@ -6,57 +6,94 @@ import hashlib
 import json
 import os
 import shutil
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
 
 from metalswarm.compose.builds.checkout import Checkout, read_checkout
 from metalswarm.compose.builds.ignore import IgnoreRules
 
+_DEEPEST = 400
+
+
+class TooDeep(Exception):
+    """A context has more levels of directories than Python can copy and remove."""
+
 
 @dataclass(frozen=True)
 class BuildContext:
-    """A directory without its ignored files. Times, owners, the umask and empty directories are not in the digest.
+    """A directory without its ignored files. Times, owners and the umask are not in the digest.
 
-    :ivar files: regular files and symbolic links, relative to the directory.
+    All paths are relative to the directory, and those of directories end with a slash.
+
+    :ivar files: regular files and symbolic links.
+    :ivar empty: directories without content.
+    :ivar withheld: files that are left out only because they have secrets.
+    :ivar inherited: what is treated as in release 0.5, so that the digest stays: files with secrets that the build
+        still gets, and empty directories that are not in the digest.
     """
 
     directory: Path
     digest: str
     files: Sequence[str] = field(repr=False)
-    directories: Sequence[str] = field(repr=False)
+    empty: Sequence[str] = field(repr=False)
+    withheld: Sequence[str]
+    inherited: Sequence[str]
     checkout: Checkout = field(repr=False)
 
     @classmethod
-    def read(cls, directory: Path, rules: IgnoreRules) -> BuildContext:
+    def read(
+        cls,
+        directory: Path,
+        rules: IgnoreRules,
+        *,
+        secret: Collection[str] = (),
+        transient: Collection[str] = (),
+        inherits: Callable[[str], bool] = lambda path: False,
+    ) -> BuildContext:
         """Read all files.
 
-        :raises OSError: one cannot be read.
+        :param secret: files that the build gets only if a rule asks for them.
+        :param transient: directories that Metalswarm creates, and that the build gets only if they have content.
+        :param inherits: says whether a path is treated as in release 0.5.
+        :raises OSError: a file cannot be read.
         """
-        paths = sorted(_walk(directory, "", rules))
+        paths = sorted(path for path in _walk(directory, "", rules) if path not in transient)
+        unasked = [path for path in paths if path in secret and not rules.asks_for(path)]
+        withheld = [path for path in unasked if not inherits(path)]
+        paths = [path for path in paths if path not in withheld]
         files = [path for path in paths if not path.endswith("/")]
-        directories = [path for path in paths if path.endswith("/")]
+        empty = sorted({*paths} - {*files} - {f"{parent}/" for parent in _parents(paths)})
+        inherited = [*filter(inherits, [*unasked, *empty])]
         checkout = read_checkout(directory)
-        return cls(directory, _digest(directory, files, checkout), files, directories, checkout)
+        digest = _digest(directory, files, {*empty} - {*inherited}, checkout)
+        return cls(directory, digest, files, empty, withheld, inherited, checkout)
 
     @property
     def uncommitted(self) -> list[str]:
-        """Paths in the context that git ignores."""
-        parents = {str(parent) for path in self.files for parent in PurePosixPath(path).parents}
-        return sorted(self.checkout.ignored & {*self.files, *parents})
+        """Paths in the context that git ignores, and empty directories that git does not know."""
+        files = {*self.files} - {*self.inherited}
+        ignored = self.checkout.ignored & {*files, *_parents(files)}
+        committed = {f"{parent}/" for parent in _parents(self.checkout.tracked)}
+        untracked = {*self.empty} - {*self.inherited} - committed if self.checkout.tracked else set()
+        return sorted({*ignored, *untracked})
+
+    def with_content(self, paths: Sequence[str]) -> list[str]:
+        """Return the paths that are neither directories nor empty files."""
+        return [path for path in paths if not path.endswith("/") and (self.directory / path).lstat().st_size]
 
     def copy_to(self, target: Path) -> None:
         """Copy the files, with the modes and line ends that every clone agrees on.
 
         :raises OSError: also if the files have changed since they were read.
         """
-        for path in ("", *self.directories, *map(os.path.dirname, self.files)):
+        for path in ("", *self.empty, *map(os.path.dirname, self.files)):
             (target / path).mkdir(parents=True, exist_ok=True)
         for directory, _, _ in os.walk(target):
             os.chmod(directory, 0o755)  # noqa: S103  (its mode in the image)
         for path in self.files:
             self._copy_file(path, target / path)
-        if _digest(target, self.files, Checkout()) != self.digest:
+        if _digest(target, self.files, {*self.empty} - {*self.inherited}, Checkout()) != self.digest:
             raise OSError(f"the files in {self.directory} have changed during this run")
 
     def _copy_file(self, path: str, copy: Path) -> None:
@@ -74,6 +111,8 @@ class BuildContext:
 
 def _walk(top: Path, prefix: str, rules: IgnoreRules) -> Iterator[str]:
     """Yield the included paths. Directories end with a slash. Sockets and pipes are left out."""
+    if prefix.count("/") > _DEEPEST:
+        raise TooDeep(f"{prefix.partition('/')[0]} has more than {_DEEPEST} levels of directories")
     for entry in list(os.scandir(top / prefix)):
         path = prefix + entry.name
         if entry.is_dir(follow_symlinks=False):
@@ -85,8 +124,14 @@ def _walk(top: Path, prefix: str, rules: IgnoreRules) -> Iterator[str]:
             yield path
 
 
-def _digest(directory: Path, files: Sequence[str], checkout: Checkout) -> str:
+def _parents(paths: Collection[str]) -> set[str]:
+    directories = {os.path.dirname(path.rstrip("/")) for path in paths}
+    return directories | {str(parent) for directory in directories for parent in PurePosixPath(directory).parents}
+
+
+def _digest(directory: Path, files: Sequence[str], empty: Collection[str], checkout: Checkout) -> str:
     listing = [(path, _describe(directory, path, checkout)) for path in files]
+    listing += [(path, "directory") for path in sorted(empty)]
     return hashlib.sha256(json.dumps(listing).encode()).hexdigest()
 
 

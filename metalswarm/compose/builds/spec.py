@@ -21,6 +21,7 @@ class Recipe:
     :ivar hints: options that only change how it is made, such as caches. They are not in the tag; nor are `secrets`.
     :ivar more_contexts: local ones of `additional_contexts`, by name.
     :ivar platform: of the service, if its image is for a registry, where a tag has one architecture.
+    :ivar bases: builds of other services that come first. The Dockerfile or `options` have their tags.
     """
 
     context: BuildContext
@@ -31,6 +32,11 @@ class Recipe:
     secrets: Mapping[str, bytes] = field(repr=False)
     more_contexts: Mapping[str, BuildContext]
     platform: str = ""
+    bases: tuple[Build, ...] = ()
+
+    @property
+    def contexts(self) -> tuple[BuildContext, ...]:
+        return self.context, *self.more_contexts.values()
 
     @property
     def tag(self) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import subprocess
 import tempfile
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -17,9 +18,10 @@ from metalswarm.errors import MetalError
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.task_errors import plain_lines
 from metalswarm.wait import Deadline, Pending, wait_until
+from metalswarm.workstation import docker_temporary
 
 _SOCKET = "/var/run/docker.sock"
-_ENGINE_VARIABLES = ("DOCKER_CONTEXT", "DOCKER_TLS", "DOCKER_TLS_VERIFY", "DOCKER_CERT_PATH", "DOCKER_API_VERSION")
+_ENGINE_VARIABLES = ("DOCKER_CONTEXT", "DOCKER_TLS", "DOCKER_TLS_VERIFY", "DOCKER_CERT_PATH")
 _ASK_SECONDS = 20
 _LONGEST_VARIABLE = 64 * 1024
 _SHOWN_LINES = 25
@@ -66,6 +68,8 @@ class Builder:
         """Build the images, unless the engine has them."""
         if all(self.architecture_of(image) == architecture for image in build.images):
             return
+        for base in build.recipe.bases:
+            self.build(base, architecture)
         recipe, what = build.recipe, f"the build of {build.images[0]} for {architecture} on {self.place}"
         options, variables = self._values(recipe)
         options += [f"--platform=linux/{architecture}", f"--label={BUILT_LABEL}=true", *recipe.options, *recipe.hints]
@@ -74,14 +78,17 @@ class Builder:
         options += ["--load", "--progress=plain"] if has_buildx else ["--force-rm"]
         # An attestation makes an index of the image, which the classic image store cannot hold.
         variables["BUILDX_NO_DEFAULT_ATTESTATIONS"] = "1"
-        with tempfile.TemporaryDirectory(prefix="metalswarm-build-") as directory:
+        with tempfile.TemporaryDirectory(prefix="metalswarm-build-", dir=docker_temporary()) as directory:
             self._run(what, ["build", *options, *_copy_inputs(recipe, Path(directory))], variables)
         if (made := self.architecture_of(build.images[0])) != architecture:
             self._ask("image", "rm", *build.images)
             raise DockerFailed(f"{what} has failed", seen=f"the image's architecture is {made or 'unknown'}")
 
     def save(self, images: Sequence[str], archive: Path) -> None:
-        self._run(f"the export of {images[0]}", ["image", "save", f"--output={archive}", *images], {})
+        with tempfile.TemporaryDirectory(prefix="metalswarm-image-", dir=docker_temporary()) as directory:
+            saved = Path(directory, archive.name)
+            self._run(f"the export of {images[0]}", ["image", "save", f"--output={saved}", *images], {})
+            shutil.move(saved, archive)
 
     def push(self, image: str, login: tuple[str, str] | None) -> None:
         """Push with the user's own login, because that of the hosts often can only pull. Then try theirs."""
@@ -99,7 +106,7 @@ class Builder:
     def _logged_in(self, registry: str, login: tuple[str, str]) -> Iterator[dict[str, str]]:
         """Yield the variables for a private configuration with the same engine."""
         own = Path(self.environment.get("DOCKER_CONFIG") or Path.home() / ".docker")
-        with tempfile.TemporaryDirectory(prefix="metalswarm-login-") as directory:
+        with tempfile.TemporaryDirectory(prefix="metalswarm-login-", dir=docker_temporary()) as directory:
             Path(directory, "config.json").write_bytes(client_settings({registry: login}))
             Path(directory, "contexts").symlink_to(own.resolve() / "contexts")
             yield {"DOCKER_CONFIG": directory, "DOCKER_CONTEXT": self._ask("context", "show")}
@@ -134,7 +141,7 @@ class Builder:
         what, environment = self.mask(what), {**self.environment, **variables}
         self.deadline.run.progress(f"starting {what}")
         with (
-            tempfile.TemporaryFile() as log,
+            tempfile.TemporaryFile(dir=docker_temporary()) as log,
             subprocess.Popen(
                 ["docker", *arguments], env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log
             ) as process,

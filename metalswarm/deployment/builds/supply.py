@@ -11,6 +11,7 @@ from metalswarm.compose.names import BUILT_LABEL
 from metalswarm.compose.prepare import Prepared
 from metalswarm.compose.source import Source
 from metalswarm.context import Context
+from metalswarm.deployment.builds.advice import build_advice
 from metalswarm.deployment.builds.builder import Builder, DockerFailed
 from metalswarm.deployment.builds.delivery import find_holders, spread, upload
 from metalswarm.deployment.builds.plan import hosts_by_architecture
@@ -26,13 +27,6 @@ from metalswarm.swarm.record import open_record
 from metalswarm.swarm.services import any_manager
 from metalswarm.wait import Pending, wait_until
 
-# By a sign in Docker's output.
-_CURES = {
-    "exec format error": "set `builder: cluster` in the Docker stack, which builds on a host of that architecture",
-    "requires BuildKit": "install Docker's plugin buildx on this machine",
-    "unknown flag": "install Docker's plugin buildx on this machine",
-    "Cannot connect to the Docker daemon": "start Docker on this machine, or set `builder: cluster` in the stack",
-}
 _OTHER_PLATFORM = ("no matching manifest", "no match for platform", "the specified platform")
 
 
@@ -194,7 +188,9 @@ class _Supply:
     @contextmanager
     def _built(self, architecture: str, host: str) -> Iterator[Builder]:
         """Build on this machine or on the host, and yield the builder that has the image."""
-        secrets = {name: text.decode(errors="replace").strip() for name, text in self.build.recipe.secrets.items()}
+        # The builds of its base images run here too.
+        contents = [secret for build in self.source.builds for secret in build.recipe.secrets.items()]
+        secrets = {name: text.decode(errors="replace").strip() for name, text in contents}
         mask = replace(self.source, secrets={**self.source.secrets, **secrets}).masked
         builder = Builder(self.ctx.run.deadline(self.ctx.fleet.deadlines.job), mask)
         with ExitStack() as tunnel:
@@ -203,8 +199,7 @@ class _Supply:
             try:
                 builder.build(self.build, architecture)
             except DockerFailed as error:
-                cures = (cure for sign, cure in _CURES.items() if sign in (error.seen or ""))
-                error.next_step = next(cures, "correct the Dockerfile or the code, and run `pulumi up` again")
+                error.next_step = build_advice(error.seen or "", builder.place)
                 raise
             yield builder
 

@@ -1,0 +1,217 @@
+"""A build gets no known secret, its tag follows all its inputs, and a stack of release 0.5 keeps its tags."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from metalswarm.compose.build_recipe import BadBuild, RecipeReader
+from metalswarm.compose.builds.dockerfile import used_images
+from metalswarm.compose.changes import StacksUpdate
+from metalswarm.compose.history import only_remembered
+from metalswarm.compose.prepare import Prepared
+from metalswarm.compose.secret_files import find_secret_files
+from metalswarm.compose.stacks import read_sources
+from metalswarm.errors import SettingsError
+from tests.unit.compose.projects import SEED, prepare, refusals, services
+from tests.unit.small_fleet import document, small_fleet
+
+with_compose = pytest.mark.usefixtures("compose_bin")
+
+DOCKERFILE = {"Dockerfile": "FROM scratch\nCOPY . /app\n"}
+KEY = "-----BEGIN " + "PRIVATE KEY-----\n"
+WITH_SECRETS = DOCKERFILE | {
+    "compose.yaml": """services:
+      web: {build: ., env_file: web.env, volumes: ["./tls:/tls:ro"], secrets: [own]}
+      debug: {image: a, profiles: [debug], secrets: [inactive]}
+secrets: {own: {file: config/own}, inactive: {file: inactive}}""",
+    ".env": "TOKEN=made-up-1",
+    "web.env": "PASSWORD=made-up-2",
+    "config/own": "made-up-3",
+    "inactive": "made-up-4",
+    "tls/key.pem": KEY,
+    "tls/chain.pem": "public",
+}
+
+
+def write(directory: Path, files: dict[str, str]) -> None:
+    for name, text in files.items():
+        (directory / name).parent.mkdir(parents=True, exist_ok=True)
+        (directory / name).write_text(text)
+
+
+def built(root: Path, files: dict[str, str], last: dict[str, Any] | None = None) -> Prepared:
+    """Prepare the stack as the Pulumi program does, which gets only some keys of the last plans."""
+    plans = {stack: only_remembered(plan) for stack, plan in (last or {}).items()}
+    return prepare(root, files, plans.copy, compose=True, build=True)
+
+
+def context(prepared: Prepared) -> set[str]:
+    return {*prepared.sources[0].builds[0].recipe.context.files} - {"Dockerfile", ".dockerignore"}
+
+
+def image(prepared: Prepared, service: str = "web") -> str:
+    return str(services(prepared)[service]["image"])
+
+
+@with_compose
+def test_a_known_secret_enters_a_build_only_by_its_own_name(tmp_path):
+    prepared = built(tmp_path, WITH_SECRETS | {".dockerignore": "!config\n!*.env\n!tls/*"})
+    assert context(prepared) == {"tls/chain.pem"}
+    assert any("does not get .env, config/own, inactive, tls/key.pem, web.env," in note for note in prepared.notes)
+    assert image(built(tmp_path, {".env": "TOKEN=made-up-5"})) == image(prepared)
+
+    asked = built(tmp_path, {".dockerignore": "!.env\n!**/own\nweb.env\ntls\ninactive"})
+    assert context(asked) == {".env", "config/own"}
+    assert not [note for note in asked.notes if "the build" in note]
+
+
+@with_compose
+def test_secrets_stay_out_behind_links_and_if_they_belong_to_other_stacks(tmp_path):
+    other = "services: {db: {image: a, secrets: [root]}}\nsecrets: {root: {file: root-password}}"
+    files = {"db.yaml": other, "root-password": "made-up-6", "prod.env": "A=b", "real.env": "B=c", "app.py": ""}
+    write(tmp_path / "checkout", WITH_SECRETS | files)
+    (tmp_path / "checkout/.env").unlink()
+    (tmp_path / "checkout/.env").symlink_to("real.env")
+    production = "config: {'metalswarm:fleet': {clusters: {live: {stacks: {shop: prod.yaml}}}}}"
+    root = tmp_path / "servers"
+    write(root, {"Pulumi.prod.yaml": production, "prod.yaml": "services: {web: {env_file: shop/prod.env}}"})
+    (root / "shop").symlink_to("../checkout")
+    wanted = document()
+    shop = {"files": "shop/compose.yaml", "compose": True, "build": True}
+    wanted["clusters"]["blue"]["stacks"] = {"shop": shop, "db": "shop/db.yaml"}
+    source, _ = read_sources(small_fleet(root, wanted), "blue", root, {})
+    assert source.builds[0].recipe.context.files == ["Dockerfile", "app.py", "tls/chain.pem"]
+
+
+def test_secret_files_are_found_through_includes_extends_and_variables(tmp_path):
+    files = {
+        "compose.yaml": """include: [db/compose.yaml, {path: [mail.yaml], env_file: mail.env}]
+services:
+  web:
+    extends: {file: common/base.yaml, service: base}
+    env_file: [{path: "${STAGE}.env"}, "$PWD/${REGION:-eu}-$SITE.env"]
+    volumes: [{type: bind, source: a.key, target: /a}, "b.key:/volume"]
+configs: {key: {file: c.key}, page: {file: mail.yaml}}""",
+        ".env": "export STAGE='live' # a comment",
+        "db/compose.yaml": "include: [../compose.yaml]\nsecrets: {root: {file: root}}",
+        "common/base.yaml": "services: {base: {env_file: base.env}}",
+        "mail.yaml": "no: [map",
+    }
+    write(tmp_path, files | dict.fromkeys(["a.key", "b.key", "c.key"], KEY))
+    names = ".env db/.env db/root mail.env common/base.env live.env eu-one.env a.key c.key"
+    assert find_secret_files([tmp_path / "compose.yaml"], {"SITE": "one"}) == {tmp_path / n for n in names.split()}
+
+
+@with_compose
+def test_a_stack_of_release_0_5_keeps_its_tag_and_its_files_until_the_edit(tmp_path):
+    released = "shop-web:f180be942b6d"  # from release 0.5 with these files
+    (tmp_path / "shop/uploads").mkdir(parents=True)
+    upgraded = built(tmp_path, WITH_SECRETS, {"shop": {"built": [f"image {released} is built"]}})
+    assert image(upgraded) == released
+    plan = upgraded.plan(SEED)
+    (warning,) = (str(line) for line in StacksUpdate(plan, plan, upgraded.notes).additions() if "build" in str(line))
+    assert "the build gets .env, inactive, tls/key.pem, web.env, so its image may have secrets" in warning
+    assert built(tmp_path, {}, plan).plan(SEED) == plan
+    without_state = prepare(tmp_path, {}, compose=True, build=True)
+    assert any("its builds still get these files" in note for note in without_state.notes)
+
+    more = WITH_SECRETS["compose.yaml"].replace("web.env", "[web.env, new.env]")
+    assert image(built(tmp_path, {"compose.yaml": more, "new.env": "A=b"}, plan)) == released
+    assert ".env" in context(built(tmp_path, {"app.py": ""}, plan))
+
+    lines = re.findall(r"`([^!`]+)`", warning)
+    edited = built(tmp_path, {".dockerignore": "\n".join(lines)}, plan)
+    assert context(edited) == {"app.py", "tls/chain.pem"}
+    assert not [note for note in edited.notes if "the build gets" in note]
+
+
+@with_compose
+def test_a_stack_of_this_release_inherits_nothing(tmp_path):
+    first = built(tmp_path, DOCKERFILE | {"compose.yaml": "services: {web: {build: .}}"})
+    assert image(built(tmp_path, {".env": "A=made-up"}, first.plan(SEED))) == image(first)
+
+    (tmp_path / "shop/uploads").mkdir()
+    later = built(tmp_path, {}, first.plan(SEED))
+    assert image(later) != image(first)
+    later.sources[0].builds[0].recipe.context.copy_to(tmp_path / "copy")
+    assert (tmp_path / "copy/uploads").is_dir()
+
+
+@with_compose
+def test_an_unreadable_state_is_refused_only_where_it_decides(tmp_path):
+    def unreadable() -> dict[str, Any]:
+        raise SettingsError(["no backend"])
+
+    settings = {"last_plans": unreadable, "compose": True, "build": True}
+    prepare(tmp_path, DOCKERFILE | {"compose.yaml": "services: {web: {build: .}}"}, **settings)
+    assert "how .env was built (no backend)" in refusals(tmp_path, {".env": "A=b"}, **settings)[0]
+
+
+@with_compose
+def test_a_tag_changes_with_the_image_of_another_service_that_the_build_uses(tmp_path):
+    text = """services:
+      base: {image: acme-base, build: {context: base, tags: ["acme/other:1"]}}
+      web: {build: {context: web, pull: true}}
+      top: {build: {context: web, dockerfile_inline: "FROM scratch\\nCOPY --from=shop-web / /"}}
+      named: {build: {context: web, additional_contexts: {acme-base: "service:base"}}}
+      url: {build: {context: web, additional_contexts: {acme-base: "docker-image://acme/other:1"}, args: {A: b}}}
+      tagged: {image: "acme/other:1"}
+      proxy: {image: nginx, build: {context: web, dockerfile_inline: FROM nginx}}
+      page: {build: {context: web, dockerfile_inline: FROM nginx, args: {A: b}}}"""
+    files = {"base/Dockerfile": "FROM scratch", "web/Dockerfile": "FROM docker.io/library/acme-base:latest AS a\n"}
+    first, later = built(tmp_path, files | {"compose.yaml": text}), built(tmp_path, {"base/library": ""})
+    assert {name for name in services(first) if image(first, name) == image(later, name)} == {"proxy", "page"}
+    recipes = {name: build.recipe for build in later.sources[0].builds for name in build.services}
+    assert recipes["web"].dockerfile.decode() == f"FROM {image(later, 'base')} AS a\n"
+    assert not recipes["web"].hints
+    assert recipes["named"].options == (f"--build-context=acme-base=docker-image://{image(later, 'base')}",)
+    assert [base.images for base in recipes["top"].bases] == [[image(later)]]
+
+
+@pytest.mark.parametrize(
+    ("dockerfile", "target", "images"),
+    [
+        ("\ufeff# syntax=x\nfrom --platform=$P \\\n # why\n\n  a:1 as one\nFROM ONE", "", "a:1"),
+        ('ARG GIVEN=no OWN="b"\nARG BOTH=$OWN/${GIVEN}\nFROM ${BOTH}:${TAG:-2}', "", "b/yes:2"),
+        ("FROM a\nFROM b\nCOPY --link --from=0 / /\nRUN --mount=type=bind,from=c,target=/c x --from=d", "", "a b c"),
+        ("FROM a\nRUN python <<'END'\nfrom b import c\nEND\nCOPY --from=d / /\n# FROM e", "", "a d"),
+        ("FROM a AS one\nFROM b AS two\nFROM c", "two", "b"),
+    ],
+)
+def test_the_images_of_a_dockerfile(dockerfile, target, images):
+    assert [word.text for word in used_images(dockerfile, {"GIVEN": "yes"}, target)] == images.split()
+
+
+def test_harmless_keys_and_a_dockerfile_in_lower_case_are_accepted(tmp_path):
+    (tmp_path / "dockerfile").write_text("FROM a")
+    reader = RecipeReader(tmp_path, tmp_path, (), (), {})
+    assert reader.read({"dockerfile": "Dockerfile", "provenance": "false", "sbom": False}).dockerfile == b"FROM a"
+    with pytest.raises(BadBuild, match="attestation"):
+        reader.read({"provenance": "mode=max"})
+
+
+@with_compose
+@pytest.mark.parametrize(
+    ("text", "refusal"),
+    [
+        ("web: {build: {ssh: [deploy=./key]}}", r"build.ssh: has a key with a path.*`ssh: \[default\]`"),
+        (
+            "a: {build: {dockerfile_inline: FROM shop-b}}, b: {build: {dockerfile_inline: FROM shop-a}}",
+            "a needs b needs a",
+        ),
+    ],
+)
+def test_a_build_that_cannot_work_is_refused_with_its_reason(tmp_path, text, refusal):
+    files = DOCKERFILE | {"compose.yaml": f"services: {{{text}}}"}
+    assert re.search(refusal, refusals(tmp_path, files, compose=True, build=True)[0])
+
+
+@with_compose
+def test_a_context_that_is_too_deep_is_refused(tmp_path):
+    (tmp_path / "shop").joinpath(*"d" * 401).mkdir(parents=True)
+    files = DOCKERFILE | {"compose.yaml": "services: {web: {build: .}}"}
+    assert "d has more than 400 levels" in refusals(tmp_path, files, compose=True, build=True)[0]
