@@ -21,7 +21,17 @@ def test_every_dependency_is_locked_at_a_version_that_it_allows() -> None:
     locked = {_canonical(n): v for n, v in re.findall(r"^([A-Za-z0-9._-]+)==(\S+)", LOCK, re.MULTILINE)}
     for requirement in [*project["dependencies"], *project["optional-dependencies"]["dev"]]:
         wanted = Requirement(requirement)
-        assert locked[_canonical(wanted.name)] in wanted.specifier
+        if wanted.marker is None or wanted.marker.evaluate({"sys_platform": "linux"}):
+            assert locked[_canonical(wanted.name)] in wanted.specifier
+
+
+def test_only_an_intel_mac_gets_the_last_cryptography_with_a_wheel_for_it() -> None:
+    requirements = map(Requirement, tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["dependencies"])
+    choices = [wanted for wanted in requirements if wanted.name == "cryptography"]
+    for system, machine in (("darwin", "x86_64"), ("darwin", "arm64"), ("linux", "x86_64")):
+        platform = {"sys_platform": system, "platform_machine": machine}
+        (wanted,) = (choice for choice in choices if choice.marker.evaluate(platform))
+        assert ("48.0.1" in wanted.specifier) == ((system, machine) == ("darwin", "x86_64"))
 
 
 def test_every_package_has_sums_and_no_host_is_named() -> None:
