@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 
 from metalswarm.compose.builds.spec import Build
 from metalswarm.compose.names import BUILT_LABEL
@@ -21,6 +21,7 @@ from metalswarm.deployment.objects import Entry, labels_of
 from metalswarm.docker.api import DockerApi, EngineRefused
 from metalswarm.docker.registry import registry_login
 from metalswarm.errors import Cancelled, MetalError, PlanRefused
+from metalswarm.masking import masked_output
 from metalswarm.swarm.advice import pull_advice
 from metalswarm.swarm.images import connect, on_engines
 from metalswarm.swarm.record import open_record
@@ -56,8 +57,8 @@ def _refusing(source: Source) -> Iterator[None]:
     except Cancelled:
         raise
     except MetalError as error:
-        what, seen = source.masked(f"nothing was deployed: {error.what}"), source.masked(error.seen or "")
-        raise PlanRefused(what, host=error.host, seen=seen, next_step=source.masked(error.next_step)) from error
+        what = f"nothing was deployed: {error.what}"
+        raise PlanRefused(what, host=error.host, seen=error.seen or "", next_step=error.next_step) from error
     except OSError as error:
         what = f"nothing was deployed: this machine cannot build the images of stack {source.name}"
         raise PlanRefused(what, seen=str(error), next_step="correct the cause, and run `pulumi up` again") from error
@@ -104,7 +105,7 @@ class _Supply:
             if not self.ctx.slots.holds(host):  # else this update is restarting it
                 raise error
         for host, error in (silent | failures).items():
-            lack = self.source.masked(f"{host} did not get the image {images[0]}: {error.brief}")
+            lack = f"{host} did not get the image {images[0]}: {error.brief}"
             self.warn(f"{lack}\n  next: run `pulumi up --refresh` when the host is back")
         holders, _ = find_holders(self.ctx, images, answering)
         return set[str]().union(*holders.values())
@@ -188,11 +189,7 @@ class _Supply:
     @contextmanager
     def _built(self, architecture: str, host: str) -> Iterator[Builder]:
         """Build on this machine or on the host, and yield the builder that has the image."""
-        # The builds of its base images run here too.
-        contents = [secret for build in self.source.builds for secret in build.recipe.secrets.items()]
-        secrets = {name: text.decode(errors="replace").strip() for name, text in contents}
-        mask = replace(self.source, secrets={**self.source.secrets, **secrets}).masked
-        builder = Builder(self.ctx.run.deadline(self.ctx.fleet.deadlines.job), mask)
+        builder = Builder(self.ctx.run.deadline(self.ctx.fleet.deadlines.job), masked_output)
         with ExitStack() as tunnel:
             if self.source.builder == "cluster" or not (self.source.builder or builder.answers()):
                 builder = tunnel.enter_context(builder.on(connect(self.ctx, host)))
