@@ -9,7 +9,7 @@ from enum import StrEnum
 from metalswarm.commands.importers.rows import Row, ip_in
 from metalswarm.errors import InputError
 
-__all__ = ["Field", "Named", "choose_titles", "field_of", "read_named"]
+__all__ = ["Field", "Named", "choose_titles", "field_of", "private_titles", "read_named"]
 
 
 class Field(StrEnum):
@@ -27,6 +27,7 @@ class Field(StrEnum):
     SERIAL = "serial number"
     UUID = "UUID"
     RACK = "rack"
+    SSH_ADDRESS = "SSH address"
     SSH_USER = "SSH user"
     SSH_PORT = "SSH port"
 
@@ -43,6 +44,7 @@ Named = Mapping[Field, str]
 _ADDRESS = "(ip|ip4|ipv4|ipv4address|addr|address|ipaddr|ipaddress|host|hostname|url)"
 _BMC = "(bmc|ipmi|idrac|drac|ilo|imm|xcc|cimc|irmc|lom|oob|outofband)"
 _POWER = f"({_BMC}|redfish|pm|power|powerparameterspower)"
+_FOR_SSH = "ansiblehost|ansiblesshhost|(open)?sshaddress"
 # Titles in lower case, without spaces and punctuation. Of equally suitable columns, the first pattern's wins.
 _TITLES: Mapping[Field, tuple[str, ...]] = {
     Field.NAME: (
@@ -52,7 +54,7 @@ _TITLES: Mapping[Field, tuple[str, ...]] = {
         "fqdn|dnsname",
     ),
     Field.ADDRESS: (
-        "ansiblehost|ansiblesshhost|(open)?sshaddress",
+        _FOR_SSH,
         "(primary|host|server|os|system)?(ip|ipv4|ip4|ipaddr|ipaddress|ipv4address|ip4address)",
         "address|hostaddress|serveraddress|ipaddresses|privateaddress",
     ),
@@ -69,6 +71,8 @@ _TITLES: Mapping[Field, tuple[str, ...]] = {
     Field.SERIAL: ("serial|serialnumber|serialno|serialnr|sn|servicetag",),
     Field.UUID: ("(system|smbios|hardware|bios)?uuid",),
     Field.RACK: ("rack|rackname", "rackdisplay", "rack(no|nr|number|id)"),
+    # It gets this column only if another one has the address.
+    Field.SSH_ADDRESS: (_FOR_SSH,),
     Field.SSH_USER: ("ansibleuser|ansiblesshuser|(open)?sshuser|sshusername",),
     Field.SSH_PORT: ("ansibleport|ansiblesshport|(open)?sshport",),
 }
@@ -81,6 +85,7 @@ _OF_BMC = (Field.BMC, Field.BMC_TYPE, Field.BMC_PORT, Field.BMC_SYSTEM, Field.BM
 # Other titles that count if the list has no usual one.
 _SIMILAR = {Field.ADDRESS: re.compile(r"(ip|ipv?4|ipaddr|ipaddress)$"), Field.MAC: re.compile(r"mac(addr|address)?$")}
 _OF_OTHERS = re.compile(f"{_BMC}|redfish|mgmt|manage|power|pdu|switch|gateway|gw|router|dns|virtual|vip|floating")
+_PRIVATE = re.compile("(private|internal|lan|cluster|swarm)(ip|ipv?4)?(addr|address)?")
 _MAC = re.compile(r"([0-9a-f]{2}[:. -]?){6}", re.IGNORECASE)
 
 
@@ -128,7 +133,15 @@ def choose_titles(rows: Iterable[Row], named: Named | None = None) -> dict[Field
     chosen = {
         field: (given[field],) if field in given else _usual(field, free) or _similar(field, free) for field in Field
     }
+    if chosen[Field.SSH_ADDRESS] == chosen[Field.ADDRESS]:
+        del chosen[Field.SSH_ADDRESS]
     return {field: titles for field, titles in chosen.items() if titles}
+
+
+def private_titles(rows: Iterable[Row]) -> list[str]:
+    """Return the columns that look like the hosts' addresses in a private network."""
+    cells = [(title, text) for row in rows for title, texts in row.values.items() for text in texts]
+    return list(dict.fromkeys(title for title, text in cells if _PRIVATE.fullmatch(_plain(title)) and ip_in(text)))
 
 
 def _find(field: Field, wanted: str, titles: Collection[str]) -> str:

@@ -61,7 +61,7 @@ def host_entry(server: Server, profile: str, defaults: Mapping[str, Any]) -> dic
     more |= {} if is_usual else {"port": server.bmc_port}
     more |= {"redfish_port": server.redfish_port} if server.redfish_port not in (0, usual) else {}
     entry["bmc"] = ({"address": server.bmc, **more} if more else server.bmc) if server.bmc else "none"
-    login = {"user": server.user, "port": server.ssh_port}
+    login = {"address": server.ssh_address, "user": server.user, "port": server.ssh_port}
     ssh = {key: value for key, value in login.items() if value and defaults.get("ssh", {}).get(key) != value}
     more = {"ssh": ssh, "serial": server.serial, "uuid": server.uuid, "macs": list(server.macs), "rack": server.rack}
     entry |= {key: value for key, value in more.items() if value}

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import re
+import shlex
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache
 from typing import Any
@@ -12,7 +13,7 @@ from typing import Any
 from pydantic import TypeAdapter, ValidationError
 
 from metalswarm.commands.importers.bmc_address import BmcPlace, split_bmc
-from metalswarm.commands.importers.columns import Field, Named, choose_titles
+from metalswarm.commands.importers.columns import Field, Named, choose_titles, private_titles
 from metalswarm.commands.importers.roles import fitness_of, other_device, role_titles
 from metalswarm.commands.importers.rows import Notes, Row, ServerList, ip_in
 from metalswarm.settings.access import BmcProtocol
@@ -48,6 +49,7 @@ _SINGLE = (
     "rack",
     "user",
     "ssh_port",
+    "ssh_address",
 )
 _IPMI_PORT = 623
 _WEB_PORTS = (80, 443, 4443, 8000, 8080, 8443, 9443, 10443)
@@ -61,6 +63,7 @@ class Server:
     :ivar place: where the list has it.
     :ivar full_name: name as written.
     :ivar dns_name: name that may have its address.
+    :ivar ssh_address: where the workstation reaches it, if the list has that beside `address`.
     :ivar bmc: address of the BMC.
     :ivar system: its Redfish ID on that BMC.
     :ivar protocol: None if the list does not tell, or the BMC has one that Metalswarm does not speak.
@@ -81,6 +84,7 @@ class Server:
     rack: str = ""
     user: str = ""
     ssh_port: int = 0
+    ssh_address: str = ""
     dns_name: str = ""
     system: str = ""
     plain_http: bool = False
@@ -135,7 +139,20 @@ def take_servers(found: ServerList, file: str, named: Named | None = None) -> Ta
     used |= {title for row in found.rows for title in role_titles(row)}
     _note_doubtful(merged, notes)
     unused = dict.fromkeys(title for row in found.rows for title in row.values if title not in used)
-    return Taken(found.kind, tuple(merged), titles, tuple(unused), (*found.notes, *notes.lines()))
+    offers = _offer_private_addresses(found.rows, titles, unused)
+    return Taken(found.kind, tuple(merged), titles, tuple(unused), (*found.notes, *notes.lines(), *offers))
+
+
+def _offer_private_addresses(
+    rows: Sequence[Row], titles: Mapping[Field, Sequence[str]], unused: Collection[str]
+) -> Iterator[str]:
+    if Field.ADDRESS not in titles or Field.SSH_ADDRESS in titles:
+        return
+    for title in private_titles(rows):
+        if title in unused:
+            columns = (f"address={title}", f"{Field.SSH_ADDRESS.key}={titles[Field.ADDRESS][0]}")
+            options = " ".join(f"--column {shlex.quote(column)}" for column in columns)
+            yield f"the hosts reach each other at {titles[Field.ADDRESS][0]}; to use {title} for that: `{options}`"
 
 
 def _note_doubtful(servers: Sequence[Server], notes: Notes) -> None:
@@ -237,8 +254,9 @@ class _Reader:
     def read(self) -> Server:
         name = self._text(Field.NAME)
         address, dns_name = self._address()
+        ssh_address = self._value(Field.SSH_ADDRESS, Endpoint, lambda text: ip_in(text) or text)
         if ip_in(name):  # a host of Ansible may have no other name
-            name, address = "", address or ip_in(name)
+            name, address, ssh_address = "", address or ip_in(name), ssh_address or ip_in(name)
         server = Server(
             self._row.place,
             full_name=name,
@@ -250,6 +268,7 @@ class _Reader:
             rack=self._value(Field.RACK, Text),
             user=self._value(Field.SSH_USER, Login),
             ssh_port=self._port(Field.SSH_PORT),
+            ssh_address="" if ssh_address == address else ssh_address,
             fitness=fitness_of(self._row, name),
         )
         return self._with_bmc(server)

@@ -232,6 +232,18 @@ def test_a_host_of_tinkerbell_or_k0sctl_keeps_its_name(file, options):
     assert column("address") == {"web1": "192.0.2.11"}
 
 
+@pytest.mark.parametrize("options", [[], ["--column=ssh-address=ansible_host"]])
+def test_a_private_address_for_the_cluster_keeps_the_public_one_for_ssh(options):
+    init("[managers]\nm1 ansible_host=203.0.113.1 private_ip=10.0.1.1\n", "--column=address=private_ip", *options)
+    assert hosts() == {"m1": {"address": "10.0.1.1", "bmc": "none", "ssh": {"address": "203.0.113.1"}}}
+
+
+def test_a_column_with_private_addresses_is_offered():
+    said = init("[managers]\nm1 ansible_host=203.0.113.1 private_ip=10.0.1.1\n")
+    assert "`--column address=private_ip --column ssh-address=ansible_host`" in said
+    assert hosts() == {"m1": {"address": "203.0.113.1", "bmc": "none"}}
+
+
 def test_tinkerbell_gives_the_port_of_redfish():
     hardware = yaml.safe_load((CASES / "tinkerbell.yaml").read_text())
     hardware["spec"]["bmcRef"] = {"kind": "Machine", "name": "m"}
