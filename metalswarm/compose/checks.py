@@ -13,8 +13,11 @@ from metalswarm.compose.conversion_checks import check_conversion
 from metalswarm.compose.definition_checks import check_files, check_objects, check_service
 from metalswarm.compose.following_checks import check_followers
 from metalswarm.compose.label_checks import find_unknown_labels
+from metalswarm.compose.names import HTTPS
 from metalswarm.compose.objects import object_name
 from metalswarm.compose.overlay_size import check_overlay_sizes
+from metalswarm.compose.proxy import is_traefik
+from metalswarm.compose.routes import DOMAIN
 from metalswarm.compose.source import Source
 from metalswarm.settings.checks import ports_in_use
 from metalswarm.settings.features import feature_modules
@@ -142,7 +145,9 @@ def _check_ports(services: Sequence[CheckedService], taken: Mapping[int, str]) -
                 continue
             others = users.setdefault((published, port.get("protocol") or "tcp"), [])
             clash = next((other for other, its in others if _meet(service, mode, other, its)), None)
-            if user := taken.get(published) or clash:
+            if clash and _is_https_proxy(clash.stack):
+                _refuse_port_of_proxy(service, port)
+            elif user := taken.get(published) or clash:
                 what, allowed = "is given twice" if user is service else f"is in use by {user}", "a free port"
                 if isinstance(user, CheckedService) and user is not service:
                     # The order of the settings does not tell which of the two was changed.
@@ -150,6 +155,26 @@ def _check_ports(services: Sequence[CheckedService], taken: Mapping[int, str]) -
                     allowed = "a free port for one of the two"
                 service.refuse(("ports",), what, allowed, value=published)
             others.append((service, mode))
+
+
+def _is_https_proxy(stack: CheckedStack) -> bool:
+    return stack.name == HTTPS and bool(stack.source.place)
+
+
+def _refuse_port_of_proxy(service: CheckedService, port: Mapping[str, Any]) -> None:
+    """Another port would be no cure, because visitors come to this one."""
+    if is_traefik(service.settings.get("image") or ""):
+        what = "belongs to a Traefik of your own, which `https` replaces"
+        allowed = (
+            "no such service, or `profiles: [local]` in it. The proxy of `https` gets the other services' labels"
+            if service.stack.source.written
+            else "no such service, and the other services' Traefik labels in `deploy.labels`, with their ports"
+        )
+    else:
+        what = "is in use by service https_proxy"
+        label = f"`{DOMAIN}: YOUR-DOMAIN:{port.get('target')}`"
+        allowed = f"{label} in `deploy.labels` instead of this port. `https` also replaces a proxy of your own"
+    service.refuse(("ports",), what, allowed, value=int(port["published"]))
 
 
 def _meet(one: CheckedService, mode: str, other: CheckedService, its: str) -> bool:
@@ -176,7 +201,7 @@ def _check_subnets(stacks: Sequence[CheckedStack], hosts: Sequence[HostSpec], in
     for stack in stacks:
         for name, known, entry in stack.networks():
             for part in (entry.get("ipam") or {}).get("config") or ():
-                path, text = ("networks", name, "ipam", "config"), part.get("subnet")
+                path, text = _subnet_path(stack, name), part.get("subnet")
                 try:
                     subnet = ipaddress.ip_network(text, strict=False)
                 except ValueError:
@@ -192,6 +217,10 @@ def _check_subnets(stacks: Sequence[CheckedStack], hosts: Sequence[HostSpec], in
                     what = f"overlaps with network {others[0]}" if others else f"contains the address of {inside[0]}"
                     stack.refuse(path, what, "a subnet of its own", value=text)
                 seen[known] = subnet
+
+
+def _subnet_path(stack: CheckedStack, network: str) -> tuple[str, ...]:
+    return ("subnet",) if _is_https_proxy(stack) else ("networks", network, "ipam", "config")
 
 
 def _check_addresses(stacks: Sequence[CheckedStack], services: Sequence[CheckedService]) -> None:
@@ -213,4 +242,4 @@ def _check_addresses(stacks: Sequence[CheckedStack], services: Sequence[CheckedS
             free = sum(subnet.num_addresses - 3 for subnet in subnets) - 1
             if subnets and min(subnet.prefixlen for subnet in subnets) <= _SMALLEST and needed[known] > free:
                 what = f"has {free} addresses for services and tasks, which need {needed[known]}"
-                stack.refuse(("networks", name, "ipam", "config"), what, "a larger subnet", value=str(subnets[0]))
+                stack.refuse(_subnet_path(stack, name), what, "a larger subnet", value=str(subnets[0]))

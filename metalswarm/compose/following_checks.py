@@ -42,7 +42,7 @@ def _check_replicas(service: CheckedService, consumer: Consumer) -> None:
     starts_first = (service.deploy.get("update_config") or {}).get("order") == "start-first"
     if service.tasks > limit:
         service.refuse(("deploy", "replicas"), f"is too many: {why}", f"{limit}, or {_OPT_OUT}", value=service.tasks)
-    elif service.tasks == limit and starts_first and not consumer.written:
+    elif service.tasks == limit and starts_first and not consumer.exclusive:
         service.refuse(("deploy", "update_config", "order"), f"needs room for another task, but {why}", "stop-first")
 
 

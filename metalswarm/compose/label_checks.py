@@ -10,14 +10,22 @@ from metalswarm.compose.checked import CheckedStack
 from metalswarm.compose.document import entries
 from metalswarm.compose.names import BUILT_LABEL, WARNING
 from metalswarm.compose.routes import CERTIFICATES, DOMAIN
-from metalswarm.compose.volumes import DISPOSABLE, PINNED, STAYS_WITH
+from metalswarm.compose.volumes import DISPOSABLE, PINNED, SHARED, STAYS_WITH
 
 _KNOWN = {
-    "services": (CERTIFICATES, DOMAIN, PINNED, "metalswarm.rebalance", SCHEDULE_LABEL, STAYS_WITH),
-    "volumes": (DISPOSABLE,),
+    "services": (
+        CERTIFICATES,
+        DOMAIN,
+        PINNED,
+        "metalswarm.rebalance",
+        SCHEDULE_LABEL,
+        STAYS_WITH,
+        "metalswarm.timeout",
+    ),
+    "volumes": (DISPOSABLE, SHARED),
 }
 # Metalswarm sets these, so a file that was exported from a swarm has them.
-_GENERATED = (BUILT_LABEL, "metalswarm.definition", "metalswarm.stack")
+_GENERATED = (BUILT_LABEL, "metalswarm.definition", "metalswarm.stack", "metalswarm.version")
 
 
 def find_unknown_labels(stack: CheckedStack) -> Iterator[str]:

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from metalswarm.compose.checked import CheckedService, CheckedStack
 from metalswarm.compose.objects import object_name
+from metalswarm.compose.routes import NETWORK
 from metalswarm.settings.spec import Availability, HostSpec, PowerState
 from metalswarm.settings.swarm import SwarmSpec
 
@@ -42,8 +43,7 @@ def check_overlay_sizes(
             nodes = max([any(tasks), *(_tasks(one, active) for one in members.get(known, ()) if one.mode == "global")])
             if (needed := sum(tasks) + sum(map(_has_virtual_ip, members.get(known, ()))) + nodes) > free:
                 what = f"has {free} addresses (/{swarm.subnet_size}), and its services, tasks and nodes need {needed}"
-                allowed = "a larger subnet in `ipam.config` of this network, or fewer replicas"
-                stack.refuse(("networks", name), what, allowed)
+                _refuse(stack, name, known, what)
     published = [one for one in services if any((port.get("mode") or "ingress") == "ingress" for port in one.ports)]
     needed = sum(_tasks(one, active) + 1 for one in published) + len(hosts)
     if not published or needed <= free:
@@ -53,6 +53,14 @@ def check_overlay_sizes(
         f"{largest.stack.name}: an ingress network of the default size has {free} addresses, and the nodes and the "
         f"services with published ports need {needed}. Publish the ports of {largest.name} with `mode: host`"
     ]
+
+
+def _refuse(stack: CheckedStack, name: str, known: str, what: str) -> None:
+    if known == NETWORK:
+        allowed = "a larger subnet that no host and no other network uses, like 10.250.0.0/22; or fewer replicas"
+        stack.refuse(("subnet",), f"is not set, so the proxy's network {what}", allowed)
+    else:
+        stack.refuse(("networks", name), what, "a larger subnet in `ipam.config` of this network, or fewer replicas")
 
 
 def _tasks(service: CheckedService, active: set[str]) -> int:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
@@ -98,6 +99,16 @@ def proxy_service(https: HttpsSpec) -> dict[str, Any]:
 def published_ports(https: HttpsSpec) -> list[str]:
     """Return the proxy's ports, like `443/tcp`."""
     return list(dict.fromkeys(("80/tcp", "443/tcp", *https.ports)))
+
+
+def is_traefik(image: str) -> bool:
+    return bool(re.fullmatch(r"(.*/)?traefik([:@].*)?", image))
+
+
+def traefik_version(image: str) -> tuple[int, ...]:
+    """Return the numbers in the tag of an image of Traefik; none for another image, or a tag like `latest`."""
+    tag = re.search(r"traefik:v?(\d+(?:\.\d+)*)", image) if is_traefik(image) else None
+    return tuple(map(int, tag[1].split("."))) if tag else ()
 
 
 def _in_host_mode(port: str) -> dict[str, Any]:

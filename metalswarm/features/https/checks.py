@@ -19,11 +19,16 @@ from metalswarm.compose.routes import (
     split_list,
 )
 from metalswarm.compose.schedules import is_scheduled
+from metalswarm.compose.traefik_labels import is_definition
 from metalswarm.features.firewall.published import firewalls_of
+from metalswarm.features.https.collisions import check_collisions
 from metalswarm.features.https.program.settings import CHALLENGE_PORT
+from metalswarm.features.https.proxy_checks import check_proxy
+from metalswarm.features.https.router_checks import certificates_of, check_routers
 from metalswarm.settings.https import LETS_ENCRYPT, HttpsSpec
 
 _LABELS = ("deploy", "labels")
+_ENABLE = "traefik.enable"
 
 
 def check_services(checked: CheckedCluster) -> Iterator[str]:
@@ -33,7 +38,7 @@ def check_services(checked: CheckedCluster) -> Iterator[str]:
         return
     for service in checked.services:
         _check_challenge_port(service, checked.cluster.managers)
-        yield from _check_container_labels(service)
+        yield from _unseen_labels(service)
     routed = [service for service in checked.services if is_routed(service.settings)]
     _check_domains(routed)
     _check_names(routed, checked.services)
@@ -41,6 +46,9 @@ def check_services(checked: CheckedCluster) -> Iterator[str]:
         _check_reachable(service)
         _check_entry_points(service, https)
         yield from _certificates(service)
+    yield from check_routers(routed, https)
+    yield from check_collisions(routed)
+    yield from check_proxy(checked, https, routed)
     yield from _closed_to_issuer(checked, https)
 
 
@@ -60,15 +68,19 @@ def _check_challenge_port(service: CheckedService, managers: Sequence[str]) -> N
             service.refuse(("ports",), "is in use by `https`", "a free port", value=CHALLENGE_PORT)
 
 
-def _check_container_labels(service: CheckedService) -> Iterator[str]:
-    labels = service.settings.get("labels") or {}
-    if DOMAIN in labels:
+def _unseen_labels(service: CheckedService) -> Iterator[str]:
+    of_containers, of_service = service.settings.get("labels") or {}, service_labels(service.settings)
+    if DOMAIN in of_containers:
         service.refuse(("labels", DOMAIN), "has no effect on a container", "the same label in `deploy.labels`")
-    if any(label.startswith("traefik.http.") for label in labels) and not is_routed(service.settings):
-        yield (
-            f"{service.stack.name}: warning: the proxy does not see the Traefik labels of {service.name}. "
-            "Move them from `labels` to `deploy.labels`"
-        )
+    switches = [str(value).lower() for label, value in of_containers.items() if label.lower() == _ENABLE]
+    switch = of_service.get(_ENABLE, "".join(switches)).lower()
+    if switch in ("false", "f", "0"):
+        return
+    begin = f"{service.stack.name}: warning: the proxy does not see the Traefik labels of {service.name}."
+    if any(is_definition(label) and label.lower() not in of_service for label in of_containers):
+        yield f"{begin} Move them from `labels` to `deploy.labels`" + ("" if switch else f', with `{_ENABLE}: "true"`')
+    elif any(map(is_definition, of_service)) and not is_routed(service.settings):
+        yield f'{begin} Add `{_ENABLE}: "true"` to its `deploy.labels`'
 
 
 def _check_domains(services: Sequence[CheckedService]) -> None:
@@ -112,7 +124,7 @@ def _check_reachable(service: CheckedService) -> None:
     if service.mode.endswith("-job") or is_scheduled(service.settings):
         service.refuse(_LABELS, "sends requests to a job", "a domain on a service that keeps running")
     if DOMAIN not in labels and not any(re.search(r"\.loadbalancer\.server\.(port|url)$", key) for key in labels):
-        allowed = f"traefik.http.services.{service.name}.loadbalancer.server.port, or {DOMAIN}"
+        allowed = f"traefik.http.services.{stack.name}-{service.name}.loadbalancer.server.port, or {DOMAIN}"
         service.refuse(_LABELS, "lacks the container's port, which Traefik needs in a swarm", allowed)
 
 
@@ -125,12 +137,12 @@ def _check_entry_points(service: CheckedService, https: HttpsSpec) -> None:
 
 
 def _certificates(service: CheckedService) -> Iterator[str]:
-    domains = split_list(service_labels(service.settings).get(CERTIFICATES, ""))
+    domains = certificates_of(service)
     for domain in domains:
         if not is_domain(domain):
             service.refuse((*_LABELS, CERTIFICATES), "is not a domain", "domains without wildcards", value=domain)
     if domains:
-        yield f"{service.stack.name}: {service.name} serves {', '.join(f'https://{domain}' for domain in domains)}"
+        yield f"{service.stack.name}: {service.name} asks for HTTPS on {', '.join(domains)}"
 
 
 def _closed_to_issuer(checked: CheckedCluster, https: HttpsSpec) -> Iterator[str]:

@@ -35,7 +35,7 @@ def test_a_misspelt_label_gets_a_warning_with_the_right_one(tmp_path):
     assert [note.removeprefix("shop: warning: the label ") for note in notes if "unknown" in note] == [
         "metalswam.pinned of db is unknown. Did you mean metalswarm.pinned?",
         "metalswarm.shedule of db is unknown. Did you mean metalswarm.schedule?",
-        "metalswarm.backup of data is unknown. Metalswarm reads metalswarm.disposable",
+        "metalswarm.backup of data is unknown. Metalswarm reads metalswarm.disposable, metalswarm.shared",
     ]
 
 

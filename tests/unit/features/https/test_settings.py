@@ -118,7 +118,7 @@ def test_another_domain_restarts_nothing(tmp_path):
     old, new = (prepare(tmp_path, domain(value), https=HTTPS) for value in ("a.test:80", "a.test:80, b.test:81"))
     assert preview(old, new) == [
         "service shop_web is updated without a restart (deploy.labels)",
-        "shop: web serves https://a.test, https://b.test",
+        "shop: web asks for HTTPS on a.test, b.test",
     ]
 
 

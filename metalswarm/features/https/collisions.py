@@ -1,0 +1,122 @@
+"""Traefik names and domains that two services claim. The proxy knows no Docker stacks, so names are global. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from itertools import combinations
+
+from metalswarm.compose.checked import CheckedService
+from metalswarm.compose.names import WARNING
+from metalswarm.compose.traefik_labels import Definition, has_only_hosts, hosts_in
+from metalswarm.features.https.router_checks import defined_by
+
+
+@dataclass(frozen=True)
+class _Claim:
+    """A definition, and the service whose labels have it."""
+
+    owner: CheckedService
+    definition: Definition
+
+    def refuse(self, what: str) -> None:
+        definition, stack = self.definition, self.owner.stack.name
+        allowed = f"a name of its own in each of the two, like {stack}-{definition.name}"
+        self.owner.refuse(("deploy", "labels", definition.label()), what, allowed)
+
+
+def check_collisions(services: Sequence[CheckedService]) -> Iterator[str]:
+    """Refuse the names that break a route, and yield warnings."""
+    # Traefik reads the labels only of services with tasks.
+    running = [service for service in services if service.tasks]
+    for first, second in _namesakes(running, "router"):
+        if _settings(first) != _settings(second):
+            second.refuse(f"is also a router of {first.owner}, with other settings, so Traefik drops both")
+    for first, second in _namesakes(running, "middleware"):
+        if _settings(first) != _settings(second) and _is_used(first.definition, running):
+            second.refuse(f"is also a middleware of {first.owner}, with other settings, so Traefik drops both")
+    for first, second in _namesakes(running, "service"):
+        yield from _check_shared_service(first, second)
+    yield from _contested_domains(running)
+
+
+def _claims(services: Sequence[CheckedService], kind: str) -> list[_Claim]:
+    return [_Claim(service, definition) for service in services for definition in defined_by(service, kind)]
+
+
+def _namesakes(services: Sequence[CheckedService], kind: str) -> Iterator[tuple[_Claim, _Claim]]:
+    """Pair each repetition of a name with the first claim of that name."""
+    first_claims: dict[str, _Claim] = {}
+    for claim in _claims(services, kind):
+        first = first_claims.setdefault(claim.definition.label(), claim)
+        if first is not claim:
+            yield first, claim
+
+
+def _settings(claim: _Claim) -> dict[str, str]:
+    """Return the options that Traefik compares, without the differences that may be only spelling."""
+    definition = claim.definition
+    options = {option: "".join(value.lower().split()) for option, value in definition.options.items()}
+    if definition.kind == "router":
+        options["service"] = _target(claim).lower()
+    return {
+        option: value
+        for option, value in options.items()
+        if value not in ("", "0", "false")
+        if not option.startswith(("loadbalancer.server.", "loadbalancer.passhostheader"))
+        if not any(other.startswith(f"{option}.") for other in options)
+    }
+
+
+def _target(router: _Claim) -> str:
+    """Return the name of the Traefik service that a router sends its requests to."""
+    definition = router.definition
+    own = [target.name for target in defined_by(router.owner, "service") if target.protocol == definition.protocol]
+    return definition.options.get("service") or next(iter(own), "")
+
+
+def _is_used(middleware: Definition, services: Sequence[CheckedService]) -> bool:
+    routers = [claim.definition.values("middlewares") for claim in _claims(services, "router")]
+    chains = [claim.definition.values("chain.middlewares") for claim in _claims(services, "middleware")]
+    return any(name.removesuffix("@swarm") == middleware.name for names in (*routers, *chains) for name in names)
+
+
+def _check_shared_service(first: _Claim, second: _Claim) -> Iterator[str]:
+    """Traefik balances among the tasks of both services. That is intended if they are versions of one site."""
+    if _settings(first) != _settings(second):
+        second.refuse(f"is also a Traefik service of {first.owner}, with other settings, so Traefik drops both")
+    elif first.owner.stack is not second.owner.stack:
+        rules = [_rules_leading_to(claim) for claim in (first, second)]
+        if all(rules) and rules[0].isdisjoint(rules[1]):
+            second.refuse(
+                f"is also a Traefik service of {first.owner}, so each would get requests for the other's site"
+            )
+        else:
+            yield (
+                f"{second.owner.stack.name}: {WARNING}{second.owner} gets a share of the requests for {first.owner}, "
+                f"because both define the Traefik service {second.definition.name}. Rename it to keep them apart"
+            )
+
+
+def _rules_leading_to(target: _Claim) -> set[str]:
+    routers = _claims([target.owner], "router")
+    name = target.definition.name
+    return {router.definition.rule for router in routers if _target(router).removesuffix("@swarm") == name}
+
+
+def _contested_domains(services: Sequence[CheckedService]) -> Iterator[str]:
+    """Warn of routers that each match a whole domain. A path or a priority shows that the user shares it on purpose."""
+    routers: dict[str, list[_Claim]] = {}
+    for claim in _claims(services, "router"):
+        router = claim.definition
+        is_whole = has_only_hosts(router.rule) and "priority" not in router.options
+        if is_whole and router.protocol == "http" and router.is_on_port_443:
+            for domain in dict.fromkeys(hosts_in(router.rule)):
+                routers.setdefault(domain, []).append(claim)
+    for domain, claims in routers.items():
+        for first, second in combinations(claims, 2):
+            if first.owner is not second.owner and _target(first) != _target(second):
+                yield (
+                    f"{second.owner.stack.name}: {WARNING}{domain} is a domain of both {first.owner} and "
+                    f"{second.owner}, and only one of them gets its requests. Remove it from the other"
+                )

@@ -1,0 +1,95 @@
+"""Settings of `https` that do not suit the issuer, Docker or the routed services. No I/O."""
+
+from __future__ import annotations
+
+import ipaddress
+import re
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+
+from metalswarm.compose.checked import CheckedCluster, CheckedService
+from metalswarm.compose.names import HTTPS, WARNING
+from metalswarm.compose.proxy import published_ports, traefik_version
+from metalswarm.features.https.program.plan import is_refused_by
+from metalswarm.features.https.router_checks import certificates_of, defined_by
+from metalswarm.settings.https import HttpsSpec
+from metalswarm.settings.networks import bridges
+
+# Source: Boulder, policy/pa.go.
+_REFUSED_MAIL_DOMAINS = ("example.com", "example.net", "example.org")
+# Earlier releases ask for version 1.24 of Docker's API.
+_OLDEST_FOR_DOCKER_29 = (3, 6, 1)
+
+
+def check_proxy(checked: CheckedCluster, https: HttpsSpec, routed: Sequence[CheckedService]) -> Iterator[str]:
+    yield from _check_email(checked, https, routed)
+    yield from _check_image(checked, https)
+    yield from _unpublished_ports(https, routed)
+    yield from _open_allow_lists(checked, routed)
+
+
+def _check_email(checked: CheckedCluster, https: HttpsSpec, routed: Sequence[CheckedService]) -> Iterator[str]:
+    mail_domain = https.email.rpartition("@")[2].lower()
+    if mail_domain not in _REFUSED_MAIL_DOMAINS or not is_refused_by(https.server, mail_domain):
+        return
+    if all(is_refused_by(https.server, domain) for service in routed for domain in certificates_of(service)):
+        return  # nothing is ordered
+    if https.certificates:
+        yield f"{HTTPS}: {WARNING}Let's Encrypt refuses {https.email}, so only your own certificates are served"
+    else:
+        place, what = ("clusters", checked.cluster.name, HTTPS, "email"), "is an example, which Let's Encrypt refuses"
+        checked.problems.add(place, what, "your own email address", value=https.email)
+
+
+def _check_image(checked: CheckedCluster, https: HttpsSpec) -> Iterator[str]:
+    version = traefik_version(https.image)
+    if version and version < (3,):
+        place, what = ("clusters", checked.cluster.name, HTTPS, "image"), "does not know the proxy's options"
+        checked.problems.add(place, what, "Traefik 3.6.1 or newer", value=https.image)
+    # A tag like v3.6 is the newest patch.
+    elif version and version < _OLDEST_FOR_DOCKER_29[: len(version)]:
+        yield (
+            f"{HTTPS}: {WARNING}{https.image} finds no service on Docker Engine 29 or newer. "
+            f"Remove `https.image` to get {HttpsSpec.image}"
+        )
+
+
+def _unpublished_ports(https: HttpsSpec, routed: Sequence[CheckedService]) -> Iterator[str]:
+    """Warn of closed ports that visitors need. Others, such as a port for metrics, may be meant to stay internal."""
+    options = " ".join(https.options).lower()
+    addresses = re.findall(r"--entrypoints\.([^.]+)\.address[= ]\S*:(\d+)(/udp)?", options)
+    ports = {"websecure": "443/tcp"} | {name: number + (udp or "/tcp") for name, number, udp in addresses}
+    routers = [router for service in routed for router in defined_by(service, "router")]
+    used = {name.lower() for router in routers for name in router.values("entrypoints")}
+    needed = {f"the entry point {name}": port for name, port in ports.items() if name in used}
+    for name in re.findall(r"--entrypoints\.([^.]+)\.http3(?!=false)", options):
+        if name in ports:
+            needed[f"HTTP/3 of {name}"] = ports[name].replace("/tcp", "/udp")
+    for what, port in needed.items():
+        if port not in published_ports(https):
+            yield f"{HTTPS}: {WARNING}{what} is unreachable from outside. Add {port} to `https.ports`"
+
+
+def _open_allow_lists(checked: CheckedCluster, routed: Sequence[CheckedService]) -> Iterator[str]:
+    """Docker relays IPv6 connections to the proxy by IPv4, from the gateway of docker_gwbridge."""
+    fleet = checked.fleet
+    daemons = [{**fleet.docker.daemon, **fleet.hosts[name].daemon} for name in checked.cluster.managers]
+    gateways = {subnet[1] for daemon in daemons if (subnet := bridges(daemon, (), in_swarm=True)[-1].subnet)}
+    for service in routed:
+        for middleware in defined_by(service, "middleware"):
+            if any(".ipstrategy" in option for option in middleware.options):
+                continue
+            ranges = [*middleware.values("ipallowlist.sourcerange"), *middleware.values("ipwhitelist.sourcerange")]
+            for network in _networks(ranges):
+                if network.prefixlen and (admitted := sorted(str(ip) for ip in gateways if ip in network)):
+                    yield (
+                        f"{service.stack.name}: {WARNING}{network} in the middleware {middleware.name} admits every "
+                        f"visitor who reaches a manager by IPv6, because Docker relays them from {admitted[0]}. "
+                        "Use a range without that address"
+                    )
+
+
+def _networks(ranges: Sequence[str]) -> Iterator[ipaddress.IPv4Network]:
+    for text in ranges:
+        with suppress(ValueError):  # a range of IPv6, or one that Traefik reports itself
+            yield ipaddress.IPv4Network(text, strict=False)

@@ -1,0 +1,126 @@
+"""Routers that Traefik is certain to reject, and routers without a certificate. No I/O.
+
+Traefik judges all other routers itself, when the update asks it.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator, Sequence
+
+from metalswarm.compose.checked import CheckedService
+from metalswarm.compose.names import WARNING
+from metalswarm.compose.routes import CERTIFICATES, is_domain, service_labels, split_list
+from metalswarm.compose.traefik_labels import Definition, definitions_in, hosts_in, without_values
+from metalswarm.settings.https import HttpsSpec
+
+_SEVERAL_VALUES = re.compile(r"\b(Host|HostRegexp|HostSNI|Path|PathPrefix|Method|ClientIP)\s*\(\s*``\s*,\s*``", re.I)
+_RENAMED = {"headers": "Header", "headersregexp": "HeaderRegexp", "hostheader": "Host"}
+_API = re.compile(r"\b(api|dashboard)@internal\b")
+
+
+def defined_by(service: CheckedService, kind: str) -> list[Definition]:
+    return definitions_in(service.deploy.get("labels") or {}, kind)
+
+
+def check_routers(services: Sequence[CheckedService], https: HttpsSpec) -> Iterator[str]:
+    """Refuse the broken routers of the routed services, and yield warnings."""
+    options = " ".join(https.options).lower()
+    known = {
+        (definition.protocol, kind, definition.name)
+        for service in services
+        for kind in ("service", "middleware")
+        for definition in defined_by(service, kind)
+    }
+    certified = {domain for service in services for domain in certificates_of(service)}
+    for service in services:
+        _check_api(service, options)
+        for router in defined_by(service, "router"):
+            _check_rule(service, router, options)
+            _check_service(service, router)
+            _check_providers(service, router, options)
+            yield from _undefined_names(service, router, known)
+            # The user's own certificates may cover any domain.
+            if not https.certificates:
+                yield from _missing_certificates(service, router, certified)
+
+
+def certificates_of(service: CheckedService) -> list[str]:
+    return split_list(service_labels(service.settings).get(CERTIFICATES, ""))
+
+
+def _check_api(service: CheckedService, options: str) -> None:
+    """The API is on for the managers' use. A label that was copied from another setup must not publish it."""
+    if re.search(r"--api\b", options):
+        return
+    for label, value in service_labels(service.settings).items():
+        if label.startswith("traefik.") and _API.search(value):
+            allowed = "no such label; or `--api=true` in `https.options`, and a middleware that asks for a password"
+            service.refuse(("deploy", "labels", label), "would publish Traefik's API", allowed, value=value)
+
+
+def _check_rule(service: CheckedService, router: Definition, options: str) -> None:
+    path, matchers = ("deploy", "labels", router.label("rule")), without_values(router.rule)
+    if matchers.count("(") != matchers.count(")"):
+        service.refuse(path, "has unbalanced parentheses", "a `)` for each `(`", value=router.rule)
+    if router.options.get("rulesyntax", "v2" if "--core.defaultrulesyntax=v2" in options else "") == "v2":
+        return
+    if several := _SEVERAL_VALUES.search(matchers):
+        allowed = f"one value in each matcher, like {several[1]}(`a`) || {several[1]}(`b`)"
+        service.refuse(path, "has the syntax of Traefik 2", allowed, value=router.rule)
+    for matcher in dict.fromkeys(re.findall(r"\w+", matchers)):
+        if successor := _RENAMED.get(matcher.lower()):
+            service.refuse(path, "has the syntax of Traefik 2", f"{successor} instead of {matcher}", value=router.rule)
+
+
+def _check_service(service: CheckedService, router: Definition) -> None:
+    names = [target.name for target in defined_by(service, "service") if target.protocol == router.protocol]
+    if len(names) > 1 and not router.options.get("service"):
+        what = f"names no service, and {service.name} has several: {', '.join(names)}"
+        service.refuse(("deploy", "labels", router.label()), what, f"one of them in {router.label('service')}")
+
+
+def _check_providers(service: CheckedService, router: Definition, options: str) -> None:
+    for option in ("service", "middlewares", "tls.options"):
+        for reference in router.values(option):
+            name, _, provider = reference.partition("@")
+            is_added = f"--providers.{provider.replace('plugin-', 'plugin.').lower()}" in options
+            if provider not in ("", "swarm", "file", "internal") and not is_added:
+                what = f"names the provider {provider}, which the proxy does not have"
+                allowed = "no such label" if option == "tls.options" else f"{name}, or {name}@swarm"
+                service.refuse(("deploy", "labels", router.label(option)), what, allowed, value=reference)
+
+
+def _undefined_names(
+    service: CheckedService, router: Definition, known: Collection[tuple[str, str, str]]
+) -> Iterator[str]:
+    """These are no refusals, because a file on the managers or a service outside of the stacks may define the name."""
+    for kind, option in (("service", "service"), ("middleware", "middlewares")):
+        for reference in router.values(option):
+            name, _, provider = reference.partition("@")
+            if provider == "file" or (provider in ("", "swarm") and (router.protocol, kind, name) not in known):
+                yield (
+                    f"{service.stack.name}: {WARNING}the router {router.name} of {service.name} needs the {kind} "
+                    f"{reference}, which no Docker stack defines. Define it in `deploy.labels`, and call it {name}"
+                )
+
+
+def _missing_certificates(service: CheckedService, router: Definition, certified: Collection[str]) -> Iterator[str]:
+    if not _ends_tls(router):
+        return
+    listed = [
+        domain for option in router.options if option.startswith("tls.domains") for domain in router.values(option)
+    ]
+    domains = dict.fromkeys(filter(is_domain, [*hosts_in(router.rule), *map(str.lower, listed)]))
+    begin = f"{service.stack.name}: {WARNING}the router {router.name} of {service.name} gets no certificate"
+    if missing := [domain for domain in domains if domain not in certified]:
+        yield f"{begin} for {', '.join(missing)}. List all domains of {service.name} in the label `{CERTIFICATES}`"
+    elif not certificates_of(service) and not domains and "host" in without_values(router.rule).lower():
+        yield f"{begin}, because its rule names no domain. List its domains in the label `{CERTIFICATES}`"
+
+
+def _ends_tls(router: Definition) -> bool:
+    if router.protocol == "http":
+        return router.is_on_port_443
+    has_tls = any(option.startswith("tls") and value.lower() != "false" for option, value in router.options.items())
+    return has_tls and router.options.get("tls.passthrough", "").lower() != "true"
