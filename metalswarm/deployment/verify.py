@@ -19,7 +19,15 @@ from metalswarm.swarm.services import Managers, group_tasks, own_update_seconds
 from metalswarm.swarm.steady import read_clock
 from metalswarm.wait import Pending, wait_until
 
-__all__ = ["REMOVED", "await_rollbacks", "await_running_job", "failed_updates", "running_images", "wrong_versions"]
+__all__ = [
+    "REMOVED",
+    "await_rollbacks",
+    "await_running_job",
+    "failed_updates",
+    "roll_back",
+    "running_images",
+    "wrong_versions",
+]
 
 REMOVED = "was removed during the update"
 _PASSING = (EngineSilent, EngineUnready)
@@ -115,6 +123,28 @@ def await_rollbacks(ctx: Context, managers: Managers, services: Collection[str])
             fail=lambda late, seen: _Late(late, seen=seen),
             passing=_PASSING,
         )
+
+
+def roll_back(ctx: Context, managers: Managers, service: str) -> None:
+    """Let Swarm return a service to its version before the last deployment, and wait for that."""
+
+    def probe() -> bool | Pending:
+        with managers() as api:
+            entry = api.service(service)
+            if entry is None or "PreviousSpec" not in entry:  # Swarm forgets it when a rollback begins
+                return True
+            query = {"version": str(entry["Version"]["Index"]), "rollback": "previous"}
+            answer = api.request("POST", f"/services/{id_of(entry)}/update", params=query, json=entry["Spec"])
+        return Pending(answer.text.strip()) if answer.is_error else True
+
+    wait_until(
+        f"a manager accepts the rollback of service {service}",
+        probe,
+        deadline=ctx.run.deadline(ctx.fleet.deadlines.swarm),
+        next_step="revert the edit, and run `pulumi up`",
+        passing=_PASSING,
+    )
+    await_rollbacks(ctx, managers, [service])
 
 
 def await_running_job(ctx: Context, managers: Managers, job: Entry) -> None:

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import json
+
+from metalswarm.compose.proxy import PROXY_DIRECTORY
 from metalswarm.features.timers.files import ENGINE_MODULES, program_files
 from metalswarm.host.script import HostScript
 
@@ -12,12 +15,15 @@ COMMAND = HostScript(
     f'#!/bin/sh\nexec python3 -IS {HOME} "$@"\n',
     installed="/usr/local/sbin/metalswarm-https",
 )
-_MODULES = ("consul", "main", "orders", "plan", "proxy", "settings", "store", "swarm")
+_MODULES = ("consul", "inspection", "main", "orders", "plan", "proxy", "routes", "settings", "store", "swarm")
 PROGRAM = program_files(
     HOME,
     (*ENGINE_MODULES, *(f"features/https/program/{name}" for name in _MODULES)),
     main="features.https.program.main",
 )
+_API_ROUTER = {"rule": "PathPrefix(`/api`)", "entryPoints": ["metalswarm"], "service": "api@internal"}
+PROXY_FILES = {f"{PROXY_DIRECTORY}/api.yml": json.dumps({"http": {"routers": {"metalswarm-api": _API_ROUTER}}})}
+"""The route to Traefik's API. Its entry point listens only on the loopback address of the proxy's container."""
 UNITS = {
     "metalswarm-https-renew.timer": """\
 [Unit]

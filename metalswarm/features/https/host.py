@@ -11,7 +11,7 @@ from metalswarm.consul import spec as consul
 from metalswarm.errors import HostError
 from metalswarm.features.contract import OnHost
 from metalswarm.features.demotion import postpone_until_demotion
-from metalswarm.features.https.files import COMMAND, HOME, PROGRAM, SETTINGS, TIMERS, UNITS
+from metalswarm.features.https.files import COMMAND, HOME, PROGRAM, PROXY_FILES, SETTINGS, TIMERS, UNITS
 from metalswarm.features.https.plan import State
 from metalswarm.features.https.program.settings import Settings
 from metalswarm.features.https.spec import HttpsRole
@@ -101,6 +101,7 @@ class Host(OnHost[HttpsRole, State]):
             SETTINGS: render_settings(role),
             f"{HOME}/key": derive(self.ctx.credentials.seed(role.seed_number), role.cluster, "https").hex(),
             **PROGRAM,
+            **PROXY_FILES,
         }
 
     def _deadline(self) -> Deadline:

@@ -3,21 +3,23 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Collection
 
 from metalswarm.advice import on_host
 from metalswarm.context import Context
 from metalswarm.errors import HostError
 from metalswarm.features.https.files import COMMAND
 from metalswarm.features.https.program.plan import DomainReport
+from metalswarm.features.https.program.routes import RouteReport
 from metalswarm.parallel import in_parallel
 from metalswarm.settings.spec import ClusterSpec
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import LOOK_SECONDS
 
 # A request to its socket would start a stopped engine.
-_REPORT = f"""
+_ASK = f"""
 systemctl --quiet is-active docker.service || {{ echo 'Docker Engine is stopped' >&2; exit 1; }}
-exec {COMMAND.installed} report
+exec {COMMAND.installed} "$@"
 """
 
 
@@ -35,11 +37,27 @@ def ask_managers(ctx: Context, cluster: ClusterSpec) -> dict[str, list[DomainRep
 
     def ask(host: str) -> list[DomainReport] | str:
         try:
-            return [DomainReport(**row) for row in json.loads(connect(ctx, host).script(_REPORT).stdout)]
+            return [DomainReport(**row) for row in json.loads(connect(ctx, host).script(_ASK, "report").stdout)]
         except HostError as error:
             return error.brief
 
     return in_parallel(ask, usable_managers(ctx, cluster))
+
+
+def ask_proxies(ctx: Context, cluster: ClusterSpec, services: Collection[str] = ()) -> dict[str, RouteReport | str]:
+    """Return the routes of each manager that runs a proxy, or why it gave none.
+
+    :param services: ask only about these.
+    """
+
+    def ask(host: str) -> RouteReport | str | None:
+        try:
+            content = json.loads(connect(ctx, host).script(_ASK, "routes", *sorted(services)).stdout)
+        except HostError as error:
+            return error.brief
+        return RouteReport.of(content) if content else None
+
+    return {host: answer for host, answer in in_parallel(ask, usable_managers(ctx, cluster)).items() if answer}
 
 
 def read_log(host: str) -> str:

@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 from metalswarm.actions import Line
 from metalswarm.cluster.verdict import Difference
 from metalswarm.features.contract import Feature, Plan
-from metalswarm.features.https.files import COMMAND, PROGRAM, UNITS
+from metalswarm.features.https.files import COMMAND, PROGRAM, PROXY_FILES, UNITS
 from metalswarm.features.https.spec import NAME, HttpsRole
 from metalswarm.host.script import revision_of
 
@@ -26,7 +26,7 @@ class Https(Feature[HttpsRole, State]):
     name = NAME
     removable = True
     spec_type = HttpsRole
-    revision = revision_of(COMMAND.text, *PROGRAM.values(), *UNITS.values())
+    revision = revision_of(COMMAND.text, *PROGRAM.values(), *PROXY_FILES.values(), *UNITS.values())
 
     def describe(self, old: HttpsRole | None, new: HttpsRole | None, *, first: bool) -> Line:
         if new is None:

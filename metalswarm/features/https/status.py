@@ -1,18 +1,24 @@
-"""The certificates of a cluster, and whether its proxies serve them."""
+"""The certificates and routes of a cluster, and whether its proxies serve them."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, field
 from typing import Any
 
 from metalswarm.advice import Problem, on_host
 from metalswarm.context import Context
+from metalswarm.features.https.containers import general_cure
 from metalswarm.features.https.files import COMMAND
-from metalswarm.features.https.managers import ask_managers, read_log
+from metalswarm.features.https.managers import ask_managers, ask_proxies, read_log
 from metalswarm.features.https.program.plan import DomainReport
+from metalswarm.features.https.program.routes import CLOSED, PARTLY_CLOSED, REJECTED, RouteFault, RouteReport
 from metalswarm.features.https.spec import NAME
 from metalswarm.features.status import ClusterView, FeatureStatus
+
+# Traefik notices a new or stopped task within a second or two.
+_RECHECK_SECONDS = 3.0
+_CHECK_NETWORK = "run `metalswarm doctor`, which tests the connections between the hosts"
 
 
 @dataclass(frozen=True)
@@ -43,16 +49,85 @@ class DomainStatus:
 
 
 @dataclass(frozen=True)
+class Routes:
+    """The routes of a cluster.
+
+    :ivar answers: see :func:`ask_proxies`.
+    """
+
+    cluster: str
+    answers: Mapping[str, RouteReport | str]
+
+    def reports(self) -> dict[str, RouteReport]:
+        return {host: answer for host, answer in self.answers.items() if isinstance(answer, RouteReport)}
+
+    def faults(self) -> list[RouteFault]:
+        """Return each fault once, although several proxies have it."""
+        return [*{fault.text: fault for report in self.reports().values() for fault in report.faults}.values()]
+
+    def hosts_with(self, fault: RouteFault) -> list[str]:
+        return [host for host, report in self.reports().items() if fault.text in (own.text for own in report.faults)]
+
+    def problems(self, *, without: Collection[str] = ()) -> Iterator[Problem]:
+        """Yield the faults and the proxies that gave no answer.
+
+        :param without: services to leave out.
+        """
+        for fault in self.faults():
+            if fault.service not in without:
+                problem, hosts = route_problem(fault, fault.service), self.hosts_with(fault)
+                if len(hosts) == len(self.reports()):
+                    yield Problem(f"{self.cluster}: {problem.what}", problem.next_step)
+                else:
+                    yield Problem(f"{self.cluster}: on {', '.join(hosts)}, {problem.what}", _CHECK_NETWORK)
+        for host, why in self.answers.items():
+            if isinstance(why, str):
+                what = f"{self.cluster}: the routes of the proxy on {host} are unknown: {why}"
+                yield Problem(what, "run `pulumi up --refresh`")
+
+    def warnings(self) -> list[str]:
+        services = {domain: name for report in self.reports().values() for domain, name in report.uncertified.items()}
+        return [
+            f"{self.cluster}: the proxy routes {domain} to {service}, but no certificate is ordered for it. "
+            f"List all domains of {service} in its label `metalswarm.certificates`"
+            for domain, service in sorted(services.items())
+        ]
+
+    def statuses(self) -> dict[str, int]:
+        """Return the applications' own answers, by URL."""
+        return dict(sorted(answer for report in self.reports().values() for answer in report.answers.items()))
+
+
+def route_problem(fault: RouteFault, service: str) -> Problem:
+    """Return a fault with the cure for that service."""
+    cures = {
+        REJECTED: f"correct the Traefik labels of {service}",
+        CLOSED: general_cure(service, fault.port),
+        PARTLY_CLOSED: _CHECK_NETWORK,
+    }
+    cure = cures.get(fault.kind, f"make {service} speak plain HTTP on the port in its labels, or correct that port")
+    return Problem(f"{fault.text}: {fault.reason}" if fault.reason else fault.text, cure)
+
+
+@dataclass(frozen=True)
 class HttpsStatus(FeatureStatus):
     """The domains of a cluster.
 
     :ivar answers: see :func:`ask_managers`.
+    :ivar proxies: see :func:`ask_proxies`.
     """
 
     key = NAME
 
     cluster: str
     answers: Mapping[str, list[DomainReport] | str]
+    proxies: Mapping[str, RouteReport | str] = field(default_factory=dict)
+
+    @property
+    def routes(self) -> Routes:
+        """A manager that gave no certificates either is reported only once."""
+        silent = {host for host, answer in self.answers.items() if isinstance(answer, str)}
+        return Routes(self.cluster, {host: answer for host, answer in self.proxies.items() if host not in silent})
 
     @property
     def subject(self) -> str:
@@ -77,20 +152,37 @@ class HttpsStatus(FeatureStatus):
             for host, why in self.answers.items()
             if isinstance(why, str)
         ]
-        return [*filter(None, (domain.problem(self.cluster) for domain in self.domains())), *unknown]
+        certificates = filter(None, (domain.problem(self.cluster) for domain in self.domains()))
+        return [*self.routes.problems(), *certificates, *unknown]
 
     def lines(self) -> list[str]:
         good = (domain.report for domain in self.domains() if not domain.problem(self.cluster))
-        return [f"{self.cluster}: https://{report.domain} has a certificate until {report.expires}" for report in good]
+        errors = ((url, status) for url, status in self.routes.statuses().items() if status >= 500)
+        return [
+            *(f"{self.cluster}: https://{report.domain} has a certificate until {report.expires}" for report in good),
+            *(
+                f"{self.cluster}: the proxy reaches {url}, but the application answers {status}"
+                for url, status in errors
+            ),
+            *self.routes.warnings(),
+        ]
 
     def to_dict(self) -> dict[str, Any]:
         domains = {
             domain.report.domain: {"expires": domain.report.expires or None, "good": not domain.problem(self.cluster)}
             for domain in self.domains()
         }
-        return {"cluster": self.cluster, "domains": domains, "good": not self.problems()}
+        routes = {"answers": self.routes.statuses(), "faults": [problem.what for problem in self.routes.problems()]}
+        return {"cluster": self.cluster, "domains": domains, "routes": routes, "good": not self.problems()}
 
 
 def observe(ctx: Context, view: ClusterView) -> HttpsStatus | None:
     """Return None for a cluster without `https`."""
-    return HttpsStatus(view.cluster.name, ask_managers(ctx, view.cluster)) if view.cluster.https else None
+    cluster = view.cluster
+    if cluster.https is None:
+        return None
+    proxies = ask_proxies(ctx, cluster)
+    if Routes(cluster.name, proxies).faults():
+        ctx.run.pause(_RECHECK_SECONDS)
+        proxies = ask_proxies(ctx, cluster)
+    return HttpsStatus(cluster.name, ask_managers(ctx, cluster), proxies)

@@ -10,6 +10,7 @@ from metalswarm.cluster.timer_records import NOTIFY_RECORD
 from metalswarm.features.notify.plan import PROGRAM
 from metalswarm.features.notify.spec import NAME, NotifySpec, read_urls
 from metalswarm.features.notify.tick import SETTINGS, SPARE_MEMORY, Settings
+from metalswarm.features.notify.trial import try_webhook
 from metalswarm.features.timers.host import TimerOnHost
 
 _FORGET = 'systemctl -q is-active docker.service && timeout 30 docker -H unix:///run/docker.sock config rm "$1"'
@@ -23,6 +24,10 @@ class Host(TimerOnHost[NotifySpec]):
             return {**PROGRAM.sources, SETTINGS: ""}
         settings = Settings(spec.cluster, self.host, spec.manager, *read_urls(spec, self.ctx.credentials))
         return {**PROGRAM.sources, SETTINGS: json.dumps(asdict(settings))}
+
+    def prepare(self) -> None:
+        super().prepare()
+        self.warnings = try_webhook(self.ctx, self.ssh, self.spec)
 
     def _served_manager(self) -> bool:
         return self.change.old is not None and self.change.old.manager

@@ -9,7 +9,7 @@ from metalswarm.features.notify.spec import NAME, NotifySpec
 from metalswarm.features.timers.files import TimerProgram
 from metalswarm.features.timers.plan import TimerFeature
 
-PROGRAM = TimerProgram(NAME, "Post the faults of the cluster to its webhook", ("alerts", "faults", "webhook"))
+PROGRAM = TimerProgram(NAME, "Post the faults of the cluster to its webhook", ("alerts", "faults", "routes", "webhook"))
 
 
 class Notify(TimerFeature[NotifySpec]):
@@ -23,11 +23,13 @@ class Notify(TimerFeature[NotifySpec]):
         targets = f"the URL in secret {new.webhook}"
         if new.heartbeat:
             targets += f", and heartbeats to the URL in secret {new.heartbeat}"
+        is_tested = new.manager and (old is None or old.digest != new.digest or not old.manager)
+        tested = "; a test message checks the URL" if is_tested else ""
         if old is None:
-            return Line(f"python3 and a timer are installed, which sends notifications to {targets}")
+            return Line(f"python3 and a timer are installed, which sends notifications to {targets}{tested}")
         if replace(old, digest=new.digest) == new:
             targets += " (new value)"
-        return Line(f"notifications go to {targets}")
+        return Line(f"notifications go to {targets}{tested}")
 
 
 FEATURE = Notify()

@@ -12,8 +12,9 @@ from pathlib import Path
 from typing import Any
 
 from metalswarm.cluster.timer_records import NOTIFY_RECORD, content_of, records_in
-from metalswarm.features.notify.alerts import Alerts, Fault, Faults
-from metalswarm.features.notify.faults import Swarm
+from metalswarm.features.notify.alerts import Alerts, Fault, Faults, planned
+from metalswarm.features.notify.faults import Swarm, backup_fault
+from metalswarm.features.notify.routes import ROUTES_SECONDS, ask_proxy, has_proxy, publish, route_faults
 from metalswarm.features.notify.webhook import LINES_PER_POST, Undelivered, ping, post
 from metalswarm.features.timers.engine import Engine, EngineError
 
@@ -47,6 +48,7 @@ class Memory:
     :ivar managers: their number when the swarm last answered.
     :ivar docker_root: the engine's data directory.
     :ivar heartbeat: Unix time of the last one.
+    :ivar routes: Unix time of the last question to the HTTPS proxy; 0 without one.
     :ivar errors: of the last tick's requests.
     """
 
@@ -54,6 +56,7 @@ class Memory:
     managers: int = 0
     docker_root: str = ""
     heartbeat: int = 0
+    routes: int = 0
     errors: list[str] = field(default_factory=list)
 
 
@@ -88,13 +91,32 @@ class Tick:
         except EngineError as error:
             return self._leaderless(str(error))
         self._memory.managers = info["Swarm"].get("Managers", 0)
+        if self._settings.manager:
+            self._watch_routes()
         if leads:
             self._lead()
         return {}
 
+    def _watch_routes(self) -> None:
+        """After `https` is removed, this runs once more to withdraw the proxy's faults."""
+        is_there = has_proxy()
+        if not (is_there or self._memory.routes) or abs(self._now - self._memory.routes) < ROUTES_SECONDS:
+            return
+        try:
+            publish(self._engine, self._settings.host, ask_proxy() if is_there else {})
+        except EngineError as error:  # as during an election
+            print(error)
+            return
+        self._memory.routes = self._now if is_there else 0
+
     def _leaderless(self, cause: str) -> Faults:
-        if not (self._settings.manager and self._memory.managers) or Path(DRAINED_NOTE).exists():
+        if not (self._settings.manager and self._memory.managers):
             return {"leader": None}
+        if Path(DRAINED_NOTE).exists():
+            return {
+                "leader": None,
+                **planned(f"manager {self._settings.host}", "has been drained and without a leader"),
+            }
         return {"leader": Fault(f"manager {self._settings.host} reaches no leader: {cause}", _LEADERLESS_SECONDS)}
 
     def _lead(self) -> None:
@@ -123,7 +145,8 @@ class Tick:
             self._engine.write_record(NOTIFY_RECORD, config, asdict(alerts))
             config = get(f"/configs/{NOTIFY_RECORD}")
 
-        self._announce(Alerts.of(content_of(config)), {**swarm.faults(self._now), **_certificate_faults()}, store)
+        faults = {**swarm.faults(self._now), **route_faults(swarm.configs, swarm.nodes), **_certificate_faults()}
+        self._announce(Alerts.of(content_of(config)), faults, store)
 
     def _announce(self, before: Alerts, faults: Faults, store: Callable[[Alerts], None]) -> None:
         """Store messages before they are posted, and drop them afterwards: a crash may repeat one, but loses none."""
@@ -145,8 +168,7 @@ class Tick:
         files = {f"the daily check of the backup repository on {host}": Path(BACKUP_STATE, "check.error")}
         for file in Path(root).glob("volumes/*/.backup/error") if root else ():
             files[f"the backup of volume {file.parents[1].name} on {host} failed:"] = file
-        # The backup rewrites these files in place, so one look is no proof.
-        return {what: Fault(f"{what} {error}", patience=5) for what, file in files.items() if (error := _read(file))}
+        return {subject: backup_fault(subject, error) for subject, file in files.items() if (error := _read(file))}
 
     def _remember(self, alerts: Alerts) -> None:
         self._memory.alerts = asdict(alerts)

@@ -140,6 +140,8 @@ class _Handler(BaseHTTPRequestHandler):
         world, body = self.server.world, self.rfile.read(int(self.headers.get("Content-Length", 0)))
         if world.failing and self.requestline.startswith(world.failing):
             status, answer = 503, {"message": "The swarm does not have a leader"}
+        elif self.command == "DELETE":
+            status, answer = 200, world.configs.pop(self.path.removeprefix("/configs/"))
         elif body:
             status, answer = world.post(self.path, json.loads(body))
         else:
@@ -149,6 +151,9 @@ class _Handler(BaseHTTPRequestHandler):
         self.wfile.write(answer if isinstance(answer, bytes) else json.dumps(answer).encode())
 
     def do_POST(self):
+        self.do_GET()
+
+    def do_DELETE(self):
         self.do_GET()
 
 

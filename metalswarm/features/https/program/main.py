@@ -3,6 +3,8 @@
 renew            order the certificates that are missing or due; a timer does this every minute
 renew DOMAIN...  order these now, without regard to the ACME server's rate limits
 report           print the state of each domain as JSON
+routes [SERVICE...]
+                 ask the proxy about its routes, and print the result as JSON
 join             prove that this host may share certificates, and fetch them
 sync             exchange certificates with Consul; a timer does this every 5 seconds
 own              replace the user's own certificates with those on standard input
@@ -18,6 +20,7 @@ from collections.abc import Callable
 from dataclasses import asdict
 from pathlib import Path
 
+from .inspection import inspect_routes
 from .orders import await_proxies, due_domains, order
 from .plan import OWN, DomainReport, day
 from .proxy import serves_another
@@ -68,6 +71,12 @@ def report(store: Store) -> None:
     sys.stdout.write(json.dumps([*map(asdict, reports)], indent=2) + "\n")
 
 
+def routes(store: Store, *services: str) -> None:
+    records, wanted = store.records(), wanted_domains(store.settings)
+    result = inspect_routes(store.settings, services, lambda domain: domain in wanted or bool(records.own(domain)))
+    sys.stdout.write(json.dumps(result and asdict(result), indent=2) + "\n")
+
+
 def join(store: Store) -> None:
     """Write first, because Consul answers a read without the right for it like one of an empty directory."""
     store.consul.write("probe", b"", 0)
@@ -97,6 +106,7 @@ _COMMANDS: dict[str, Callable[..., object]] = {
     "renew": renew,
     "order": order_under_lock,
     "report": report,
+    "routes": routes,
     "join": join,
     "sync": Store.sync,
     "own": replace_own,
@@ -109,7 +119,7 @@ def main() -> None:
 
 
 def _run(home: str, command: str = "", *domains: str) -> None:
-    if command not in _COMMANDS or (domains and command not in ("renew", "order")):
+    if command not in _COMMANDS or (domains and command not in ("renew", "order", "routes")):
         sys.exit(__doc__)
     try:
         _COMMANDS[command](Store(Settings(**json.loads(Path(home, "settings.json").read_text()))), *domains)

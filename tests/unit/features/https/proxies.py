@@ -17,6 +17,7 @@ from dataclasses import asdict, replace
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from types import SimpleNamespace
+from urllib.parse import parse_qs, urlsplit
 
 import httpx
 
@@ -24,7 +25,7 @@ from metalswarm.compose.proxy import proxy_service
 from metalswarm.compose.routes import NETWORK, with_routes
 from metalswarm.compose.source import Source
 from metalswarm.consul.register import render_swarm_policy
-from metalswarm.features.https.files import HOME, PROGRAM
+from metalswarm.features.https.files import HOME, PROGRAM, PROXY_FILES
 from metalswarm.features.https.host import settings_of
 from metalswarm.features.https.program.plan import DomainReport
 from metalswarm.features.https.program.store import Store, write_file
@@ -64,21 +65,22 @@ def serving(server):
 
 
 class Swarm(socketserver.ThreadingUnixStreamServer):
-    """Docker's API. Each service has two tasks, at 127.0.0.1 and 127.0.0.2."""
+    """Docker's API. Each service has a task at each of the addresses. The last proxy is the only container."""
 
     def __init__(self, folder: Path) -> None:
         super().__init__(str(folder / "docker.sock"), _Api)
         self.services, self.has_leader = [], True
+        self.addresses, self.proxy_process, self.proxy_log = ("127.0.0.1", "127.0.0.2"), None, None
 
     def deploy(self, **labels: dict[str, str]) -> None:
         """Replace all services. Each argument has the `deploy.labels` of one."""
         normal = {"services": {name: {"deploy": {"labels": given}} for name, given in labels.items()}}
         services = with_routes([Source("shop", {}, is_proxied=True)], {"shop": normal})["shop"]["services"]
-        specs = ({"Name": name, "Labels": service["deploy"]["labels"]} for name, service in services.items())
+        specs = ({"Name": f"shop_{name}", "Labels": service["deploy"]["labels"]} for name, service in services.items())
         self.services = [{"ID": spec["Name"], "Spec": spec} for spec in specs]
 
     @contextmanager
-    def proxy(self, address: str, home: Path) -> Iterator[None]:
+    def proxy(self, address: str, home: Path, *more: str) -> Iterator[None]:
         """Run Traefik with the options of the proxy's Docker stack."""
         (home / "proxy").mkdir(exist_ok=True)
         options = (
@@ -87,8 +89,13 @@ class Swarm(socketserver.ThreadingUnixStreamServer):
             f"--entrypoints.metalswarm.address={address}:8403",
             f"--providers.file.directory={home}/proxy",
             f"--providers.swarm.endpoint=unix://{self.server_address}",
+            *more,
         )
-        with running(home / "traefik.log", traefik(), *proxy_service(HttpsSpec("", options=options))["command"]):
+        for path, text in PROXY_FILES.items():
+            (home / "proxy" / Path(path).name).write_text(text)
+        self.proxy_log = home / "traefik.log"
+        command = proxy_service(HttpsSpec("", options=options))["command"]
+        with running(self.proxy_log, traefik(), *command) as self.proxy_process:
             wait_for("Traefik listens", lambda: listens(address, 443))
             yield
 
@@ -102,17 +109,33 @@ class _Application(BaseHTTPRequestHandler):
 
 class _Api(BaseHTTPRequestHandler):
     def do_GET(self):
-        network = {"ID": "net", "Id": "net", "Name": NETWORK, "Scope": "swarm"}
-        attachments = ([{"Network": network, "Addresses": [f"127.0.0.{last}/8"]}] for last in (1, 2))
+        swarm, path = self.server, re.sub(r"^/v[\d.]+|\?.*", "", self.path)
+        network = {"ID": "net", "Id": "net", "Name": NETWORK, "Spec": {"Name": NETWORK}, "Scope": "swarm"}
+        asked = json.loads(parse_qs(urlsplit(self.path).query).get("filters", ["{}"])[0]).get("service")
         tasks = [
-            {"ID": str(slot), "Slot": slot, "Status": {"State": "running"}, "NetworksAttachments": attached}
-            for slot, attached in enumerate(attachments)
+            {
+                "ID": str(slot),
+                "Slot": slot,
+                "ServiceID": service,
+                "Status": {"State": "running"},
+                "DesiredState": "running",
+                "NetworksAttachments": [{"Network": network, "Addresses": [f"{address}/8"]}],
+            }
+            for service in asked or [service["ID"] for service in swarm.services]
+            for slot, address in enumerate(swarm.addresses)
         ]
-        answers = {"/services": self.server.services, "/tasks": tasks, "/networks": [network]}
+        answers = {
+            "/services": swarm.services,
+            "/tasks": tasks,
+            "/networks": [network],
+            "/containers/json": [{"Id": "proxy"}] if swarm.proxy_process else [],
+            "/containers/proxy/json": {"Id": "proxy", "State": {"Pid": getattr(swarm.proxy_process, "pid", 0)}},
+        }
         self.do_HEAD()
-        self.wfile.write(
-            json.dumps(answers.get(re.sub(r"^/v[\d.]+|\?.*", "", self.path), {"ApiVersion": "1.45"})).encode()
-        )
+        if path == "/containers/proxy/logs":
+            self.wfile.write(swarm.proxy_log.read_bytes())
+        else:
+            self.wfile.write(json.dumps(answers.get(path, {"ApiVersion": "1.45"})).encode())
 
     def do_HEAD(self):
         self.send_response(200 if self.server.has_leader else 503)

@@ -1,0 +1,33 @@
+"""The judgement of a release from outside its containers, which a feature supplies."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from typing import Protocol
+
+from metalswarm.advice import Problem
+from metalswarm.compose.deployment import Deployment
+from metalswarm.deployment.objects import Entry
+
+
+class Gate(Protocol):
+    """Problems are listed by the name of their service. With any, the release of that Docker stack has failed."""
+
+    def watches(self, stack: Deployment) -> bool:
+        """Return False if the other methods have nothing to do for this stack."""
+
+    def admit(self, stage: Deployment, resolve: str) -> dict[str, Problem]:
+        """Return the reasons not to deploy these services.
+
+        :param stage: with the bindings of its volumes.
+        :param resolve: the value of `--resolve-image` for its deployment.
+        """
+
+    def confirm(self, stack: Deployment, deployed: Collection[str], before: Sequence[Entry]) -> dict[str, Problem]:
+        """Judge the deployed services when their tasks run, and undo the change of those that fail.
+
+        :param before: the services before the update.
+        """
+
+    def close(self, stack: str) -> None:
+        """Remove what `admit` has left running."""

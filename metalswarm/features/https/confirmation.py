@@ -1,0 +1,143 @@
+"""The last step of a release with routes: the proxies are asked, and a change that they cannot serve is undone."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import replace
+
+from metalswarm.advice import Problem
+from metalswarm.context import Context
+from metalswarm.deployment.manager import update_service
+from metalswarm.deployment.objects import Entry, id_of, labels_of
+from metalswarm.deployment.verify import roll_back
+from metalswarm.features.https.containers import LONG_PATIENCE, SHORT_PATIENCE, Container
+from metalswarm.features.https.managers import ask_proxies
+from metalswarm.features.https.probes import Probes
+from metalswarm.features.https.program.routes import CLOSED, PARTLY_CLOSED, RouteFault, declared_ports
+from metalswarm.features.https.status import Routes, route_problem
+from metalswarm.wait import Pending, wait_until
+
+_PROXY_SECONDS = 60.0
+# Traefik reads the labels once a second. Until then, its answers are about the former labels.
+_REFRESH_SECONDS = 2.0
+_ROUTING_LABELS = ("traefik.", "metalswarm.domain", "metalswarm.certificates")
+
+
+class Confirmation:
+    """The routed services of one release.
+
+    :param labels: by service.
+    :param before: the services that existed before the update, by name.
+    """
+
+    def __init__(
+        self,
+        ctx: Context,
+        cluster: str,
+        probes: Probes,
+        labels: Mapping[str, Mapping[str, str]],
+        before: Mapping[str, Entry],
+    ) -> None:
+        self._ctx, self._cluster, self._probes = ctx, ctx.fleet.clusters[cluster], probes
+        self._labels, self._before = labels, before
+        self._faulty_since: float | None = None
+
+    def judge(self, foreign: Collection[str], warn: Callable[[str], None]) -> dict[str, Problem]:
+        """Return the services that no proxy serves. Other faults are warnings, because no release cures them.
+
+        :param foreign: Traefik's names that the files of other Docker stacks define.
+        """
+        routes = self._await_routes()
+        failures = {fault.service: fault for fault in reversed(routes.faults()) if is_failure(routes, fault, foreign)}
+        for problem in routes.problems(without=failures):
+            warn(f"{problem.what}\n  next: {problem.next_step}")
+        if not routes.answers:
+            warn(f"{self._cluster.name}: no proxy runs, so nothing serves {', '.join(sorted(self._labels))}")
+        for warning in routes.warnings():
+            warn(warning)
+        return {name: self._undo(name, self._explain(fault)) for name, fault in sorted(failures.items())}
+
+    def _await_routes(self) -> Routes:
+        run = self._ctx.run
+        is_changed = any(
+            _routing(labels) != _routing(self._former_labels(name)) for name, labels in self._labels.items()
+        )
+        refreshed, proxies = run.deadline(_REFRESH_SECONDS if is_changed else 0), run.deadline(_PROXY_SECONDS)
+
+        def probe() -> Routes | Pending:
+            is_current = refreshed.passed
+            routes = Routes(self._cluster.name, ask_proxies(self._ctx, self._cluster, self._labels))
+            if not routes.reports():
+                return routes if proxies.passed else Pending("no proxy answers", last=routes)
+            if faults := routes.faults():
+                return routes if self._has_lasted(faults) else Pending(faults[0].text, last=routes)
+            return routes if is_current else Pending("Traefik reads the new labels", last=routes)
+
+        what = f"the proxies serve {', '.join(sorted(self._labels))}"
+        return wait_until(what, probe, deadline=run.deadline(_PROXY_SECONDS + LONG_PATIENCE))
+
+    def _has_lasted(self, faults: Collection[RouteFault]) -> bool:
+        if self._faulty_since is None:
+            self._faulty_since = self._ctx.run.clock()
+        waited = self._ctx.run.clock() - self._faulty_since
+        return waited >= SHORT_PATIENCE and all(waited >= self._patience(fault) for fault in faults)
+
+    def _patience(self, fault: RouteFault) -> float:
+        container = self._container(fault)
+        if container is None:
+            return SHORT_PATIENCE
+        former, current = (
+            declared_ports(labels) for labels in (self._former_labels(fault.service), self._labels[fault.service])
+        )
+        return container.patience({fault.port} | {*former.values()} - {*current.values()})
+
+    def _container(self, fault: RouteFault) -> Container | None:
+        tasks = self._probes.serving_tasks(fault.service) if fault.kind == CLOSED else []
+        return self._probes.container(tasks[0]) if tasks else None
+
+    def _explain(self, fault: RouteFault) -> Problem:
+        if container := self._container(fault):
+            return Problem(f"{fault.text}; {container.cause()}", container.cure(fault.service, fault.port))
+        return route_problem(fault, fault.service)
+
+    def _undo(self, name: str, problem: Problem) -> Problem:
+        """A service without rollbacks may have changed its data, so it gets only its former labels back."""
+        old, managers = self._before.get(name), self._probes.managers
+        with managers() as api:
+            new = api.service(name)
+        if old is None or new is None or id_of(old) != id_of(new):
+            return problem
+        former = _routing(labels_of(old))
+        has_new_labels = former != _routing(labels_of(new))
+        has_new_version = _container_spec(old) != _container_spec(new)
+        if has_new_version and (new["Spec"].get("UpdateConfig") or {}).get("FailureAction") == "rollback":
+            roll_back(self._ctx, managers, name)
+            return replace(problem, what=f"{problem.what}. The service was rolled back")
+        if has_new_labels and former:
+            update_service(self._ctx, managers, name, lambda entry: _with_routing(entry, former))
+            return replace(problem, what=f"{problem.what}. The service has its former Traefik labels again")
+        return problem
+
+    def _former_labels(self, name: str) -> Mapping[str, str]:
+        return labels_of(self._before[name]) if name in self._before else {}
+
+
+def is_failure(routes: Routes, fault: RouteFault, foreign: Collection[str]) -> bool:
+    """Return False for the fault of a single host, and for a router that lacks a part of another Docker stack."""
+    missing = re.search(r'"([^"@]+)@swarm" does not exist', fault.reason)
+    is_everywhere = len(routes.hosts_with(fault)) == len(routes.reports())
+    return is_everywhere and fault.kind != PARTLY_CLOSED and not (missing and missing[1].lower() in foreign)
+
+
+def _routing(labels: Mapping[str, str]) -> dict[str, str]:
+    return {key: value for key, value in labels.items() if key.lower().startswith(_ROUTING_LABELS)}
+
+
+def _with_routing(entry: Entry, routing: Mapping[str, str]) -> Entry:
+    labels = labels_of(entry)
+    return {**entry["Spec"], "Labels": {**{key: labels[key] for key in labels.keys() - _routing(labels)}, **routing}}
+
+
+def _container_spec(entry: Entry) -> Entry:
+    return dict(entry["Spec"]["TaskTemplate"]["ContainerSpec"])

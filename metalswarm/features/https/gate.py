@@ -1,0 +1,143 @@
+"""Releases are judged where visitors arrive: by a trial before a routed service changes, and by the proxies after."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import replace
+from functools import cached_property
+from pathlib import Path
+
+from metalswarm.advice import Problem
+from metalswarm.compose.deployment import Deployment
+from metalswarm.compose.routes import is_routed, service_labels
+from metalswarm.context import Context
+from metalswarm.deployment.deploy import read_stacks
+from metalswarm.deployment.manager import deploy_stack
+from metalswarm.deployment.objects import Entry, labels_of, name_of
+from metalswarm.features.https.confirmation import Confirmation
+from metalswarm.features.https.probes import Probes
+from metalswarm.features.https.program.routes import PROXY_SERVICE, declared_ports, is_enabled
+from metalswarm.features.https.trial import Candidate, Trial
+from metalswarm.features.https.trial_service import (
+    deploy_labels,
+    keeps_image,
+    may_run_twice,
+    trial_name,
+    trial_settings,
+)
+from metalswarm.parallel import in_parallel
+from metalswarm.wait import Pending, wait_until
+
+_PROXY_SECONDS = 30.0
+# One task may be on a dead host.
+_ASKED_TASKS = 3
+
+
+class RouteGate:
+    """The :class:`metalswarm.deployment.gate.Gate` of a cluster. Each Docker stack may call it from its own thread."""
+
+    def __init__(self, ctx: Context, cluster: str, root: Path, warn: Callable[[str], None]) -> None:
+        self._ctx, self._cluster, self._root, self._warn = ctx, cluster, root, warn
+        self._trials: dict[str, set[str]] = {}
+
+    @cached_property
+    def _probes(self) -> Probes:
+        return Probes(self._ctx, self._cluster)
+
+    def watches(self, stack: Deployment) -> bool:
+        return bool(self._routed(stack))
+
+    def admit(self, stage: Deployment, resolve: str) -> dict[str, Problem]:
+        if not (candidates := self._candidates(stage)):
+            return {}
+        trials = self._create_trials(stage, candidates, resolve)
+        verdicts = in_parallel(lambda name: trials[name].judge(self._warn), trials)
+        for name in candidates:
+            if not (name in trials and trials[name].serves):
+                self._remove(stage.name, f"{stage.name}_{trial_name(stage.name, name)}")
+        return {candidates[name].name: problem for name, problem in verdicts.items() if problem}
+
+    def confirm(self, stack: Deployment, deployed: Collection[str], before: Sequence[Entry]) -> dict[str, Problem]:
+        routed = {f"{stack.name}_{name}": service for name, service in self._routed(stack).items()}
+        if not (labels := {name: deploy_labels(service) for name, service in routed.items() if name in deployed}):
+            return {}
+        existing = {name_of(entry): entry for entry in before}
+        confirmation = Confirmation(self._ctx, self._cluster, self._probes, labels, existing)
+        return confirmation.judge(self._names_of_other_stacks(stack.name), self._warn)
+
+    def close(self, stack: str) -> None:
+        for name in sorted(self._trials.get(stack, ())):
+            self._remove(stack, name)
+
+    def _routed(self, stack: Deployment) -> dict[str, Entry]:
+        if self._ctx.fleet.clusters[self._cluster].https is None:
+            return {}
+        return {name: service for name, service in stack.document["services"].items() if is_routed(service)}
+
+    def _candidates(self, stage: Deployment) -> dict[str, Candidate]:
+        """Return the services that a proxy reaches now, by their names in the stack."""
+        if not (routed := self._routed(stage)):
+            return {}
+        with self._probes.managers() as api:
+            entries = {name_of(entry): entry for entry in api.services()}
+        running = {name: entry for name in routed if (entry := entries.get(f"{stage.name}_{name}"))}
+        if PROXY_SERVICE not in entries:
+            return {}
+        candidates = in_parallel(lambda name: self._candidate(running[name], routed[name]), running)
+        return {name: candidate for name, candidate in candidates.items() if candidate}
+
+    def _candidate(self, current: Entry, service: Entry) -> Candidate | None:
+        labels = deploy_labels(service)
+        former, ports = ({*declared_ports(given).values()} for given in (labels_of(current), labels))
+        if not (is_enabled(labels_of(current)) and ports and (may_run_twice(service) or ports - former)):
+            return None
+        if not (tasks := self._probes.serving_tasks(name_of(current))[:_ASKED_TASKS]):
+            return None
+
+        def probe() -> set[int] | Pending | None:
+            answer = self._probes.open_ports(tasks, former | ports)
+            return Pending("none runs, or its manager is unreachable", last=None) if answer is None else answer
+
+        open_ports = wait_until("a proxy answers", probe, deadline=self._ctx.run.deadline(_PROXY_SECONDS))
+        if open_ports is None:
+            self._warn(f"{name_of(current)} is updated without a trial, because no proxy answers")
+        if not (open_ports and open_ports & former):
+            return None
+        return Candidate(current, tasks[0], labels, open_ports, may_run_twice(service))
+
+    def _create_trials(self, stage: Deployment, candidates: Mapping[str, Candidate], resolve: str) -> dict[str, Trial]:
+        """Let Docker turn the new settings into services without tasks, which show whether the containers change."""
+        ctx, services = self._ctx, stage.document["services"]
+        names = {name: trial_name(stage.name, name) for name in candidates}
+        copies = {names[name]: trial_settings(candidates[name].name, services[name]) for name in candidates}
+        for copy in copies:  # a killed update may have left it, with its task
+            self._remove(stage.name, f"{stage.name}_{copy}")
+        self._trials.setdefault(stage.name, set()).update(f"{stage.name}_{copy}" for copy in copies)
+        if all(keeps_image(candidates[name].current, services[name]["image"]) for name in candidates):
+            resolve = "never"
+        stack = replace(stage, document={**stage.document, "services": copies})
+        if refusal := deploy_stack(ctx, self._cluster, self._probes.managers, stack, resolve):
+            self._warn(
+                f"stack {stage.name} is deployed without a trial, which Docker refuses: {refusal.splitlines()[-1]}"
+            )
+            return {}
+        with self._probes.managers() as api:
+            entries = {name_of(entry): entry for entry in api.services()}
+        return {
+            name: Trial(ctx, self._cluster, self._probes, candidate, entries[f"{stage.name}_{names[name]}"])
+            for name, candidate in candidates.items()
+        }
+
+    def _remove(self, stack: str, service: str) -> None:
+        with self._probes.managers() as api:
+            api.service_remove(service)
+        self._trials.get(stack, set()).discard(service)
+
+    def _names_of_other_stacks(self, stack: str) -> set[str]:
+        """Return the names of the middlewares and services of Traefik that they define."""
+        others = (
+            normal for name, normal in read_stacks(self._ctx, self._cluster, self._root).normal.items() if name != stack
+        )
+        services = (service for normal in others for service in (normal.get("services") or {}).values())
+        keys = (key.split(".") for service in services for key in service_labels(service))
+        return {key[3] for key in keys if len(key) > 4 and key[0] == "traefik" and key[2] != "routers"}

@@ -1,0 +1,191 @@
+"""The trial of a service's next version, before Swarm replaces a task that the proxy reaches.
+
+Swarm stops an old task as soon as its successor is healthy, and Traefik applies new labels at once to the old tasks.
+Neither can be held back. So one task of the new version runs first, in a service that gets no requests.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+
+from metalswarm.advice import Problem
+from metalswarm.cluster.timer_records import ENDED
+from metalswarm.context import Context
+from metalswarm.deployment.manager import update_service
+from metalswarm.deployment.objects import Entry, id_of, labels_of, name_of
+from metalswarm.features.https.containers import LONG_PATIENCE, SHORT_PATIENCE, Container, general_cure
+from metalswarm.features.https.managers import ask_proxies
+from metalswarm.features.https.probes import Probes
+from metalswarm.features.https.program.routes import RouteReport, declared_ports
+from metalswarm.features.https.status import route_problem
+from metalswarm.features.https.trial_service import is_same_version, with_one_task, with_routes
+from metalswarm.swarm.listing import read_candidates, task_of
+from metalswarm.swarm.task_errors import TaskErrors
+from metalswarm.wait import Pending, wait_until
+
+_INTERVAL = 0.5
+_OUTPUT_LINES = 5
+
+
+@dataclass(frozen=True)
+class Candidate:
+    """A service that the proxy reaches, and its next settings.
+
+    :ivar current: the service, as the API lists it.
+    :ivar task: one of its running tasks.
+    :ivar labels: of the next version.
+    :ivar open_ports: the current and next ports on which the proxy reaches the running tasks.
+    :ivar may_run_twice: its updates are start-first.
+    """
+
+    current: Entry
+    task: Entry
+    labels: Mapping[str, str]
+    open_ports: set[int]
+    may_run_twice: bool
+
+    @property
+    def name(self) -> str:
+        return name_of(self.current)
+
+    @property
+    def former_ports(self) -> set[int]:
+        return {*declared_ports(labels_of(self.current)).values()}
+
+    @property
+    def needed_ports(self) -> set[int]:
+        """The next version need not open a port that is in the labels and closed already."""
+        return {*declared_ports(self.labels).values()} - (self.former_ports - self.open_ports)
+
+    @property
+    def new_ports(self) -> set[int]:
+        """The needed ports that the running tasks do not serve."""
+        return self.needed_ports - self.open_ports
+
+
+@dataclass(frozen=True)
+class _Unproved:
+    """A trial whose task has not become healthy."""
+
+    what: str
+
+
+class Trial:
+    """One candidate, and its trial service as the API lists it."""
+
+    def __init__(self, ctx: Context, cluster: str, probes: Probes, candidate: Candidate, service: Entry) -> None:
+        self._ctx, self._cluster, self._probes = ctx, cluster, probes
+        self._candidate, self._service = candidate, service
+        self._running_since: float | None = None
+        self.serves = False
+        """The task gets the visitors, and must stay until the release has ended."""
+
+    def judge(self, warn: Callable[[str], None]) -> Problem | None:
+        """Return the reason to refuse the next version."""
+        candidate = self._candidate
+        if is_same_version(candidate.current, self._service):
+            closed = candidate.new_ports
+            return self._unreachable(min(closed), self._probes.container(candidate.task)) if closed else None
+        if not candidate.may_run_twice:
+            return None
+        self._change(lambda trial: with_one_task(trial, candidate.current))
+        result = self._await_task()
+        if not isinstance(result, _Unproved):
+            return result or (self._take_visitors() if candidate.new_ports else None)
+        if candidate.new_ports:  # the new labels would cut off the old tasks
+            return self._refusal(f"its new version {result.what}", f"correct {candidate.name}, so that it starts")
+        # Swarm keeps the old task until a new one is healthy, and this release may bring a service that it waits for.
+        warn(f"{candidate.name} is updated without proof that the proxy reaches it: its trial task {result.what}")
+        return None
+
+    def _await_task(self) -> Problem | _Unproved | None:
+        start = self._ctx.fleet.deadlines.swarm if self._candidate.new_ports else LONG_PATIENCE
+        starting = self._ctx.run.deadline(start)
+
+        def probe() -> Problem | _Unproved | Pending | None:
+            result = self._look()
+            if isinstance(result, Pending) and self._running_since is None and starting.passed:
+                return _Unproved(f"was not healthy after {starting} ({result.seen})")
+            return result
+
+        return wait_until(
+            f"the proxy reaches the new version of {self._candidate.name}",
+            probe,
+            deadline=self._ctx.run.deadline(start + LONG_PATIENCE + SHORT_PATIENCE),
+            next_step="run `metalswarm status`, which shows the state of the proxies",
+            interval=_INTERVAL,
+        )
+
+    def _look(self) -> Problem | _Unproved | Pending | None:
+        candidate = self._candidate
+        with self._probes.managers() as api:
+            task = next(iter(api.service_tasks([id_of(self._service)])), None)
+        state = task["Status"]["State"] if task else "new"
+        if task and state in ENDED:
+            return self._ended(task)
+        if task is None or state not in ("starting", "running"):
+            return Pending((task and task["Status"].get("Err")) or f"its task is {state}")
+        if state == "running" and self._running_since is None:
+            self._running_since = self._ctx.run.clock()
+        if (open_ports := self._probes.open_ports([task], candidate.needed_ports)) is None:
+            return Pending("no proxy answers")
+        if closed := candidate.needed_ports - open_ports:
+            return self._closed(task, min(closed))
+        # An open port is proof enough, unless the task has to serve visitors.
+        return Pending("its health check has not passed") if candidate.new_ports and state == "starting" else None
+
+    def _closed(self, task: Entry, port: int) -> Problem | Pending:
+        waited = 0.0 if self._running_since is None else self._ctx.run.clock() - self._running_since
+        if waited >= SHORT_PATIENCE:
+            container = self._probes.container(task)
+            expected = {port} | self._candidate.former_ports - self._candidate.needed_ports
+            if waited >= (container.patience(expected) if container else LONG_PATIENCE):
+                return self._unreachable(port, container, "its new version")
+        return Pending(f"port {port} is closed")
+
+    def _ended(self, task: Entry) -> Problem | _Unproved:
+        what = f"has ended: {task['Status'].get('Err') or task['Status']['State']}"
+        container = self._probes.container(task)
+        is_left_to_swarm = self._running_since is None and (container is None or container.has_health_check)
+        if is_left_to_swarm and not self._candidate.new_ports:
+            return _Unproved(what)
+        with self._probes.managers() as api:
+            nodes = read_candidates(api)
+        lines = TaskErrors(self._ctx).last_output([task_of(task)], nodes)[-_OUTPUT_LINES:]
+        output = "".join(f"\n      | {line}" for line in lines)
+        return self._refusal(f"its new version {what}{output}", f"correct {self._candidate.name}, so that it starts")
+
+    def _take_visitors(self) -> Problem | None:
+        """Serve from the trial task, because the new labels will send requests to a port that the old tasks lack."""
+        name, cluster = name_of(self._service), self._ctx.fleet.clusters[self._cluster]
+        self._change(lambda trial: with_routes(trial, self._candidate.labels))
+
+        def probe() -> Problem | Pending | None:
+            answers = ask_proxies(self._ctx, cluster, [name]).values()
+            reports = [answer for answer in answers if isinstance(answer, RouteReport)]
+            if faults := [fault for report in reports for fault in report.faults]:
+                problem = route_problem(faults[0], self._candidate.name)
+                return Pending(faults[0].text, last=self._refusal(problem.what, problem.next_step))
+            return None if reports else Pending("no proxy answers")
+
+        problem = wait_until(
+            f"the proxies send the requests for {self._candidate.name} to its new version",
+            probe,
+            deadline=self._ctx.run.deadline(2 * SHORT_PATIENCE),
+            next_step="run `metalswarm status`, which shows the state of the proxies",
+        )
+        self.serves = problem is None
+        return problem
+
+    def _change(self, edit: Callable[[Entry], Entry]) -> None:
+        update_service(self._ctx, self._probes.managers, id_of(self._service), edit)
+
+    def _unreachable(self, port: int, container: Container | None, version: str = "its tasks") -> Problem:
+        name, what = self._candidate.name, f"the proxy cannot connect to port {port} of {version}"
+        if container is None:
+            return self._refusal(what, general_cure(name, port))
+        return self._refusal(f"{what}; {container.cause()}", container.cure(name, port))
+
+    def _refusal(self, what: str, cure: str) -> Problem:
+        return Problem(f"service {self._candidate.name} was not updated, because {what}", cure)
