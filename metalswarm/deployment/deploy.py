@@ -18,8 +18,9 @@ from metalswarm.deployment.builds.supply import supply_images
 from metalswarm.deployment.changed import Bound
 from metalswarm.deployment.cleanup import make_way, read_contents, remove_unused
 from metalswarm.deployment.command import normalise_on
-from metalswarm.deployment.drift import FAILED_UPDATE, describe_left_alone, digest_services
+from metalswarm.deployment.drift import CLOSED_PORT, FAILED_UPDATE, describe_left_alone, digest_services
 from metalswarm.deployment.failure import explain_failures, secrets_mask
+from metalswarm.deployment.ingress import closed_services
 from metalswarm.deployment.manager import newest_manager
 from metalswarm.deployment.objects import Entry, labels_of, name_of
 from metalswarm.deployment.plan import StackPlan, plan_stacks
@@ -33,7 +34,7 @@ from metalswarm.deployment.verify import failed_updates
 from metalswarm.errors import ClusterError, PlanRefused
 from metalswarm.swarm.managers import ReachableManagers, open_manager
 from metalswarm.swarm.services import any_manager
-from metalswarm.swarm.spec import OWNER_LABEL
+from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
 
 __all__ = [
     "ObservedServices",
@@ -196,10 +197,12 @@ def observe_services(ctx: Context, cluster: str, stacks: Collection[str]) -> Obs
     """
     with open_manager(ctx, cluster) as (api, _):
         services = api.services()
-        failed = failed_updates(api, services)
+        in_stacks = [service for service in services if labels_of(service).get(NAMESPACE) in stacks]
+        faults = dict.fromkeys(closed_services(ctx, cluster, api, in_stacks), CLOSED_PORT)
+        faults |= dict.fromkeys(failed_updates(api, services), FAILED_UPDATE)
     digests = digest_services(services, stacks, ctx.credentials.seed())
     return ObservedServices(
-        digests={name: digest + FAILED_UPDATE if name in failed else digest for name, digest in digests.items()},
+        digests={name: digest + faults.get(name, "") for name, digest in digests.items()},
         own={name_of(service) for service in services if labels_of(service).get(OWNER_LABEL) == ctx.fleet.owner},
     )
 

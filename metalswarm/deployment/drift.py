@@ -15,6 +15,7 @@ from metalswarm.swarm.jobs import as_deployed
 from metalswarm.swarm.spec import NAMESPACE
 
 __all__ = [
+    "CLOSED_PORT",
     "FAILED_UPDATE",
     "describe_drift",
     "describe_left_alone",
@@ -26,6 +27,8 @@ __all__ = [
 
 FAILED_UPDATE = " after a failed update"
 """A refresh adds this to the digest of a service whose last update was paused or rolled back."""
+CLOSED_PORT = " with a closed port"
+"""A refresh adds this to the digest of a service whose published ports a node does not forward."""
 
 
 def digest_services(services: Sequence[Mapping[str, Any]], stacks: Collection[str], seed: bytes) -> dict[str, str]:
@@ -80,7 +83,12 @@ def describe_drift(deployed: Mapping[str, str], seen: Mapping[str, str]) -> Iter
     for name in failed:
         text = f"service {name} is deployed again, because Swarm has paused or rolled back its last update"
         yield Line(text, may=named([name], Verb.UPDATE_SERVICE, Verb.OUTAGE))
-    changed = sorted({name for name, digest in deployed.items() if seen.get(name, digest) != digest} - {*failed})
+    closed = sorted(name for name, digest in deployed.items() if seen.get(name) == digest + CLOSED_PORT)
+    for name in closed:
+        text = f"service {name} restarts, because a node does not forward its published ports"
+        yield Line(text, may=named([name], Verb.UPDATE_SERVICE, Verb.OUTAGE))
+    differing = {name for name, digest in deployed.items() if seen.get(name, digest) != digest}
+    changed = sorted(differing - {*failed, *closed})
     removed = sorted(deployed.keys() - seen.keys())
     for names, what, verb in ((removed, "removed", Verb.CREATE_SERVICE), (changed, "changed", Verb.UPDATE_SERVICE)):
         if names:
