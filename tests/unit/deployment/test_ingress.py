@@ -1,0 +1,133 @@
+"""Which services an update restarts to open their ports. `tests/lab/test_ingress.py` proves that a restart does it."""
+
+from __future__ import annotations
+
+from contextlib import nullcontext
+from types import SimpleNamespace
+
+import pytest
+
+from metalswarm.deployment import ingress
+from metalswarm.deployment.drift import CLOSED_PORT, describe_drift
+from metalswarm.errors import MetalError
+from metalswarm.swarm.advice import SwarmServices, advise
+from metalswarm.swarm.forwarding import Forwarding
+from tests.waiting import hurried
+
+OPEN, CLOSED = Forwarding({"80/tcp": frozenset(["10.0.0.4"])}), Forwarding()
+HOSTS = ("n1", "n2")
+
+
+def service(*ports, update=None):
+    endpoint = {"Ports": [{"Protocol": "tcp", "PublishedPort": port, "PublishMode": "ingress"} for port in ports]}
+    spec = {"Name": "site_web", "Mode": {"Replicated": {"Replicas": 1}}, "TaskTemplate": {}, "EndpointSpec": endpoint}
+    status = {"UpdateStatus": {"State": update, "StartedAt": "now"}} if update else {}
+    return {"ID": "web", "Spec": spec, "Endpoint": endpoint, **status}
+
+
+@pytest.fixture
+def update(monkeypatch):
+    """Return a function that runs the step for one service, whose task is on n1."""
+
+    def run(before, now, tables, *, cure="", named=(), placement=None):
+        """:param cure: the kind of restart after which all nodes forward the port."""
+        result = SimpleNamespace(restarts=[], warnings=[])
+        attachment = {"Network": {"Spec": {"Ingress": True}}, "Addresses": ["10.0.0.4/24"]}
+        task = {"ServiceID": "web", "NodeID": "n1", "Status": {"State": "running"}, "DesiredState": "running"}
+        task |= {"Spec": {"Placement": placement}, "NetworksAttachments": [attachment]}
+        nodes = [{"ID": host, "Status": {"State": "ready"}} for host in HOSTS]
+        api = SimpleNamespace(services=lambda: [now], service_tasks=lambda ids: [task], nodes=lambda: nodes)
+
+        def read(host):
+            if isinstance(tables[host], MetalError):
+                raise tables[host]
+            return OPEN if cure in result.restarts else tables[host]
+
+        def restart(kind):
+            result.restarts.append(kind)
+            return {}
+
+        ways = SimpleNamespace(in_turn=lambda: restart("in turn"), all_at_once=lambda: restart("at once"))
+        for name, value in {
+            "connect": lambda ctx, host: host,
+            "read_forwarding": read,
+            "reachable_hosts": lambda ctx, hosts: hosts,
+            "read_candidates": lambda api: [SimpleNamespace(id=host, host=host) for host in HOSTS],
+            "Restart": lambda *given: ways,
+        }.items():
+            monkeypatch.setattr(ingress, name, value)
+        fleet = SimpleNamespace(clusters={"blue": SimpleNamespace(name="blue", hosts=HOSTS)})
+        ctx = SimpleNamespace(fleet=fleet, run=hurried(1000))
+        result.failures = ingress.open_ports(
+            ctx, "blue", lambda: nullcontext(api), ["site_web"], [before], named, result.warnings.append
+        )
+        return result
+
+    return run
+
+
+def everywhere(tables):
+    return dict.fromkeys(HOSTS, tables)
+
+
+def test_open_ports_restart_nothing(update):
+    result = update(service(81), service(80, update="completed"), everywhere(OPEN))
+    assert (result.restarts, result.warnings, result.failures) == ([], [], {})
+
+
+@pytest.mark.parametrize(
+    ("before", "now", "named"),
+    [
+        (service(81), service(80), ()),
+        (service(80), service(80, update="completed"), ()),
+        (service(80), service(80, update="rollback_completed"), ()),
+        (service(80), service(80), ["site_web"]),
+    ],
+)
+def test_closed_ports_are_opened_if_the_preview_has_named_a_restart(update, before, now, named):
+    result = update(before, now, everywhere(CLOSED), cure="in turn", named=named)
+    assert (result.restarts, result.warnings, result.failures) == (["in turn"], [], {})
+
+
+def test_an_unchanged_service_gets_advice_instead_of_a_restart(update):
+    unchanged = service(80, update="completed")
+    result = update(unchanged, unchanged, everywhere(CLOSED))
+    assert not result.restarts
+    (warning,) = result.warnings
+    assert warning.startswith("blue: service site_web: port 80/tcp is closed on n1, n2; run `pulumi up --refresh`")
+    (line,) = describe_drift({"site_web": "digest"}, {"site_web": "digest" + CLOSED_PORT})
+    assert str(line) == "service site_web restarts, because a node does not forward its published ports"
+
+
+def test_a_paused_update_gets_no_more_tasks_of_its_version(update):
+    assert not update(service(81), service(80, update="paused"), everywhere(CLOSED)).restarts
+
+
+def test_a_task_that_has_outlived_a_change_of_ports_is_replaced(update):
+    platforms = {"Platforms": [{"OS": "linux"}]}
+    assert update(service(80), service(), everywhere(OPEN), placement=platforms).restarts == ["in turn"]
+    assert not update(service(80), service(80), everywhere(OPEN), placement=platforms).restarts
+
+
+def test_all_tasks_stop_only_if_their_own_node_stays_wrong(update):
+    result = update(service(81), service(80), everywhere(CLOSED), cure="at once")
+    assert (result.restarts, result.failures) == (["in turn", "at once"], {})
+
+    result = update(service(81), service(80), {"n1": OPEN, "n2": CLOSED})
+    assert result.restarts == ["in turn"]
+    failure = result.failures["site_web"]
+    assert str(failure) == "port 80/tcp is closed on n2: new tasks have not corrected that"
+    assert "`metalswarm doctor`" in advise(SwarmServices(), "site_web", failure.cause)
+
+
+@pytest.mark.parametrize(
+    ("tables", "warning"),
+    [
+        (Forwarding(has_ipvs=False), "its ingress ports are closed on n2, whose kernel has no IPVS; install a kernel"),
+        (MetalError("nsenter is missing"), "its ingress ports were not checked on n2 (nsenter is missing)"),
+    ],
+)
+def test_a_host_that_no_restart_can_help_is_named(update, tables, warning):
+    result = update(service(81), service(80), {"n1": OPEN, "n2": tables})
+    assert not result.restarts
+    assert warning in result.warnings[0]
