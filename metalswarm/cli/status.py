@@ -167,6 +167,8 @@ def _print(found: FleetStatus) -> None:
         step = naming_stack(cure, found.stack) if found.stack else cure
         told = "" if found.updating or step in found.next_step else f"; {step}"
         console.print(f"warning: {', '.join(names)}: {what}{told}", soft_wrap=True)
+    for line in (line for stack in found.stacks for line in stack.warnings()):
+        console.print(f"warning: {line}", soft_wrap=True)
     if not found.updating:  # otherwise the next step lists what is not finished
         for line in _faults(found):
             console.print(line, soft_wrap=True)

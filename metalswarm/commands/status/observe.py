@@ -44,6 +44,7 @@ from metalswarm.consul.state import CatalogMember, read_settled_catalog
 from metalswarm.context import Context
 from metalswarm.deployment.builds.stock import find_missing
 from metalswarm.deployment.drift import digest_services
+from metalswarm.deployment.ingress import port_problems
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import ClusterError
 from metalswarm.features.floating.spec import candidates
@@ -317,7 +318,8 @@ def _read_services(
     """
     seen = read_swarm(api, fleet, cluster.id)
     tasks = TaskErrors(ctx).explain(group_tasks(api, [str(entry["ID"]) for entry in seen.entries]), seen.nodes)
-    seen = replace(seen, unsupplied=find_missing(ctx, cluster.id, api))
+    closed_ports = port_problems(ctx, cluster.id, api, seen.entries)
+    seen = replace(seen, unsupplied=find_missing(ctx, cluster.id, api), closed_ports=closed_ports)
     return replace(seen, tasks=tasks, digests=digest_services(seen.entries, stacks, ctx.credentials.seed()))
 
 

@@ -48,6 +48,7 @@ class ServiceStatus:
     shortage: Shortage | None = None
     restarts: int = 0
     schedule: str = ""
+    warning: str = ""
 
     def problems(self) -> Iterator[Problem]:
         if self.error:
@@ -57,9 +58,8 @@ class ServiceStatus:
 
     def to_dict(self) -> dict[str, Any]:
         known = {"name": self.name, "running": self.running, "wanted": self.wanted}
-        return known | {
-            key: value for key in ("error", "next_step", "by_hand", "restarts") if (value := getattr(self, key))
-        }
+        optional = ("error", "next_step", "by_hand", "restarts", "warning")
+        return known | {key: value for key in optional if (value := getattr(self, key))}
 
 
 @dataclass(frozen=True)
@@ -124,6 +124,13 @@ class StackStatus:
             what = f"stack {self.name} in {self.cluster}: no update has finished deploying it"
             yield Problem(what, _CONTINUE)
 
+    def warnings(self) -> list[str]:
+        return [
+            f"service {service.name} in {self.cluster}: {service.warning}"
+            for service in self.services
+            if service.warning
+        ]
+
     def to_dict(self) -> dict[str, Any]:
         return {
             "name": self.name,
@@ -153,7 +160,7 @@ def compare_stacks(
     for entry in sorted(seen.entries, key=_name):
         if stack := _stack_of(entry):
             status = _with_restarts(_service(entry, seen, deployed), entry, seen, now or datetime.now(UTC))
-            found.setdefault(stack, []).append(_with_missing_image(status, seen))
+            found.setdefault(stack, []).append(_with_closed_ports(_with_missing_image(status, seen), seen))
     for name in sorted(deployed.keys() - {_name(entry) for entry in seen.entries}):
         # The name of a stack may have the character _ too.
         if owners := [stack for stack in wanted if name.startswith(f"{stack}_")]:
@@ -208,6 +215,15 @@ def _with_missing_image(status: ServiceStatus, seen: SwarmServices) -> ServiceSt
         return status
     error = f"cannot start on {names_in_short(hosts)}, where its image {status.image} is missing"
     return replace(status, error=error, next_step=f"{UP}: it delivers the image of {status.name}")
+
+
+def _with_closed_ports(status: ServiceStatus, seen: SwarmServices) -> ServiceStatus:
+    problem = seen.closed_ports.get(status.name)
+    if status.error or not problem:
+        return status
+    if problem.is_warning:
+        return replace(status, warning=f"{problem.what}; {problem.next_step}")
+    return replace(status, error=problem.what, next_step=problem.next_step)
 
 
 def _with_restarts(
