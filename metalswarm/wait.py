@@ -134,11 +134,18 @@ class Pending:
     :ivar seen: the observation, which is part of the error at the deadline.
     :ivar last: if given, the wait returns it at the deadline in place of the error.
     :ivar advanced: the probe has made a step itself, so the pauses start over with the shortest.
+    :ivar is_awaited: see :meth:`awaiting`.
     """
 
     seen: str
     last: Any = ...
     advanced: bool = False
+    is_awaited: bool = False
+
+    @classmethod
+    def awaiting(cls, subject: str) -> Pending:
+        """Return a result whose progress line is short: "waiting for" and the subject, with its reason in brackets."""
+        return cls(subject, is_awaited=True)
 
 
 def _length(seconds: float) -> str:
@@ -160,13 +167,17 @@ class Progress:
         self._started = deadline.run.clock()
         self._shown, self._due, self._gap = "", 0.0, 1.0
 
-    def waiting(self, seen: str) -> None:
-        """Show the last observation."""
+    def waiting(self, seen: str, *, is_awaited: bool = False) -> None:
+        """Show the last observation.
+
+        :param is_awaited: it names what the wait is for, and replaces the condition.
+        """
         waited = self._deadline.run.clock() - self._started
         if seen != self._shown or waited >= self._due:
             subject = "it " if self._condition.startswith(_VERBS) else ""
             times = f"{_length(waited)} of {_length(self._deadline.seconds)}"
-            self._tell(f"waiting until {subject}{self._condition} ({seen}), {times}")
+            what = f"for {seen}" if is_awaited else f"until {subject}{self._condition} ({seen})"
+            self._tell(f"waiting {what}, {times}")
             # A hundred hosts may wait at once, so repeated lines become rarer to keep logs short.
             self._shown, self._due, self._gap = seen, waited + self._gap, min(self._gap * 2, _LONGEST_SILENCE)
 
@@ -221,7 +232,7 @@ def wait_until(
             progress.done()
             return answer  # type: ignore[no-any-return]
         last = answer.seen
-        progress.waiting(last)
+        progress.waiting(last, is_awaited=answer.is_awaited)
         if deadline.remaining <= interval:
             if answer.last is not ...:
                 return answer.last  # type: ignore[no-any-return]

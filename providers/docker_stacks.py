@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import os
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -12,8 +14,10 @@ from pulumi.dynamic import CheckFailure, CheckResult, Resource
 
 from metalswarm.actions import Line
 from metalswarm.cluster.diff import plain
+from metalswarm.compose.handovers import describe_handovers
 from metalswarm.compose.history import lost_dotenvs
-from metalswarm.deployment.record import Record, plans_in, services_in
+from metalswarm.deployment.record import Record, plans_in, services_in, stack_of
+from metalswarm.deployment.stopped import describe_retry, describe_stopped, retried_in
 from metalswarm.errors import MetalError, PlanRefused
 from metalswarm.machine.plan import OFF
 from metalswarm.providers.resource import HostResource
@@ -59,9 +63,22 @@ class DockerStacksProvider(HostResource):
         last = self._record(before, props)
         record = last.beginning(props)
 
+        @contextmanager
+        def binding() -> Iterator[Mapping[str, Collection[str]]]:
+            try:
+                with volumes.deploying(last.deployed) as bound:
+                    yield bound
+            except PlanRefused:
+                volumes.withdraw_placements()  # at once, because a stack may wait for long before it hears of this
+                raise
+
         def note_release(stack: str, digests: Mapping[str, str]) -> None:
             nonlocal record
             record = record.with_release(stack, digests, props)
+
+        def note_failure(stack: str, services: Collection[str]) -> None:
+            nonlocal record
+            record = record.with_failure(stack, services, props)
 
         try:
             services = deploy_stacks(
@@ -70,8 +87,9 @@ class DockerStacksProvider(HostResource):
                 props["stacks"],
                 root=Path.cwd(),
                 scope=last.scope(props),
-                binding=lambda: volumes.deploying(last.deployed),
+                binding=binding,
                 record=note_release,
+                stop=note_failure,
                 warn=process.warn,
                 before={PORTAINER: prepare_update, HTTPS: await_managers},
                 after={PORTAINER: register, HTTPS: partial(provide_certificates, warn=process.warn)},
@@ -89,7 +107,7 @@ class DockerStacksProvider(HostResource):
 
     def _record(self, outputs: dict[str, Any], inputs: dict[str, Any]) -> Record:
         killed = process.unsaved.earlier(str(inputs["owner"])).get(self.identity(inputs))
-        return Record.of(outputs, killed.props if killed else None)
+        return Record.of(outputs, killed.props if killed else None, retried_in(os.environ))
 
     def refresh(self, props: dict[str, Any]) -> dict[str, Any]:
         from metalswarm.deployment.deploy import hosts_without_images, observe_services
@@ -106,16 +124,19 @@ class DockerStacksProvider(HostResource):
 
     def drift(self, olds: dict[str, Any], news: dict[str, Any]) -> tuple[str, ...]:
         record, plans = self._record(olds, news), plans_in(news)
-        lines = list(describe_binding(olds, plans))
+        stopped = record.stays_stopped({name: plan["digest"] for name, plan in plans.items()})
+        lines = [*map(describe_stopped, sorted(stopped)), *describe_binding(olds, plans)]
+        lines += map(describe_retry, sorted(record.retried & record.unfinished.keys() & plans.keys()))
         if record.drifted or record.leftovers:
             from metalswarm.deployment.drift import describe_drift, describe_leftovers
 
             lines += describe_drift(record.finished, record.refreshed)
-            lines += describe_leftovers(record.leftovers, services_in(plans))
+            leftovers = [name for name in record.leftovers if stack_of(name, plans) not in stopped]
+            lines += describe_leftovers(leftovers, services_in(plans))
         if hosts := olds.get("unsupplied"):
             lines.append(Line(f"missing images are sent to {', '.join(hosts)}, and built first if no host has them"))
         process.preview.note_deployed(str(news["cluster"]), record, logins=record.has_other_logins(news))
-        for line in lines:
+        for line in (*lines, *describe_handovers(record.plans, plans)):
             process.preview.note_line(line.about([str(news["cluster"])], f"{news['cluster']}: {line}"))
         return ("services",) if lines else ()
 
@@ -135,8 +156,8 @@ class DockerStacks(Resource, module="metalswarm", name="DockerStacks"):
     Outputs: `deployed` and `services`, digests of the services after the last update and at the last refresh;
     `unsettled`, volumes whose binding needs a repair; `leftovers`, services of earlier updates that are back; `marked`,
     which releases up to 0.3 lack, because they left no markers on the hosts; `tried` and `unfinished`, the
-    services and stacks of updates that have failed since. :class:`Record` reads them. `unsupplied` has the hosts
-    that lacked a built image at the last refresh.
+    services and stacks of updates that have failed since; `stopped`, the stacks whose version has failed.
+    :class:`Record` reads them. `unsupplied` has the hosts that lacked a built image at the last refresh.
     """
 
     def __init__(self, name: str, props: dict[str, Any], opts: pulumi.ResourceOptions | None = None) -> None:

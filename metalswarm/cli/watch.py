@@ -1,4 +1,4 @@
-"""Progress of a running update: one line for each host, with what it waits for and how long still."""
+"""Progress of a running update: one line for each host and Docker stack, with what it waits for and how long still."""
 
 from __future__ import annotations
 
@@ -82,7 +82,8 @@ def _news(hosts: Sequence[HostProgress], said: dict[str, str]) -> Iterator[str]:
     :param said: what each host did before. It is updated.
     """
     for host in hosts:
-        does = f"{host.phase}{host.text.partition(' (')[0]}"
+        # The brackets of a Docker stack have its reason. Those of a host change with each probe.
+        does = _does(host) if "/" in host.subject else f"{host.phase}{host.text.partition(' (')[0]}"
         if said.get(host.subject) != does:
             said[host.subject] = does
             left = _left(host)
@@ -96,7 +97,9 @@ def _table(fleet: Fleet, hosts: Sequence[HostProgress]) -> Table:
     # Only in an expanded table does the long column give way to the others.
     table = Table(box=None, expand=True, pad_edge=False, header_style="bold", title_justify="left", title_style="")
     table.title = f"{done} of {len(of_hosts)} hosts are done" if of_hosts else "no host has begun yet"
-    table.add_column("host", no_wrap=True)
+    if not of_hosts and (stacks := [host for host in hosts if "/" in host.subject]):
+        table.title = f"{sum(stack.phase is Phase.DONE for stack in stacks)} of {len(stacks)} stacks are released"
+    table.add_column("host or stack" if any("/" in host.subject for host in hosts) else "host", no_wrap=True)
     table.add_column("step", ratio=1, no_wrap=True, overflow="ellipsis")
     if estimates := any(map(_left, hosts)):
         table.add_column("done in", justify="right", no_wrap=True, min_width=10)

@@ -6,6 +6,7 @@ does not fit, because it starts another run after each update of the service.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 from functools import cached_property
@@ -16,6 +17,7 @@ from metalswarm.cluster.cron import Cron
 from metalswarm.cluster.timer_records import ENDED, Entry, content_of, host_of, records_in, unix_time
 
 SCHEDULE_LABEL = "metalswarm.schedule"
+TIMEOUT_LABEL = "metalswarm.timeout"
 RECORD_PREFIX = "metalswarm-job-"
 LATEST_START_SECONDS = 3600
 _CLOCK_TOLERANCE_SECONDS = 300
@@ -26,6 +28,18 @@ def schedule_of(spec: Entry) -> str:
     policy = (spec.get("TaskTemplate") or {}).get("RestartPolicy") or {}
     runs_once = "Replicated" in (spec.get("Mode") or {}) and policy.get("Condition") == "none"
     return str((spec.get("Labels") or {}).get(SCHEDULE_LABEL, "")) if runs_once else ""
+
+
+def seconds_in(duration: str) -> int:
+    """Read a duration like `90s`, `10m` or `1h30m`; 0 for any other text."""
+    match = re.fullmatch(r"(?:([0-9]+)h)?(?:([0-9]+)m)?(?:([0-9]+)s)?", duration)
+    hours, minutes, seconds = map(int, match.groups("0")) if match else (0, 0, 0)
+    return 3600 * hours + 60 * minutes + seconds
+
+
+def time_limit_of(spec: Entry) -> int:
+    """Return the seconds for which a run of a job may last; 0 without a limit."""
+    return seconds_in(str((spec.get("Labels") or {}).get(TIMEOUT_LABEL, "")))
 
 
 def scaled(spec: Entry, replicas: int) -> Entry:
@@ -199,10 +213,18 @@ class Job:
         if self.replicas and self.task and self.task["Status"]["State"] == "complete":
             fault = record.fault if record.fault_time > record.started else ""
             return Decision(replace(record, phase="ended", succeeded=now, fault=fault), replicas=0)
-        if failure := self._failure(is_late=is_late):
+        if failure := self._failure(is_late=is_late) or self._overrun(now):
             fault = f"its run of {self.cron.spell(record.due)} {failure}"
             return Decision(replace(record, phase="ended", fault=fault, fault_time=now), replicas=0)
         return Decision(record)
+
+    def _overrun(self, now: int) -> str:
+        """The time counts from the start of the container, not from the wait for a node or an image."""
+        task, limit = self.task, time_limit_of(self.service["Spec"])
+        if not (limit and task and task["Status"]["State"] == "running"):
+            return ""
+        started = unix_time(task["Status"]["Timestamp"])
+        return f"was stopped at its time limit of {limit} s" if now - started >= limit else ""
 
     def _failure(self, *, is_late: bool) -> str:
         if not self.replicas:

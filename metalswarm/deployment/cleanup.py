@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 
 from metalswarm.actions import Action, Verb
@@ -10,7 +10,7 @@ from metalswarm.advice import on_host
 from metalswarm.compose.deployment import Deployment
 from metalswarm.context import Context
 from metalswarm.deployment.manager import update_service
-from metalswarm.deployment.objects import Entry
+from metalswarm.deployment.objects import Entry, id_of, name_of
 from metalswarm.deployment.plan import (
     Contents,
     StackPlan,
@@ -18,9 +18,10 @@ from metalswarm.deployment.plan import (
 )
 from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent, EngineUnready
 from metalswarm.errors import ClusterError
+from metalswarm.swarm.listing import read_tasks, task_of
 from metalswarm.swarm.one_offs import has_ended, is_one_off
 from metalswarm.swarm.scheduled import forget_removed_jobs
-from metalswarm.swarm.services import Managers, await_ended
+from metalswarm.swarm.services import Managers, await_ended, own_update_seconds
 from metalswarm.wait import Pending, wait_until
 
 __all__ = ["make_way", "read_contents", "remove_unused"]
@@ -49,8 +50,38 @@ def make_way(ctx: Context, cluster: str, managers: Managers, plan: StackPlan) ->
     for id_, name in plan.networks.items():
         ctx.run.progress(f"{cluster}: removing network {name}")
         _remove(ctx, cluster, managers, "networks", id_, name, seconds=ctx.fleet.deadlines.drain)
-    for id_, ports in plan.ports.items():
-        update_service(ctx, managers, id_, partial(_without_ports, ports))
+    if plan.ports:
+        _give_up_ports(ctx, managers, plan.ports)
+
+
+def _give_up_ports(ctx: Context, managers: Managers, ports: Mapping[str, Collection[tuple[int, str]]]) -> None:
+    """Take ports from services, by their IDs. Docker listens on a port until the last task that had it has ended."""
+    with managers() as api:
+        entries, nodes = [entry for entry in api.services() if id_of(entry) in ports], len(api.nodes())
+        old = {task.id for task in read_tasks(api, [*map(id_of, entries)])} if entries else set()
+    for entry in entries:
+        update_service(ctx, managers, id_of(entry), partial(_without_ports, ports[id_of(entry)]))
+    if not entries:
+        return
+    names = {id_of(entry): name_of(entry) for entry in entries}
+
+    def probe() -> bool | Pending:
+        with managers() as api:
+            down = {node["ID"] for node in api.nodes() if node["Status"]["State"] == "down"}
+            tasks = [task for task in map(task_of, api.all_tasks()) if task.id in old and task.node not in down]
+        if holders := [task.service for task in tasks if task.state in ("starting", "running")]:
+            port = min(ports[holders[0]])[0]
+            return Pending.awaiting(f"port {port} (old tasks of {names[holders[0]]} still have it)")
+        return True
+
+    longest = max(own_update_seconds(entry, nodes) for entry in entries)
+    wait_until(
+        "the ports that change hands are free",
+        probe,
+        deadline=ctx.run.deadline(ctx.fleet.deadlines.drain + longest),
+        next_step="run `metalswarm status`, which names the cause",
+        passing=_PASSING,
+    )
 
 
 def remove_unused(ctx: Context, cluster: str, managers: Managers, wanted: Sequence[Deployment]) -> None:
@@ -113,4 +144,7 @@ def _without_ports(ports: Collection[tuple[int, str]], entry: Entry) -> Entry:
     """Return the spec of a service without the published ports that another one gets."""
     endpoint = entry["Spec"]["EndpointSpec"]
     kept = [port for port in endpoint["Ports"] if (port.get("PublishedPort"), port.get("Protocol", "tcp")) not in ports]
-    return {**entry["Spec"], "EndpointSpec": {**endpoint, "Ports": kept}}
+    # Swarm keeps a task with the old ports if it finds that only the placement has changed.
+    template = entry["Spec"]["TaskTemplate"]
+    template = {**template, "ForceUpdate": int(template.get("ForceUpdate") or 0) + 1}
+    return {**entry["Spec"], "TaskTemplate": template, "EndpointSpec": {**endpoint, "Ports": kept}}

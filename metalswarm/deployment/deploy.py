@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, closing, contextmanager
-from dataclasses import dataclass
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import AbstractContextManager
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
@@ -18,20 +18,23 @@ from metalswarm.deployment.builds.supply import supply_images
 from metalswarm.deployment.changed import Bound
 from metalswarm.deployment.cleanup import make_way, read_contents, remove_unused
 from metalswarm.deployment.command import normalise_on
-from metalswarm.deployment.drift import CLOSED_PORT, FAILED_UPDATE, describe_left_alone, digest_services
-from metalswarm.deployment.failure import explain_failures, secrets_mask
+from metalswarm.deployment.drift import CLOSED_PORT, FAILED_UPDATE, digest_services
+from metalswarm.deployment.failure import explain_failures
 from metalswarm.deployment.ingress import closed_services
 from metalswarm.deployment.manager import newest_manager
 from metalswarm.deployment.objects import Entry, labels_of, name_of
+from metalswarm.deployment.outcome import cancelled, combined, still_stopped
+from metalswarm.deployment.paused import diagnosed, with_versions
 from metalswarm.deployment.plan import StackPlan, plan_stacks
 from metalswarm.deployment.record import Scope
-from metalswarm.deployment.release import plan_releases
-from metalswarm.deployment.steps import Steps
+from metalswarm.deployment.release import Release, plan_releases
+from metalswarm.deployment.steps import Step, Steps
+from metalswarm.deployment.stopped import blames_version, retry_command
 from metalswarm.deployment.turn import Turn
 from metalswarm.deployment.unadapted import unasked_adaptations
 from metalswarm.deployment.values import read_values
 from metalswarm.deployment.verify import failed_updates
-from metalswarm.errors import ClusterError, PlanRefused
+from metalswarm.errors import Cancelled, ClusterError, MetalError, PlanRefused
 from metalswarm.swarm.managers import ReachableManagers, open_manager
 from metalswarm.swarm.services import any_manager
 from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
@@ -47,9 +50,6 @@ __all__ = [
     "remove_stacks",
 ]
 
-Step = Callable[[Context, str], None]
-"""Called with the cluster's id."""
-
 # Versions of the command from which it can print the normal form.
 _CONFIG_VERSION = 23
 
@@ -63,16 +63,18 @@ def deploy_stacks(
     scope: Scope,
     binding: Callable[[], AbstractContextManager[Bound]],
     record: Callable[[str, Mapping[str, str]], None],
+    stop: Callable[[str, Collection[str]], None],
     warn: Callable[[str], None],
     before: Mapping[str, Step],
     after: Mapping[str, Step],
 ) -> dict[str, str]:
-    """Release the Docker stacks that the preview has named. One that fails does not stop the others.
+    """Release the Docker stacks that the preview has named. One that waits or fails does not hold up the others.
 
     :param digests: of the stacks' files, as the preview has seen them.
     :param root: the project's folder.
     :param binding: brings the volumes to their hosts, and keeps them there during its block.
     :param record: gets each stack that has succeeded, with the digests of its services.
+    :param stop: gets each stack whose new version has failed, with the services that have failed.
     :param before, after: steps before the first change, and when all tasks of a stack run, by the stack's name.
     :returns: the digests of all services, for :func:`observe_services`.
     :raises PlanRefused: nothing was changed, with the reasons.
@@ -86,50 +88,69 @@ def deploy_stacks(
     if any(source.builds for source in prepared.sources):
         supply_images(ctx, cluster, prepared, services, warn)
         plan, services = _plan(ctx, cluster, prepared, wanted, scope)  # a build can take long
+    plan = replace(plan, stacks=tuple(with_versions(stack, seed) for stack in plan.stacks))
     releases, turn = plan_releases(prepared, plan, scope, services), Turn(ctx, cluster, binding)
-    masks = [*map(secrets_mask, prepared.sources, wanted)]
-    steps = Steps(ctx, cluster, managers, releases, services, dict(scope.recorded), turn.give_way, masks)
 
-    # 2. Fetch the images, while the old versions serve.
-    steps.fetch_images()
-    steps.await_earlier_updates()
-    steps.await_earlier_jobs()
-    for stack in before.keys() & digests.keys():
-        before[stack](ctx, cluster)
+    # 2. Release the stacks side by side. Each one fetches its images, runs its jobs, then updates its services.
+    steps = Steps(ctx, cluster, managers, releases, services, scope, turn, before, warn)
+    steps.run(plan)
 
-    with closing(turn):
-        # 3. Start what the awaited jobs need. A stack without such jobs has only this stage, with all its services.
-        with turn.with_volumes() as bound:
-            steps.make_way(plan)
-            if differing := steps.bind_untouched(bound):
-                warn(f"{ctx.fleet.clusters[cluster].name}: {describe_left_alone(differing)}")
-            steps.begin_stages(bound)
-        steps.await_stages()
+    # 3. Record which stacks have succeeded, and which versions have failed.
+    stopped = [release for release in releases if _stays_stopped(release, scope)]
+    for release in stopped:
+        stop(release.name, release.failed_services)
+    released = _record_successes(steps, after, record)
+    if error := _explain(steps, prepared, {release.name for release in stopped}):
+        raise error
 
-        # 4. Run those jobs, then update the other services. Each stage begins when the one before has succeeded.
-        while steps.has_stages:
-            with _too_late_to_refuse(), turn.with_volumes() as bound:
-                steps.begin_stages(bound)
-            steps.await_stages()
-        steps.await_services()
-
-        # 5. Compare what runs with the files.
-        steps.compare_with_files()
-
-    # 6. Record each stack that has succeeded. Those with a step of their own come last, because it may fail.
-    released: dict[str, str] = {}
-    for stack, own in sorted(steps.succeeded(), key=lambda result: result[0] in after):
-        if stack in after:
-            after[stack](ctx, cluster)
-        record(stack, own)
-        released |= own
-    if any(release.has_failed for release in releases):
-        raise explain_failures(steps, prepared.sources)
-
-    # 7. Clean up only now: a service whose update has failed may go back to its old secret.
+    # 4. Clean up only now: a service whose update has failed may go back to its old secret.
     remove_unused(ctx, cluster, managers, wanted)
     remove_old_images(ctx, cluster, services)
     return released
+
+
+def _stays_stopped(release: Release, scope: Scope) -> bool:
+    """Files that have been released before stay the way back, also if they fail now."""
+    return release.name in scope.stacks - scope.proved and blames_version(release.failures.values())
+
+
+def _record_successes(
+    steps: Steps, after: Mapping[str, Step], record: Callable[[str, Mapping[str, str]], None]
+) -> dict[str, str]:
+    """Return the digests of their services. A stack with a step of its own has succeeded only after that step."""
+    released: dict[str, str] = {}
+    for stack, own in sorted(steps.succeeded().items(), key=lambda result: result[0] in after):
+        try:
+            if stack in after:
+                after[stack](steps.ctx, steps.cluster)
+        except MetalError as error:
+            steps.errors.append(error)
+        else:
+            record(stack, own)
+            released |= own
+    return released
+
+
+def _explain(steps: Steps, prepared: Prepared, stopped: Collection[str]) -> MetalError | None:
+    """Return the error of the update, or None.
+
+    :param stopped: stacks whose versions have failed in this update.
+    """
+    releases, earlier = steps.releases, steps.scope.stopped
+    errors = [*(release.error for release in releases if release.error), *steps.errors]
+    if any(isinstance(error, Cancelled) for error in errors):
+        return cancelled(releases, errors)
+    for release in (release for release in releases if release.is_stopped):
+        states = diagnosed(steps.ctx, steps.cluster, steps.managers, earlier[release.name])
+        release.note_failures({name: state for name, state in states.items() if state.problem})
+    if any(release.has_failed for release in releases):
+        errors.insert(0, explain_failures(steps, prepared.sources))
+    if not (errors or earlier):
+        return None
+    error = still_stopped(earlier, combined(errors) if errors else None) if earlier else combined(errors)
+    if stacks := {*stopped, *earlier}:
+        error.next_step += f".\n    If the cause is outside the files, remove it and run {retry_command(stacks)}"
+    return error
 
 
 def _read_previewed(ctx: Context, cluster: str, root: Path, digests: Mapping[str, str]) -> Prepared:
@@ -155,15 +176,6 @@ def _plan(
             next_step="\n    ".join(one.next_step for one in refused),
         )
     return plan, contents.services
-
-
-@contextmanager
-def _too_late_to_refuse() -> Iterator[None]:
-    """After a refusal, the state would say that nothing was changed."""
-    try:
-        yield
-    except PlanRefused as error:
-        raise ClusterError(error.what, host=error.host, seen=error.seen, next_step=error.next_step) from error
 
 
 def remove_stacks(ctx: Context, cluster: str, deployed: Collection[str] = ()) -> None:

@@ -17,6 +17,7 @@ from metalswarm.swarm.spec import NAMESPACE
 __all__ = [
     "CLOSED_PORT",
     "FAILED_UPDATE",
+    "VERSION_LABEL",
     "describe_drift",
     "describe_left_alone",
     "describe_leftovers",
@@ -29,6 +30,8 @@ FAILED_UPDATE = " after a failed update"
 """A refresh adds this to the digest of a service whose last update was paused or rolled back."""
 CLOSED_PORT = " with a closed port"
 """A refresh adds this to the digest of a service whose published ports a node does not forward."""
+VERSION_LABEL = "metalswarm.version"
+"""Label with a digest of what a service's tasks get from the files. Its arrival is no change of the service."""
 
 
 def digest_services(services: Sequence[Mapping[str, Any]], stacks: Collection[str], seed: bytes) -> dict[str, str]:
@@ -63,7 +66,8 @@ def _settings(spec: Mapping[str, Any]) -> Any:
     template = {key: value for key, value in spec["TaskTemplate"].items() if key != "ForceUpdate"}
     placement = template.get("Placement") or {}
     template["Placement"] = {**placement, "Constraints": [*with_volumes(placement.get("Constraints") or ())]}
-    return _bare({**spec, "TaskTemplate": template})
+    labels = {key: value for key, value in (spec.get("Labels") or {}).items() if key != VERSION_LABEL}
+    return _bare({**spec, "Labels": labels, "TaskTemplate": template})
 
 
 def _bare(value: Any) -> Any:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+import re
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from metalswarm.compose.deployment import Deployment
 from metalswarm.compose.source import Source
 from metalswarm.compose.volumes import bound_volumes
 from metalswarm.context import Context
@@ -22,7 +22,7 @@ from metalswarm.swarm.service_state import is_job
 from metalswarm.swarm.spec import NAMESPACE
 from metalswarm.swarm.task_errors import TaskErrors
 
-__all__ = ["explain_failures", "secrets_mask"]
+__all__ = ["advise_on_refusal", "explain_failures"]
 
 _LONGEST_LINE = 300
 _NEXT_LINE = "\n    "
@@ -40,6 +40,9 @@ def explain_failures(steps: Steps, sources: Sequence[Source]) -> ClusterError:
             failure = _Failure(ctx, release, swarm, tasks)
             causes += map(masked_output, failure.causes())
             details += (masked_output(line)[:_LONGEST_LINE] for line in (*failure.versions(), *failure.output()))
+            if release.refusal:
+                (source,) = (source for source in sources if source.name == release.name)
+                cures.append(advise_on_refusal(release.refusal, source, swarm.files.get(release.name, "")))
             cures += failure.cures()
             ways_back += failure.way_back(before)
     cluster = ctx.fleet.clusters[steps.cluster].name
@@ -50,8 +53,14 @@ def explain_failures(steps: Steps, sources: Sequence[Source]) -> ClusterError:
     return ClusterError(what, seen=_NEXT_LINE.join(details) or None, next_step=next_step)
 
 
-def secrets_mask(source: Source, stack: Deployment) -> Callable[[str], str]:
-    return masked_output
+def advise_on_refusal(refusal: str, source: Source, file: str) -> str:
+    """Return what to do if `docker stack deploy` has failed.
+
+    :param file: the stack's first Compose file; empty for a stack that a setting describes.
+    """
+    if taken := re.search(r"port '(\d+)' is already in use by service '([^']+)'", refusal):
+        return f"change the published port {taken[1]} of service {taken[2]}, which stack {source.name} needs"
+    return f"correct {file or f'`{source.place}` in the stack file'}"
 
 
 class _Failure:
@@ -70,9 +79,6 @@ class _Failure:
             yield f"service {name}: {replace(state, problem=problem)}"
 
     def cures(self) -> Iterator[str]:
-        stack = self._release.name
-        if self._release.refusal:
-            yield f"correct {self._swarm.files.get(stack, f'the files of {stack}')}"
         for name, state in self._release.failures.items():
             yield advise(self._swarm, name, state.cause)
 

@@ -84,12 +84,12 @@ def written_by(service: Entry) -> set[str]:
     return {mount.source for mount in mounts_of(service) if mount.kind == "volume" and not mount.read_only}
 
 
-def ports_of(service: Entry) -> frozenset[tuple[int, str]]:
+def ports_of(service: Entry, mode: str = "ingress") -> frozenset[tuple[int, str]]:
     ports = (service["Spec"].get("EndpointSpec") or {}).get("Ports") or ()
     return frozenset(
         (int(port["PublishedPort"]), port.get("Protocol", "tcp"))
         for port in ports
-        if port.get("PublishedPort") and port.get("PublishMode", "ingress") == "ingress"
+        if port.get("PublishedPort") and port.get("PublishMode", "ingress") == mode
     )
 
 

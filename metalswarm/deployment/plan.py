@@ -32,7 +32,17 @@ from metalswarm.deployment.objects import (
 )
 from metalswarm.swarm.spec import HOST_LABEL, NAMESPACE, OWNER_LABEL
 
-__all__ = ["Contents", "Leftovers", "Refusal", "StackPlan", "find_leftovers", "newest_managers", "plan_stacks"]
+__all__ = [
+    "Contents",
+    "Leftovers",
+    "Refusal",
+    "StackPlan",
+    "external_objects",
+    "find_leftovers",
+    "newest_managers",
+    "own_objects",
+    "plan_stacks",
+]
 
 # These exist on every host, and services can use them.
 _BUILT_IN = ("host", "bridge", "none")
@@ -107,11 +117,19 @@ class _Wanted:
     @property
     def ports(self) -> frozenset[tuple[int, str]]:
         """Ports that the whole swarm publishes."""
+        return self._ports("ingress")
+
+    @property
+    def host_ports(self) -> frozenset[tuple[int, str]]:
+        """Ports that only the hosts of its tasks publish."""
+        return self._ports("host")
+
+    def _ports(self, mode: str) -> frozenset[tuple[int, str]]:
         given = self.settings.get("ports") or ()
         return frozenset(
             (int(port["published"]), port.get("protocol") or "tcp")
             for port in given
-            if port.get("published") and port.get("mode", "ingress") == "ingress"
+            if port.get("published") and port.get("mode", "ingress") == mode
         )
 
 
@@ -229,8 +247,8 @@ class _Plan:
                     f"volume {volume} is still written by service {name}, which is left from a removed Docker stack",
                     f"run {self._docker('service', 'rm', name)}, which ends that service",
                 )
-            for port, protocol in sorted(ports_of(service)):
-                for user in (user for user, one in self._services.items() if (port, protocol) in one.ports):
+            for user, wanted in self._services.items():
+                for port, _ in sorted(_clashes(service, wanted)):
                     remove = self._docker("service", "rm", name)
                     yield Refusal(
                         f"port {port} of service {user} is in use by service {name}, {where}",
@@ -275,7 +293,7 @@ class _Plan:
     def _missing(self) -> Iterator[Refusal]:
         """Describe external objects that neither exist nor will."""
         for stack in self._wanted:
-            for kind, name in _externals(stack):
+            for kind, name in external_objects(stack):
                 exists = any(
                     name_of(entry) == name and entry.get("Scope", "swarm") == "swarm"
                     for entry in getattr(self._seen, kind)
@@ -291,12 +309,7 @@ class _Plan:
 
     def _makers(self, kind: str, name: str) -> list[str]:
         """Return the stacks that create an object."""
-        return [
-            stack.name
-            for stack in self._wanted
-            for key, entry in _entries(stack, kind)
-            if not entry.get("external") and object_name(stack.name, kind, key, stack.document) == name
-        ]
+        return [stack.name for stack in self._wanted if (kind, name) in own_objects(stack)]
 
     def _needs(self) -> dict[str, set[str]]:
         """Return the stacks that each stack needs, by name. Those with subnets come first.
@@ -305,7 +318,7 @@ class _Plan:
         """
         chosen = {stack for stack, entry in self._networks.values() if subnets_in(entry)}
         return {
-            stack.name: {maker for kind, name in _externals(stack) for maker in self._makers(kind, name)}
+            stack.name: {maker for kind, name in external_objects(stack) for maker in self._makers(kind, name)}
             for stack in sorted(self._wanted, key=lambda stack: stack.name not in chosen)
         }
 
@@ -349,8 +362,13 @@ class _Plan:
             name = name_of(service)
             if service["ID"] in self._removed or name not in self._services:
                 continue
-            others = {port for user, one in self._services.items() if user != name for port in one.ports}
-            if ports := (ports_of(service) & others) - self._services[name].ports:
+            own, taken = self._services[name], set[tuple[int, str]]()
+            for other in (other for user, other in self._services.items() if user != name):
+                taken |= _clashes(service, other)
+                # Within a stack, a task waits for a port in host mode. It does not wait for another stack's release.
+                if other.stack != own.stack:
+                    taken |= ports_of(service, "host") & other.host_ports
+            if ports := taken - own.ports - (own.host_ports - ports_of(service)):
                 yield str(service["ID"]), frozenset(ports)
 
     def _labelled(self, stack: Deployment) -> Deployment:
@@ -449,7 +467,20 @@ def _entries(stack: Deployment, kind: str) -> Iterable[tuple[str, Entry]]:
     return (networks_in(stack.document) if kind == "networks" else stack.document.get(kind) or {}).items()
 
 
-def _externals(stack: Deployment) -> Iterator[tuple[str, str]]:
+def _clashes(service: Entry, wanted: _Wanted) -> frozenset[tuple[int, str]]:
+    """Return the ports for which Swarm refuses a service beside an existing one. Only host mode can share a port."""
+    return ports_of(service) & (wanted.ports | wanted.host_ports) | ports_of(service, "host") & wanted.ports
+
+
+def own_objects(stack: Deployment) -> Iterator[tuple[str, str]]:
+    """Yield kind and name in Docker of the networks, secrets and configs that a stack creates."""
+    for kind in _KINDS:
+        for key, entry in _entries(stack, kind):
+            if not entry.get("external"):
+                yield kind, object_name(stack.name, kind, key, stack.document)
+
+
+def external_objects(stack: Deployment) -> Iterator[tuple[str, str]]:
     """Yield kind and name in Docker of the external objects that a stack needs."""
     services = (stack.document.get("services") or {}).values()
     for kind in _KINDS:

@@ -7,14 +7,14 @@ from collections.abc import Collection, Iterator, Sequence
 from metalswarm.compose.deployment import Deployment
 from metalswarm.compose.volumes import bound_volumes, consumers_in, with_volumes
 from metalswarm.context import Context
-from metalswarm.deployment.objects import Entry, name_of
+from metalswarm.deployment.objects import Entry, name_of, ports_of
 from metalswarm.docker.image import full_name
 from metalswarm.swarm.advice import advise, needs_login, read_swarm
 from metalswarm.swarm.listing import service_of
 from metalswarm.swarm.prefetch import ImageMissing, images_before_update
 from metalswarm.swarm.services import Managers
 
-__all__ = ["images_before_deployment", "interrupted"]
+__all__ = ["heirs_of_ports", "images_before_deployment", "interrupted"]
 
 
 def images_before_deployment(
@@ -30,7 +30,7 @@ def images_before_deployment(
     :param also: services that get their image even if they are not interrupted.
     :raises ImageMissing: a service would not start again.
     """
-    for entry, new_image in interrupted(stacks, services, also):
+    for entry, new_image in (*interrupted(stacks, services, also), *heirs_of_ports(stacks, services)):
         image = entry["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"]
         with managers() as api:
             try:
@@ -40,7 +40,7 @@ def images_before_deployment(
                 if needs_login(error.seen or "") and full_name(image).partition("/")[0] not in ctx.fleet.registries:
                     ctx.run.progress(f"{cluster}: warning: {error.brief}; Swarm tries the service's own login")
                     continue
-                error.what = f"nothing was deployed: {error.what}"
+                error.what = f"nothing was deployed to stack {stacks[0].name}: {error.what}"
                 if error.tried and "@" not in image:  # the name may be wrong
                     cause = f"No such image: {image} ({error.seen})"
                     error.next_step = advise(read_swarm(api, ctx.fleet, cluster), name_of(entry), cause)
@@ -62,7 +62,8 @@ def interrupted(
         old, template, deploy = service_of(entry), entry["Spec"]["TaskTemplate"], new.get("deploy") or {}
         update, bound = deploy.get("update_config") or {}, bound_volumes(old.constraints)
         replicas = min(old.replicas or 0, int(deploy.get("replicas", 1)))
-        at_once = 0 < replicas <= (int(update.get("parallelism", 1)) or replicas)
+        # A global service stops on each node before that node pulls the image.
+        at_once = deploy.get("mode") == "global" or 0 < replicas <= (int(update.get("parallelism", 1)) or replicas)
         keeps_serving = not at_once or (update.get("order") == "start-first" and not (bound and old.name in stopping))
         if keeps_serving and old.name not in also:
             continue
@@ -76,6 +77,25 @@ def interrupted(
         placement = {**(template.get("Placement") or {}), "Constraints": constraints}
         template = {**template, "ContainerSpec": {"Image": image}, "Placement": placement}
         yield {**entry, "Spec": {**entry["Spec"], "TaskTemplate": template}}, new_image
+
+
+def heirs_of_ports(stacks: Sequence[Deployment], services: Sequence[Entry]) -> Iterator[tuple[Entry, bool]]:
+    """Yield the new services that take over a port, which is closed until they run.
+
+    Each has the ID of the service that has the port now, because only a running service is worth the wait.
+    """
+    existing = {*map(name_of, services)}
+    holders = {str(port): entry for entry in services for port, _ in ports_of(entry) | ports_of(entry, "host")}
+    for stack in stacks:
+        for key, new in (stack.document.get("services") or {}).items():
+            taken = sorted(holders.keys() & {str(port.get("published")) for port in new.get("ports") or ()})
+            if not taken or (name := f"{stack.name}_{key}") in existing:
+                continue
+            deploy = new.get("deploy") or {}
+            mode = {"Global": {}} if deploy.get("mode") == "global" else {"Replicated": {"Replicas": 1}}
+            placement = {"Constraints": (deploy.get("placement") or {}).get("constraints") or []}
+            template = {"ContainerSpec": {"Image": new["image"]}, "Placement": placement}
+            yield {"ID": holders[taken[0]]["ID"], "Spec": {"Name": name, "Mode": mode, "TaskTemplate": template}}, True
 
 
 def _still_bound(volumes: Collection[str], deploy: Entry) -> Collection[str]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -25,12 +25,18 @@ class Scope:
     :ivar repairs: services that a refresh has found to differ.
     :ivar recorded: digest of each service after its last release.
     :ivar may_be_empty: the swarm may have started anew, so missing services are created.
+    :ivar stopped: stacks that stay as they are, with the services that have failed in their last release.
+    :ivar retried: stacks whose failed version the user wants to try again.
+    :ivar proved: stacks whose files are those of their last release that succeeded.
     """
 
     stacks: frozenset[str] = frozenset()
     repairs: frozenset[str] = frozenset()
     recorded: Mapping[str, str] = field(default_factory=dict)
     may_be_empty: bool = False
+    stopped: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    retried: frozenset[str] = frozenset()
+    proved: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True)
@@ -42,6 +48,8 @@ class Record:
     :ivar leftovers: services of earlier releases that the last refresh has found.
     :ivar unfinished: stacks whose last release failed or was killed, with the image that each service was to get.
     :ivar tried: services in the files of those updates; None if the last update has succeeded.
+    :ivar stopped: unfinished stacks whose version has failed, with the `digest` of its files and the failed `services`.
+    :ivar retried: stacks that the user has named in this run. They are not stored.
     """
 
     stacks: Mapping[str, str]
@@ -53,9 +61,11 @@ class Record:
     leftovers: frozenset[str]
     unfinished: Mapping[str, Mapping[str, str]]
     tried: frozenset[str] | None
+    stopped: Mapping[str, _Props] = field(default_factory=dict)
+    retried: frozenset[str] = frozenset()
 
     @classmethod
-    def of(cls, outputs: _Props, killed: _Props | None = None) -> Record:
+    def of(cls, outputs: _Props, killed: _Props | None = None, retried: frozenset[str] = frozenset()) -> Record:
         """Read the outputs.
 
         :param killed: properties in the journal of a killed update, which the state lacks.
@@ -74,7 +84,10 @@ class Record:
             unfinished={name: _images(plans.get(name, {})) for name in unfinished},
             tried=frozenset([*outputs.get("tried", ()), *services_in(plans)]) if failed else None,
         )
-        return record if killed is None else record.beginning(killed)
+        stopped = outputs.get("stopped") or {}
+        if killed is not None:
+            record, stopped = record.beginning(killed), killed.get("stopped", stopped)
+        return replace(record, stopped=stopped, retried=retried)
 
     @property
     def drifted(self) -> list[str]:
@@ -87,6 +100,10 @@ class Record:
             name: digest for name, digest in self.deployed.items() if stack_of(name, self.stacks) not in self.unfinished
         }
 
+    def stays_stopped(self, digests: Mapping[str, str]) -> set[str]:
+        """Return the stacks whose files are still those that have failed, and that the user has not named."""
+        return {name for name, failure in self.stopped.items() if digests.get(name) == failure["digest"]} - self.retried
+
     def has_other_logins(self, inputs: _Props) -> bool:
         """Return True if all stacks need new registry logins. The removal of the last one waits for an edit."""
         is_due = "logins" in inputs or self.stacks != inputs["stacks"]
@@ -96,8 +113,12 @@ class Record:
         """Return the scope of an update with these inputs."""
         wanted = inputs["stacks"]
         edited = {name for name in wanted if self.stacks.get(name) != wanted[name] or self.has_other_logins(inputs)}
+        stopped = self.stays_stopped(wanted)
         return Scope(
-            stacks=frozenset(edited | (wanted.keys() & self.unfinished.keys())),
+            stacks=frozenset(edited | (wanted.keys() & self.unfinished.keys())) - stopped,
+            stopped={name: self.stopped[name]["services"] for name in stopped},
+            retried=self.retried,
+            proved=frozenset(name for name in wanted if self.stacks.get(name) == wanted[name]),
             repairs=self.leftovers.union(self.drifted),
             recorded=self.deployed,
             may_be_empty=inputs.get("rejoin", self.rejoin) != self.rejoin,
@@ -114,7 +135,8 @@ class Record:
         }
         # After a failed creation, they are those of that attempt.
         unreleased = frozenset(update.last.keys() - self.plans.keys())
-        return replace(update, last={**update.last, **newer}, unreleased=unreleased, tried=tuple(sorted(self.tried)))
+        update = replace(update, last={**update.last, **newer}, unreleased=unreleased, tried=tuple(sorted(self.tried)))
+        return _leaving_alone(update, self.stays_stopped({name: plan["digest"] for name, plan in update.now.items()}))
 
     def beginning(self, inputs: _Props) -> Record:
         """Return the record of an update that has begun: each stack that it may change is unfinished."""
@@ -130,7 +152,13 @@ class Record:
             self,
             unfinished={**self.unfinished, **{name: _images(plans.get(name, {})) for name in names}},
             tried=frozenset([*(self.tried or ()), *inputs.get("tried", ()), *services_in(plans)]),
+            stopped={name: self.stopped[name] for name in scope.stopped},
         )
+
+    def with_failure(self, stack: str, services: Collection[str], inputs: _Props) -> Record:
+        """Return the record after the version of a stack has failed."""
+        failure = {"digest": inputs["stacks"][stack], "services": sorted(services)}
+        return replace(self, stopped={**self.stopped, stack: failure})
 
     def with_release(self, stack: str, digests: Mapping[str, str], inputs: _Props) -> Record:
         """Return the record after one stack's release has succeeded.
@@ -167,12 +195,34 @@ class Record:
             "leftovers": sorted(self.leftovers),
             "unfinished": sorted(self.unfinished),
             "tried": sorted(self.tried or ()),
+            "stopped": dict(self.stopped),
         }
 
 
 def stack_of(service: str, stacks: Collection[str]) -> str:
     """Return the stack that a service's name begins with. The name of a stack may have the character _ too."""
     return max((stack for stack in stacks if service.startswith(f"{stack}_")), key=len, default="")
+
+
+def _leaving_alone(update: StacksUpdate, stacks: Collection[str]) -> StacksUpdate:
+    """Return the comparison for an update that does not touch some stacks."""
+    if not stacks:
+        return update
+
+    def others(services: Collection[str]) -> tuple[str, ...]:
+        return tuple(name for name in services if stack_of(name, {*update.last, *update.now}) not in stacks)
+
+    unchanged = {name: update.last.get(name, update.now[name]) for name in stacks}
+    return replace(
+        update,
+        last={**update.last, **unchanged},
+        now={**update.now, **unchanged},
+        notes=tuple(note for note in update.notes if note.partition(":")[0] not in stacks),
+        drifted=others(update.drifted),
+        tried=others(update.tried or ()),
+        unfinished={name: images for name, images in update.unfinished.items() if name not in stacks},
+        unreleased=update.unreleased.difference(stacks),
+    )
 
 
 def _may_restore_job(stack: str, plan: _Props, scope: Scope) -> bool:

@@ -6,20 +6,21 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from metalswarm.compose.deployment import Deployment
-from metalswarm.compose.objects import networks_in
 from metalswarm.compose.prepare import Prepared
 from metalswarm.compose.stages import Dependencies, Stage
 from metalswarm.compose.volumes import mounts_in
 from metalswarm.deployment.objects import Entry, id_of, labels_of, name_of, networks_of, written_by
 from metalswarm.deployment.plan import StackPlan
 from metalswarm.deployment.record import Scope
+from metalswarm.errors import MetalError
 from metalswarm.swarm.service_state import ServiceState
+from metalswarm.swarm.services import Company
 from metalswarm.swarm.spec import NAMESPACE
 
-__all__ = ["Release", "plan_releases"]
+__all__ = ["Release", "plan_releases", "published_by"]
 
 
-@dataclass
+@dataclass(eq=False)
 class Release:
     """One Docker stack during an update.
 
@@ -27,8 +28,12 @@ class Release:
     :ivar removals: services that are removed only before the last stage, name by ID.
     :ivar ports: those that a service hands over only then, by its ID.
     :ivar deployed: services of the stages that have begun.
-    :ivar awaited: those that the next stage waits for.
     :ivar refusal: error of `docker stack deploy`.
+    :ivar error: has ended its steps early.
+    :ivar company: what its wait for services shares with the other stacks.
+    :ivar is_prepared, is_complete: it has taken the steps before its first change, and all steps.
+    :ivar is_stopped: its version has failed in an earlier update, so this update leaves it alone.
+    :ivar is_over: it takes no further step.
     """
 
     stack: Deployment
@@ -36,9 +41,14 @@ class Release:
     removals: Mapping[str, str] = field(default_factory=dict)
     ports: Mapping[str, frozenset[tuple[int, str]]] = field(default_factory=dict)
     deployed: frozenset[str] = frozenset()
-    awaited: frozenset[str] = frozenset()
     refusal: str = ""
     failures: dict[str, ServiceState] = field(default_factory=dict)
+    error: MetalError | None = None
+    company: Company | None = None
+    is_prepared: bool = False
+    is_complete: bool = False
+    is_stopped: bool = False
+    is_over: bool = False
 
     @property
     def name(self) -> str:
@@ -56,20 +66,34 @@ class Release:
 
     @property
     def untouched(self) -> set[str]:
-        return self.services.keys() - self.deployed - self.waiting
+        return set() if self.is_stopped else self.services.keys() - self.deployed - self.waiting
 
     @property
     def has_failed(self) -> bool:
         return bool(self.refusal or self.failures)
 
     @property
-    def continues(self) -> bool:
-        return bool(self.stages) and not self.has_failed
+    def failed_services(self) -> set[str]:
+        return {*self.failures}
 
     @property
-    def external_networks(self) -> set[str]:
-        networks = networks_in(self.stack.document).items()
-        return {entry.get("name") or name for name, entry in networks if entry.get("external")}
+    def has_succeeded(self) -> bool:
+        return self.is_complete and not self.has_failed
+
+    @property
+    def reason(self) -> str:
+        """Why it has not succeeded, in one line."""
+        failures = [f"service {name}: {state}" for name, state in self.failures.items()]
+        return "; ".join(filter(None, (self.refusal, *failures))) or (self.error.brief if self.error else "")
+
+    @property
+    def continues(self) -> bool:
+        return bool(self.stages) and not (self.has_failed or self.is_over)
+
+    @property
+    def is_starting(self) -> bool:
+        """True if some of its services may still begin to answer."""
+        return self.continues or bool(self.company and self.company.is_starting and not self.is_over)
 
     def part(self, services: Collection[str]) -> Deployment:
         """Return the stack with only these services."""
@@ -77,14 +101,18 @@ class Release:
         kept = {name: service for name, service in document["services"].items() if f"{self.name}_{name}" in services}
         return replace(self.stack, document={**document, "services": kept})
 
-    def begin_stage(self) -> Stage:
-        stage = self.stages.pop(0)
-        self.deployed |= stage.services
-        self.awaited = stage.awaited
-        return stage
+    def begin_stage(self) -> None:
+        self.deployed |= self.stages[0].services
+        self.stages.pop(0)
+
+    def put_off(self, services: frozenset[str]) -> None:
+        """Give some services of the next stage a stage of their own, after the others run."""
+        stage = self.stages[0]
+        if others := stage.services - services:
+            self.stages[:1] = [Stage(others, awaited=others), Stage(services, awaited=stage.awaited & services)]
 
     def note_failures(self, failures: Mapping[str, ServiceState]) -> None:
-        self.failures |= {name: failures[name] for name in self.services if name in failures}
+        self.failures.update({name: failures[name] for name in self.services if name in failures})
 
 
 def plan_releases(prepared: Prepared, plan: StackPlan, scope: Scope, services: Sequence[Entry]) -> list[Release]:
@@ -95,8 +123,8 @@ def plan_releases(prepared: Prepared, plan: StackPlan, scope: Scope, services: S
     sources = {source.name: source for source in prepared.sources}
     existing = {name_of(entry) for entry in services}
     lost = scope.recorded.keys() - existing if scope.may_be_empty else ()
-    releases = [Release(stack, []) for stack in plan.stacks]
-    for release in releases:
+    releases = [Release(stack, [], is_stopped=stack.name in scope.stopped) for stack in plan.stacks]
+    for release in (release for release in releases if not release.is_stopped):
         is_named = release.name in scope.stacks
         chosen = set(release.services)
         if not is_named:
@@ -129,7 +157,9 @@ def _late_removals(
     for entry in services:
         if id_of(entry) not in plan.services or labels_of(entry).get(NAMESPACE) != release.name:
             continue
-        is_in_the_way = name_of(entry) in earlier or _published(entry) & ports or networks_of(entry) & {*plan.networks}
+        is_in_the_way = (
+            name_of(entry) in earlier or published_by(entry) & ports or networks_of(entry) & {*plan.networks}
+        )
         if not (is_in_the_way or written_by(entry) & volumes or _writes_to_host(entry)):
             yield id_of(entry), name_of(entry)
 
@@ -143,7 +173,7 @@ def _late_ports(release: Release, plan: StackPlan, services: Sequence[Entry]) ->
     return {id_: given for id_, given in plan.ports.items() if id_ in givers and given <= taken}
 
 
-def _published(entry: Entry) -> set[str]:
+def published_by(entry: Entry) -> set[str]:
     ports = (entry["Spec"].get("EndpointSpec") or {}).get("Ports") or ()
     return {str(port["PublishedPort"]) for port in ports if port.get("PublishedPort")}
 

@@ -1,36 +1,53 @@
-"""The steps of :func:`metalswarm.deployment.deploy.deploy_stacks`, each for all Docker stacks of a cluster."""
+"""The steps of :func:`metalswarm.deployment.deploy.deploy_stacks`. Each Docker stack takes them in its own thread."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 
+from metalswarm.compose.stages import Stage
 from metalswarm.context import Context
 from metalswarm.deployment.changed import Bound, rebound, service_actions, with_bindings
-from metalswarm.deployment.cleanup import make_way
-from metalswarm.deployment.drift import digest_service, is_as_recorded
+from metalswarm.deployment.cleanup import make_way, read_contents
+from metalswarm.deployment.dependencies import Clearing, awaited_stack, neighbours_of, plan_clearings
+from metalswarm.deployment.drift import describe_left_alone, digest_service, is_as_recorded
 from metalswarm.deployment.images import resolve_rule
 from metalswarm.deployment.manager import deploy_stack, forget_hand_image, update_service
 from metalswarm.deployment.objects import Entry, id_of, name_of
-from metalswarm.deployment.plan import StackPlan
+from metalswarm.deployment.paused import await_recovery, find_paused
+from metalswarm.deployment.plan import StackPlan, external_objects
 from metalswarm.deployment.prefetch import images_before_deployment
+from metalswarm.deployment.record import Scope
 from metalswarm.deployment.release import Release
+from metalswarm.deployment.threads import side_by_side
+from metalswarm.deployment.turn import Turn
 from metalswarm.deployment.verify import REMOVED, await_rollbacks, await_running_job, failed_updates, wrong_versions
+from metalswarm.errors import ClusterError, MetalError
+from metalswarm.locks import timeout
 from metalswarm.swarm.record import open_record
-from metalswarm.swarm.scheduled import await_runs_of
+from metalswarm.swarm.scheduled import await_runs_of, holding_runs
 from metalswarm.swarm.service_state import Phase, ServiceState, is_job
-from metalswarm.swarm.services import Managers, await_services
+from metalswarm.swarm.services import Company, Managers, any_manager, await_services
+from metalswarm.wait import Pending, wait_until
 
-__all__ = ["Steps"]
+__all__ = ["Step", "Steps"]
+
+Step = Callable[[Context, str], None]
+"""Called with the cluster's id."""
+
+# The holder of the turn for all stacks that this update does not deploy. No stack can have this name.
+_UNTOUCHED = ""
 
 
 @dataclass
 class Steps:
-    """The releases of one update. One that fails is left out of the later steps, and the others go on.
+    """The releases of one update, and what they share.
 
     :ivar before: the services before the update, as the API lists them.
+    :ivar preparations: steps before the first change of a stack, by its name.
     :ivar digests: of each service after its last release. The steps renew those of the services that they change.
-    :ivar give_way, masks: see :func:`metalswarm.swarm.services.await_services`.
+    :ivar errors: that belong to no single stack.
     """
 
     ctx: Context
@@ -38,39 +55,67 @@ class Steps:
     managers: Managers
     releases: Sequence[Release]
     before: Sequence[Entry]
-    digests: dict[str, str]
-    give_way: Callable[[], bool]
-    masks: Sequence[Callable[[str], str]]
+    scope: Scope
+    turn: Turn
+    preparations: Mapping[str, Step]
+    warn: Callable[[str], None]
+    digests: dict[str, str] = field(default_factory=dict)
+    errors: list[MetalError] = field(default_factory=list)
     _intact: set[str] = field(default_factory=set)
 
-    def fetch_images(self) -> None:
-        """Supply the services that stop at once, and those whose jobs must not run for an image that is missing."""
-        stacks = [release.part(release.waiting) for release in self.releases]
-        after_jobs = {name for release in self.releases if len(release.stages) > 1 for name in release.waiting}
-        images_before_deployment(self.ctx, self.cluster, self.managers, stacks, self.before, after_jobs)
-
-    def await_earlier_updates(self) -> None:
-        """Swarm remembers one earlier version. A deployment during an update would make the unproved one that."""
-        await_rollbacks(self.ctx, self.managers, {name for release in self.releases for name in release.waiting})
-
-    def await_earlier_jobs(self) -> None:
-        """Wait for a migration that an interrupted update has left running. A deployment would cut it off."""
-        awaited = {name for release in self.releases for stage in release.stages for name in stage.awaited}
-        for entry in self.before:
-            if is_job(entry) and name_of(entry) in awaited:
-                await_running_job(self.ctx, self.managers, entry)
-
-    def make_way(self, plan: StackPlan) -> None:
-        late = {id_ for release in self.releases for id_ in release.removals}
-        early = {id_: name for id_, name in plan.services.items() if id_ not in late}
-        late_ports = {id_ for release in self.releases for id_ in release.ports}
-        ports = {id_: given for id_, given in plan.ports.items() if id_ not in late_ports}
-        make_way(self.ctx, self.cluster, self.managers, replace(plan, services=early, ports=ports))
-
-    def bind_untouched(self, bound: Bound) -> list[str]:
-        """Bind the services that are not deployed, which restarts none. Return those that differ from their record."""
+    def run(self, plan: StackPlan) -> None:
+        """Take all stacks to the end of their releases. The errors are in the releases and in `errors`."""
+        self.digests.update(self.scope.recorded)
+        make_way(self.ctx, self.cluster, self.managers, StackPlan(kept=plan.kept))
+        clearings = plan_clearings(plan, self.releases, self.before)
+        by_stack = {release.name: clearing for clearing in clearings for release in clearing.releases}
+        active = [release for release in self.releases if release.stages]
+        rest = [part for part in clearings if not any(user.stages or user.is_stopped for user in part.releases)]
+        jobs = [_StackSteps(self, release, by_stack.get(release.name)).run for release in active]
         untouched = {name for release in self.releases for name in release.untouched}
+        side_by_side([*jobs, partial(self._check_untouched, active, rest, untouched)])
+
+    def succeeded(self) -> dict[str, dict[str, str]]:
+        """Return the digests of the services of each stack that has succeeded."""
+        # After an error of their own, the services that are not deployed may lack their bindings.
+        sound = [
+            release for release in self.releases if release.has_succeeded and not (self.errors and release.untouched)
+        ]
+        return {release.name: {name: self.digests.get(name, "") for name in release.services} for release in sound}
+
+    def note_digests(self, entries: Sequence[Entry]) -> None:
         seed = self.ctx.credentials.seed()
+        self.digests.update({name_of(entry): digest_service(entry, seed) for entry in entries})
+
+    def _check_untouched(self, active: Sequence[Release], clearings: Sequence[Clearing], untouched: set[str]) -> None:
+        """Remove the stacks that are gone. Bind the services that are not deployed, and wait until they run."""
+        idle = [release for release in self.releases if release not in active and not release.is_stopped]
+        try:
+            for name in self.preparations.keys() & {release.name for release in idle}:
+                self.preparations[name](self.ctx, self.cluster)
+            # This goes along with the first deployment, so that no volume moves before the images are there.
+            self.turn.await_first_deployment(self.ctx, lambda: all(release.is_over for release in active))
+            if active and not self.turn.is_requested and all(release.error for release in active):
+                return
+            self.turn.deploy(self.ctx, _UNTOUCHED, partial(self._settle, clearings, untouched))
+            old_jobs = {name_of(entry) for entry in self.before if is_job(entry)}
+            neighbours = {other for release in idle for other in neighbours_of(release, active)}
+            starting = [*neighbours, *(release for release in active if release.services.keys() & untouched)]
+            company = Company(partial(self.turn.give_way, _UNTOUCHED), partial(_any_starts, starting))
+            failures = _await(self.ctx, self.cluster, self.managers, self._intact - old_jobs, company)
+            for release in self.releases:
+                release.note_failures(failures)
+            for release in idle:
+                release.is_complete = True
+        except MetalError as error:
+            self.errors.append(error)
+        finally:
+            self.turn.leave(_UNTOUCHED)
+
+    def _settle(self, clearings: Sequence[Clearing], untouched: Collection[str], bound: Bound) -> None:
+        ctx, seed = self.ctx, self.ctx.credentials.seed()
+        for clearing in clearings:
+            make_way(ctx, self.cluster, self.managers, clearing.plan)
         with self.managers() as api:
             entries = [entry for entry in api.services() if name_of(entry) in untouched]
             failed = failed_updates(api, entries)
@@ -79,92 +124,206 @@ class Steps:
             if name in failed or not is_as_recorded(entry, self.digests.get(name, ""), seed):
                 continue
             self._intact.add(name)
-            if rebound(entry, bound):
-                await_runs_of(self.ctx, self.cluster, [entry])
-                update_service(self.ctx, self.managers, name, lambda current: rebound(current, bound))
-        self._note_digests(self._entries(self._intact))
-        return sorted(untouched - self._intact)
+            if rebound(entry, bound):  # this restarts no task
+                await_runs_of(ctx, self.cluster, [entry])
+                update_service(ctx, self.managers, name, lambda current: rebound(current, bound))
+        self.note_digests(_entries(self.managers, self._intact))
+        if differing := sorted({*untouched} - self._intact):
+            self.warn(f"{ctx.fleet.clusters[self.cluster].name}: {describe_left_alone(differing)}")
 
-    @property
-    def has_stages(self) -> bool:
-        return any(release.continues for release in self.releases)
 
-    def begin_stages(self, bound: Bound) -> None:
-        """Deploy the next stage of each release."""
-        for position, release in enumerate(self.releases):
-            may_get_networks = any(earlier.continues for earlier in self.releases[:position])
-            if release.continues and not (may_get_networks and self._lacks_networks(release)):
-                self._begin_stage(release, bound)
+class _StackSteps:
+    """The release of one Docker stack. Its progress lines begin with its name."""
 
-    def await_stages(self) -> None:
-        """Wait for the jobs, or for the services that they need."""
-        awaited = {name for release in self.releases if release.continues for name in release.awaited}
-        self._await(awaited, "a stage of the deployment")
+    def __init__(self, steps: Steps, release: Release, clearing: Clearing | None) -> None:
+        self._steps, self._release, self._clearing, self._cluster = steps, release, clearing, steps.cluster
+        self._ctx = steps.ctx.with_run(replace(steps.ctx.run, progress=self._tell))
+        self._managers = any_manager(self._ctx, steps.cluster)
+        self._unchanged: set[str] = set()
+        self._last_stage = release.stages[-1].services
+        self._late_removals = StackPlan(services=release.removals, ports=release.ports)
+        neighbours = neighbours_of(release, steps.releases)
+        self._company = Company(partial(steps.turn.give_way, release.name), partial(_any_starts, neighbours))
+        release.company = self._company
 
-    def await_services(self) -> None:
-        """Wait for what was deployed, and for the intact services of other stacks. Their jobs ended long ago."""
-        old_jobs = {name_of(entry) for entry in self.before if is_job(entry)}
-        self._await({*self._candidates(), *(self._intact - old_jobs)}, "the deployment")
-        await_rollbacks(self.ctx, self.managers, {name for release in self.releases for name in release.failures})
+    def run(self) -> None:
+        release = self._release
+        try:
+            self._prepare()
+            self._make_way()
+            while release.continues:
+                self._run_stage()
+            self._verify()
+            release.is_complete = True
+        except MetalError as error:
+            release.error = error
+            release.note_failures(self._company.given_up)
+        finally:
+            release.is_over = True
+            self._steps.turn.leave(release.name)
+        self._tell("released" if release.has_succeeded else f"failed: {release.reason}")
 
-    def compare_with_files(self) -> None:
-        images = {name: str(service["image"]) for name, service in self._candidates().items()}
-        failures = wrong_versions(self.ctx, self.managers, images)
-        for release in self.releases:
-            release.note_failures(failures)
+    def _prepare(self) -> None:
+        """Do the slow things that change no service, while the old version serves."""
+        steps, release, ctx = self._steps, self._release, self._ctx
+        after_jobs = release.waiting if len(release.stages) > 1 else ()
+        stack = release.part(release.waiting)
+        images_before_deployment(ctx, self._cluster, self._managers, [stack], steps.before, after_jobs)
+        # Swarm remembers one earlier version. A deployment during an update would make the unproved one that.
+        await_rollbacks(ctx, self._managers, release.waiting)
+        # A deployment would cut off a migration that an interrupted update has left running.
+        awaited = {name for stage in release.stages for name in stage.awaited}
+        for entry in steps.before:
+            if is_job(entry) and name_of(entry) in awaited:
+                await_running_job(ctx, self._managers, entry)
+        if release.name in steps.preparations:
+            steps.preparations[release.name](ctx, self._cluster)
+        release.is_prepared = True
 
-    def succeeded(self) -> Iterator[tuple[str, dict[str, str]]]:
-        """Yield each stack that has not failed, with the digests of its services."""
-        for release in self.releases:
-            if not release.has_failed:
-                yield release.name, {name: self.digests.get(name, "") for name in release.services}
-
-    def _candidates(self) -> Mapping[str, Entry]:
-        """Return the settings of the deployed services whose release has not failed."""
-        sound = (release for release in self.releases if not release.has_failed)
-        return {name: release.services[name] for release in sound for name in release.deployed}
-
-    def _lacks_networks(self, release: Release) -> bool:
-        """Docker creates a network together with its first service, which may be in a later stage."""
-        with self.managers() as api:
-            return bool(release.external_networks - {name_of(network) for network in api.networks()})
-
-    def _begin_stage(self, release: Release, bound: Bound) -> None:
-        ctx, cluster = self.ctx, self.cluster
-        stage = release.begin_stage()
-        if not release.stages:
-            make_way(ctx, cluster, self.managers, StackPlan(services=release.removals, ports=release.ports))
-        if release.deployed and not stage.services:  # only jobs were restored
+    def _make_way(self) -> None:
+        """Remove the services, networks and ports that go, when all stacks that this concerns are ready."""
+        if (clearing := self._clearing) is None:
             return
-        part = "" if stage.services == {*release.services} else f" ({', '.join(sorted(stage.services))})"
-        ctx.run.progress(f"{cluster}: deploying stack {release.name}{part}")
-        await_runs_of(ctx, cluster, [entry for entry in self.before if name_of(entry) in stage.services])
-        for entry in self._entries(stage.services):
-            forget_hand_image(ctx, self.managers, entry, str(release.services[name_of(entry)]["image"]))
+
+        def unready() -> str:
+            for other in clearing.releases:
+                if other.is_stopped or (other.stages and not other.is_prepared and other.is_over):
+                    raise ClusterError(
+                        f"stack {self._release.name} was not deployed, because stack {other.name} is not released, "
+                        "and a port, network or service passes between them"
+                    )
+            others = [other.name for other in clearing.releases if other.stages and not other.is_prepared]
+            return f"stack {others[0]} (a port, network or service changes hands)" if others else ""
+
+        def clear(bound: Bound) -> None:
+            if not clearing.is_done:
+                make_way(self._ctx, self._cluster, self._managers, clearing.plan)
+                clearing.is_done = True
+
+        self._await_stacks(unready)
+        self._steps.turn.deploy(self._ctx, self._release.name, clear)
+
+    def _run_stage(self) -> None:
+        """Deploy the next stage, and wait for the jobs or services that the stage after it needs."""
+        release = self._release
+        self._await_stacks(self._awaited_stack)
+        self._guard_paused_updates()
+        if release.has_failed:
+            return
+        stage = release.stages[0]
+        scheduled = [entry for entry in self._steps.before if name_of(entry) in stage.services]
+        # A run may begin while the stage waits for its turn. The stage then waits again.
+        while release.stages and release.stages[0] is stage:
+            cuts_runs = not await_runs_of(self._ctx, self._cluster, scheduled)
+            self._steps.turn.deploy(self._ctx, release.name, partial(self._deploy, stage, scheduled, cuts_runs))
+        if release.continues:
+            self._await(stage.awaited, self._unchanged)
+
+    def _guard_paused_updates(self) -> None:
+        """Resume an update to the same version only if its new task works. The other services may be the cure."""
+        release, scope = self._release, self._steps.scope
+        if release.name in scope.retried or release.name not in scope.stacks:
+            return
+        services = release.stages[0].services
+        if not services & {name_of(entry) for entry in self._steps.before}:
+            return
+        paused = frozenset(find_paused(self._managers, {name: release.services[name] for name in services}))
+        if paused and paused == services:
+            release.note_failures(await_recovery(self._ctx, self._cluster, self._managers, paused))
+        elif paused:
+            release.put_off(paused)
+
+    def _awaited_stack(self) -> str:
+        releases = self._steps.releases
+        earlier = releases[: [release.name for release in releases].index(self._release.name)]
+        going_on = [release for release in earlier if release.continues]
+        if not going_on or (self._release.deployed and not any(external_objects(self._release.stack))):
+            return ""
+        with self._managers() as api:
+            return awaited_stack(self._release, going_on, read_contents(api))
+
+    def _deploy(self, stage: Stage, scheduled: Sequence[Entry], cuts_runs: bool, bound: Bound) -> None:
+        release = self._release
+        with holding_runs(self._ctx, self._cluster, scheduled) as is_idle:
+            if not (is_idle or cuts_runs):
+                return
+            if release.waiting <= self._last_stage:
+                make_way(self._ctx, self._cluster, self._managers, self._late_removals)
+                self._late_removals = StackPlan()
+            if stage.services or not release.deployed:  # else only jobs were restored
+                self._deploy_services(stage.services, bound)
+            release.begin_stage()
+
+    def _deploy_services(self, services: Collection[str], bound: Bound) -> None:
+        steps, release, ctx, cluster = self._steps, self._release, self._ctx, self._cluster
+        self._tell(f"deploying {', '.join(sorted(services))}")
+        for entry in _entries(self._managers, services):
+            forget_hand_image(ctx, self._managers, entry, str(release.services[name_of(entry)]["image"]))
         with open_record(ctx, cluster) as record:
             resolve = resolve_rule(release.stack, record.images())
-        stack = with_bindings(release.part(stage.services), bound)
-        release.refusal = deploy_stack(ctx, cluster, self.managers, stack, resolve)
-        after, seed = self._entries(stage.services), ctx.credentials.seed()
-        for action in service_actions(cluster, [stack], self.before, after, seed, self.digests):
+        stack = with_bindings(release.part(services), bound)
+        release.refusal = deploy_stack(ctx, cluster, self._managers, stack, resolve)
+        after, seed = _entries(self._managers, services), ctx.credentials.seed()
+        for action in service_actions(cluster, [stack], steps.before, after, seed, steps.digests):
             ctx.run.record(action)
         # Taken now, so that a change by hand during the wait does not become part of the record.
-        self._note_digests(after)
+        steps.note_digests(after)
+        for entry in steps.before:
+            name = name_of(entry)
+            is_proved = name in services and steps.scope.recorded.get(name) == steps.digests.get(name)
+            if is_proved and digest_service(entry, seed) == steps.digests.get(name):
+                self._unchanged.add(name)
 
-    def _await(self, services: Collection[str], step: str) -> None:
-        if not services:
-            return
-        ids = [id_of(entry) for entry in self._entries(services)]
-        failures = await_services(self.ctx, self.cluster, self.managers, ids, self.give_way, step, self.masks)
-        removed = {*services} - {name_of(entry) for entry in self._entries(services)}
-        failures |= dict.fromkeys(removed, ServiceState(Phase.FAILS, REMOVED))
-        for release in self.releases:
-            release.note_failures(failures)
+    def _verify(self) -> None:
+        """Wait for the deployed services, and compare what runs with the files."""
+        release = self._release
+        if not release.has_failed:
+            self._await(release.deployed)
+        await_rollbacks(self._ctx, self._managers, {*release.failures})
+        if not release.has_failed:
+            images = {name: str(release.services[name]["image"]) for name in release.deployed}
+            release.note_failures(wrong_versions(self._ctx, self._managers, images))
 
-    def _note_digests(self, entries: Sequence[Entry]) -> None:
-        seed = self.ctx.credentials.seed()
-        self.digests |= {name_of(entry): digest_service(entry, seed) for entry in entries}
+    def _await(self, services: Collection[str], unchanged: Collection[str] = ()) -> None:
+        self._release.note_failures(
+            _await(self._ctx, self._cluster, self._managers, services, self._company, unchanged)
+        )
 
-    def _entries(self, services: Collection[str]) -> list[Entry]:
-        with self.managers() as api:
-            return [entry for entry in api.services() if name_of(entry) in services]
+    def _await_stacks(self, obstacle: Callable[[], str]) -> None:
+        """Wait while `obstacle` names a stack. Each step of that stack has a deadline of its own."""
+        ctx = self._ctx
+        wait_until(
+            "it needs no other stack",
+            lambda: Pending.awaiting(stack) if (stack := obstacle()) else True,
+            deadline=ctx.run.deadline(timeout(ctx, self._cluster) + 2 * ctx.fleet.deadlines.job),
+            next_step="run `pulumi up` again, which continues",
+        )
+
+    def _tell(self, line: str) -> None:
+        self._steps.ctx.run.progress(f"stack {self._release.name}: {line.removeprefix(f'{self._cluster}: ')}")
+
+
+def _await(
+    ctx: Context,
+    cluster: str,
+    managers: Managers,
+    services: Collection[str],
+    company: Company,
+    unchanged: Collection[str] = (),
+) -> dict[str, ServiceState]:
+    """Wait until the services run, and return the problems of the others."""
+    if not services:
+        return {}
+    ids = [id_of(entry) for entry in _entries(managers, services)]
+    failures = await_services(ctx, cluster, managers, ids, company, unchanged)
+    removed = {*services} - {name_of(entry) for entry in _entries(managers, services)}
+    return failures | dict.fromkeys(removed, ServiceState(Phase.FAILS, REMOVED))
+
+
+def _any_starts(releases: Collection[Release]) -> bool:
+    return any(release.is_starting for release in releases)
+
+
+def _entries(managers: Managers, services: Collection[str]) -> list[Entry]:
+    with managers() as api:
+        return [entry for entry in api.services() if name_of(entry) in services]

@@ -8,6 +8,7 @@ from contextlib import suppress
 from datetime import datetime
 
 from metalswarm.advice import on_host
+from metalswarm.cluster.scheduled_job import time_limit_of
 from metalswarm.context import Context
 from metalswarm.deployment.images import image_of, is_image
 from metalswarm.deployment.objects import Entry, id_of, name_of
@@ -109,7 +110,7 @@ def await_rollbacks(ctx: Context, managers: Managers, services: Collection[str])
     def probe() -> bool | Pending:
         with managers() as api:
             names = sorted(map(name_of, undecided(api)))
-        return Pending(f"not yet: {', '.join(names)}") if names else True
+        return Pending.awaiting(f"{', '.join(names)} (Swarm finishes or rolls back an update)") if names else True
 
     with managers() as api:
         durations = [own_update_seconds(entry, len(api.nodes())) for entry in undecided(api)]
@@ -148,7 +149,7 @@ def roll_back(ctx: Context, managers: Managers, service: str) -> None:
 
 
 def await_running_job(ctx: Context, managers: Managers, job: Entry) -> None:
-    """Wait for the tasks of a job that run now, until they are as old as the deadline `job`."""
+    """Wait for the tasks of a job that run now, until they are as old as its time limit or the deadline `job`."""
 
     def running(api: DockerApi) -> dict[str, datetime]:
         if api.service(id_of(job)) is None:
@@ -165,19 +166,21 @@ def await_running_job(ctx: Context, managers: Managers, job: Entry) -> None:
         if not (starts := running(api)):
             return
         age = (read_clock(api) - max(starts.values())).total_seconds()
-        pending = Pending(f"if it hangs, {on_host(api.host, f'docker service rm {name_of(job)}')} ends it")
+        stop = on_host(api.host, f"docker service rm {name_of(job)}")
+        pending = Pending.awaiting(f"{name_of(job)} (its run of an earlier update; if it hangs, {stop} ends it)")
 
     def probe() -> bool | Pending:
         with managers() as api:
             return pending if starts.keys() & running(api).keys() else True
 
-    if age >= ctx.fleet.deadlines.job:
+    limit = time_limit_of(job["Spec"]) or ctx.fleet.deadlines.job
+    if age >= limit:
         return
     with suppress(_Late):
         wait_until(
             f"the last run of job {name_of(job)} has ended",
             probe,
-            deadline=ctx.run.deadline(ctx.fleet.deadlines.job - age),
+            deadline=ctx.run.deadline(limit - age),
             fail=lambda late, seen: _Late(late, seen=seen),
             passing=_PASSING,
         )

@@ -159,6 +159,7 @@ class _Case:
             # The last output of a container is part of these errors. So they come first.
             (r"unhealthy container", lambda _: self._edit("correct `healthcheck`, or what it checks,") + self._logs),
             (r"non-zero exit \(137\)", lambda _: self._edit("raise `resources.limits.memory`") + self._logs),
+            (r"stopped at its time limit", lambda _: self._edit("correct the job, or raise `metalswarm.timeout`,")),
             (r"non-zero exit", lambda _: self._edit("correct the configuration") + self._logs),
             (r"^(manually requested )?rollback( completed)?$", self._rolled_back),
             (r"No such image: ([^\s()]+)(?: \((.*)\))?", self._image),

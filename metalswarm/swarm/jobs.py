@@ -18,7 +18,7 @@ from metalswarm.swarm.placement import NodeCandidate, Service, Task, fits
 from metalswarm.swarm.service_state import FAILED_JOB_LABEL, Phase, examine_service
 from metalswarm.swarm.spec import OWNER_LABEL
 
-__all__ = ["as_deployed", "can_retire", "retire_before_removal", "retire_before_update"]
+__all__ = ["as_deployed", "can_retire", "retire_before_removal", "retire_before_update", "stop_job"]
 
 _Spec = Mapping[str, Any]
 # Label of a retired job with the total that its file asks for.
@@ -34,6 +34,14 @@ def retire_before_update(api: DockerApi, node: str, spec: _Spec) -> None:
 def retire_before_removal(api: DockerApi, node: str) -> None:
     """Retire all jobs that have run on a node."""
     _retire(api, node, lambda job, candidate: True)
+
+
+def stop_job(api: DockerApi, entry: _Spec) -> None:
+    """End the tasks of a job for good. A global job cannot be retired, so it is removed until its next deployment."""
+    if _total(entry["Spec"]):
+        _set_retired(api, entry, has_failed=True)
+    else:
+        api.service_remove(entry["ID"])
 
 
 def can_retire(entry: _Spec, tasks: Sequence[Task], nodes: Sequence[NodeCandidate]) -> bool:

@@ -20,7 +20,9 @@ from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.advice import pull_advice
 from metalswarm.swarm.images import PARALLEL_TRANSFERS, connect, copy_from, on_engines
 from metalswarm.swarm.listing import read_candidates, read_tasks, service_of, task_of
-from metalswarm.swarm.placement import NodeCandidate, Task, fits, stuck_policy
+from metalswarm.swarm.placement import NodeCandidate, Task, fits, has_exited, stuck_policy
+from metalswarm.swarm.returning import is_global
+from metalswarm.swarm.service_state import changed_at, spared_tasks
 from metalswarm.swarm.steady import read_steady
 
 __all__ = ["ImageMissing", "images_before_drain", "images_before_move", "images_before_update", "likely_nodes"]
@@ -32,7 +34,7 @@ _MEMORY_SECONDS = 600.0
 
 
 class ImageMissing(ClusterError):
-    """Neither the registry nor another host could supply an image. No task was stopped."""
+    """Neither the registry nor another host could supply an image that works. No task was stopped."""
 
 
 @dataclass
@@ -76,6 +78,7 @@ def images_before_drain(
     tasks = [*map(task_of, manager.all_tasks())] if entries and len(others) > _FIRST else []
     for entry in entries:
         try:
+            _refuse_failing_version(manager, entry, source, nodes)
             supply = _Supply(ctx, entry, source)
             supply.to(likely_nodes(entry, others, tasks, node))
             supply.refuse_held(manager, nodes)
@@ -88,6 +91,22 @@ def images_before_drain(
                 f". To interrupt {entry['Spec']['Name']} instead, set `hosts.{host}.on_stuck: force` in the stack file"
             )
             raise
+
+
+def _refuse_failing_version(
+    manager: DockerApi, entry: Mapping[str, Any], source: NodeCandidate, nodes: Sequence[NodeCandidate]
+) -> None:
+    """While an update is paused, Swarm would replace a task of the old version with one of the version that fails."""
+    if not service_of(entry).updating:
+        return
+    tasks, name = read_tasks(manager, [entry["ID"]]), entry["Spec"]["Name"]
+    exits = [task for task in tasks if task.created >= changed_at(entry) and has_exited(task)]
+    if exits and any(task.node == source.id for task in spared_tasks(entry, tasks, nodes)):
+        raise ImageMissing(
+            f"a working task of service {name} would be replaced with the version whose update has failed",
+            host=source.host,
+            next_step=f"correct or revert the edit of {name}",
+        )
 
 
 def images_before_move(
@@ -188,7 +207,7 @@ class _Supply:
         self._ctx, self._source, self._service = ctx, source, str(entry["Spec"]["Name"])
         self._image = str(entry["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"])
         self._name, _, self._digest = self._image.partition("@")
-        self._placement = service_of(entry)
+        self._placement, self._is_global = service_of(entry), is_global(entry)
         self._memory = ctx.shared(_Memory)
 
     def to(self, nodes: Sequence[NodeCandidate]) -> None:
@@ -204,7 +223,8 @@ class _Supply:
                     raise error
                 if not self._ctx.slots.holds(host):  # else this update has drained and restarted it meanwhile
                     silent[host] = error
-            if self._memory.pulled.get(self._image, 0.0) > self._ctx.run.clock() and not self._is_refused():
+            is_pulled = self._memory.pulled.get(self._image, 0.0) > self._ctx.run.clock() and not self._is_refused()
+            if is_pulled and not self._is_global:  # each node would be without its task during the pull
                 break
         for host, error in silent.items():
             what = f"could not check that {host} has the image {self._name} of service {self._service}"

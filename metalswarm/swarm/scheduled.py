@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
-from contextlib import suppress
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import asdict, replace
 
 from metalswarm.advice import on_host
@@ -11,13 +11,15 @@ from metalswarm.cluster.scheduled_job import RECORD_PREFIX, Job, jobs_in, schedu
 from metalswarm.cluster.timer_records import ENDED, Entry, records_in, unix_time, write_request
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
-from metalswarm.errors import ClusterError
-from metalswarm.swarm.services import any_manager
+from metalswarm.errors import ClusterError, MetalError
+from metalswarm.swarm.services import any_manager, job_seconds
 from metalswarm.swarm.steady import read_clock
 from metalswarm.wait import Pending, wait_until
 
 # Time for the caller's next step. The pause ends by itself, so a killed update leaves no job switched off.
 _PAUSE_SECONDS = 20
+# `docker stack deploy` may take 300 s, after the removal of services.
+_DEPLOYMENT_SECONDS = 420
 # Time in which the timer records the result of a task.
 _RECORD_SECONDS = 30
 
@@ -46,10 +48,13 @@ def forget_removed_jobs(api: DockerApi, configs: Collection[Entry], services: Co
             api.remove("configs", config["ID"])
 
 
-def await_runs_of(ctx: Context, cluster: str, services: Collection[Entry]) -> None:
-    """Wait until none of these services has a scheduled run, and hold their next runs back for a moment."""
-    if ids := {service["ID"] for service in services if schedule_of(service["Spec"])}:
-        _await_runs(ctx, cluster, lambda job: job.service["ID"] in ids)
+def await_runs_of(ctx: Context, cluster: str, services: Collection[Entry]) -> bool:
+    """Wait until none of these services has a scheduled run, and hold their next runs back for a moment.
+
+    :returns: False if a run has outlasted the deadline.
+    """
+    ids = _scheduled(services)
+    return not ids or _await_runs(ctx, cluster, lambda job: job.service["ID"] in ids)
 
 
 def await_runs_on(ctx: Context, cluster: str, manager: DockerApi, node: str) -> None:
@@ -58,7 +63,33 @@ def await_runs_on(ctx: Context, cluster: str, manager: DockerApi, node: str) -> 
         _await_runs(ctx, cluster, lambda job: job.task is None or job.task.get("NodeID", "") in ("", node))
 
 
-def _await_runs(ctx: Context, cluster: str, is_concerned: Callable[[Job], bool]) -> None:
+@contextmanager
+def holding_runs(ctx: Context, cluster: str, services: Collection[Entry]) -> Iterator[bool]:
+    """Start no scheduled run of these services during their deployment. Yield False if one has begun already."""
+    if not (ids := _scheduled(services)):
+        yield True
+        return
+    managers = any_manager(ctx, cluster)
+
+    def pause_all(seconds: int) -> bool:
+        with managers() as api:
+            jobs = [job for job in read_jobs(api) if job.service["ID"] in ids]
+            now = int(read_clock(api).timestamp())
+            refusals = [_write_pause(api, job, now + seconds) for job in jobs]
+        return not any(refusals) and not any(_is_at_work(job, now) for job in jobs)
+
+    try:
+        yield pause_all(_DEPLOYMENT_SECONDS)
+    finally:
+        with suppress(MetalError):  # the pause also ends by itself
+            pause_all(0)
+
+
+def _scheduled(services: Collection[Entry]) -> set[str]:
+    return {service["ID"] for service in services if schedule_of(service["Spec"])}
+
+
+def _await_runs(ctx: Context, cluster: str, is_concerned: Callable[[Job], bool]) -> bool:
     managers, awaited = any_manager(ctx, cluster), set[str]()
 
     def probe() -> bool | Pending:
@@ -70,20 +101,21 @@ def _await_runs(ctx: Context, cluster: str, is_concerned: Callable[[Job], bool])
             refusals = [_pause(api, job, now) for job in jobs if job.name in awaited or not running]
             if running:
                 stop = on_host(api.host, f"docker service scale --detach {running[0]}=0")
-                return Pending(f"still running: {', '.join(running)}; {stop} ends a run")
+                return Pending.awaiting(f"a scheduled run (still running: {', '.join(running)}; {stop} ends it)")
         return Pending("; ".join(filter(None, refusals))) if any(refusals) else True
 
-    deadline = ctx.run.deadline(ctx.fleet.deadlines.job)
+    with managers() as api:
+        deadline = ctx.run.deadline(job_seconds(ctx, [job.service for job in read_jobs(api) if is_concerned(job)]))
     with suppress(_Late):
-        wait_until(
+        return wait_until(
             "the runs of scheduled jobs have ended",
             probe,
             deadline=deadline,
             fail=lambda late, seen: _Late(late, seen=seen),
             passing=(EngineSilent, EngineUnready),
         )
-        return
     ctx.run.progress(f"{cluster}: warning: no longer waiting for {', '.join(sorted(awaited))} after {deadline}")
+    return False
 
 
 def _is_at_work(job: Job, now: int) -> bool:
@@ -98,10 +130,12 @@ def _is_at_work(job: Job, now: int) -> bool:
 
 
 def _pause(api: DockerApi, job: Job, now: int) -> str:
+    return "" if job.record.paused_until > now + _PAUSE_SECONDS - 5 else _write_pause(api, job, now + _PAUSE_SECONDS)
+
+
+def _write_pause(api: DockerApi, job: Job, until: int) -> str:
     """Return the manager's refusal, as when the timer has claimed a run since the job was read."""
-    if job.record.paused_until > now + _PAUSE_SECONDS - 5:
-        return ""
-    paused = replace(job.record, paused_until=now + _PAUSE_SECONDS)
+    paused = replace(job.record, paused_until=until)
     path, body = write_request(job.record_name, job.config, asdict(paused))
     answer = api.request("POST", path, json=body)
     return "" if answer.is_success else f"{job.name}: {answer.text.strip()}"

@@ -20,6 +20,7 @@ __all__ = [
     "ATTEMPTS",
     "FAILED_JOB_LABEL",
     "STOPPED",
+    "TIME_LIMIT",
     "Phase",
     "ServiceState",
     "changed_at",
@@ -27,6 +28,7 @@ __all__ = [
     "is_job",
     "latest_run",
     "most_attempts",
+    "spared_tasks",
     "state_of",
 ]
 
@@ -38,6 +40,9 @@ FAILED_JOB_LABEL = "metalswarm.retired.failed"
 
 STOPPED = ("paused", "rollback_started", "rollback_paused", "rollback_completed")
 """States in which an update has failed. Source: API reference, Service.UpdateStatus."""
+
+TIME_LIMIT = "stopped at its time limit"
+"""Cause of the failure of such a job."""
 
 # Desired states of a task that was not replaced.
 _WANTED = ("running", "ready", "accepted", "complete")
@@ -172,6 +177,15 @@ def examine_service(
         update = entry.get("UpdateStatus") or {}
         state = state_of(service, update, tasks, nodes, since=changed_at(entry), missing=missing)
     return replace(state, awaited=_closed_home(service, nodes)) if "no suitable node" in state.cause else state
+
+
+def spared_tasks(entry: Mapping[str, Any], tasks: Sequence[Task], nodes: Sequence[NodeCandidate]) -> list[Task]:
+    """Return the tasks of the old version that still run because Swarm has paused a failed update."""
+    if (entry.get("UpdateStatus") or {}).get("State") != "paused":
+        return []
+    if examine_service(entry, tasks, nodes).phase is not Phase.FAILS:
+        return []
+    return [task for task in tasks if task.state == task.wanted == "running" and task.created < changed_at(entry)]
 
 
 def _periodic_state(

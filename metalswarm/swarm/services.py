@@ -5,21 +5,26 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Any
 
 from metalswarm.advice import restart_docker
+from metalswarm.cluster.scheduled_job import time_limit_of
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent, EngineUnready
 from metalswarm.errors import ClusterError
 from metalswarm.locks import timeout
 from metalswarm.settings.spec import Availability
+from metalswarm.swarm.activity import HEALTH_CHECK, Activity
 from metalswarm.swarm.advice import advise, read_swarm
+from metalswarm.swarm.jobs import stop_job
 from metalswarm.swarm.listing import read_candidates, read_services, service_of, task_of
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.placement import MONITOR_SECONDS, NodeCandidate, Task, fits, has_exited, update_seconds
 from metalswarm.swarm.returning import is_global
 from metalswarm.swarm.service_state import (
     ATTEMPTS,
+    TIME_LIMIT,
     Phase,
     ServiceState,
     changed_at,
@@ -33,6 +38,7 @@ from metalswarm.swarm.task_errors import TaskErrors
 from metalswarm.wait import Pending, wait_until
 
 __all__ = [
+    "Company",
     "Managers",
     "any_manager",
     "await_ended",
@@ -40,6 +46,7 @@ __all__ = [
     "diagnose",
     "end_all",
     "group_tasks",
+    "job_seconds",
     "own_update_seconds",
     "replace_tasks",
 ]
@@ -97,6 +104,21 @@ def any_manager(ctx: Context, cluster: str) -> Managers:
 
 
 @dataclass
+class Company:
+    """What a wait for services shares with the waits for other Docker stacks.
+
+    :ivar give_way: called while all tasks wait for a node. Returns True if hosts may still be changed.
+    :ivar others_start: returns True while services still start that these services may need.
+    :ivar is_starting, given_up: the wait keeps these up to date, for the other waits and for a cancelled update.
+    """
+
+    give_way: Callable[[], bool] = lambda: False
+    others_start: Callable[[], bool] = lambda: False
+    is_starting: bool = True
+    given_up: dict[str, ServiceState] = field(default_factory=dict)
+
+
+@dataclass
 class _Watch:
     """One service during the wait.
 
@@ -107,19 +129,25 @@ class _Watch:
     :ivar phase_since: when the phase began, in seconds of this run.
     :ivar excused: tasks that ended while other services were still starting.
     :ivar busy_at: when a job last had an unfinished task, in seconds of this run; None for other services.
+    :ivar started_at: when a job with a time limit was first seen to run.
     :ivar awaits_node: it is global and fits no node yet, so no task has shown that it works.
+    :ivar is_proved: this update has not changed it, so it is not monitored.
+    :ivar doing: what its new task does, if that task has no error.
     :ivar serving, serving_since: the IDs of its running tasks if none is missing, and when they were first seen.
     """
 
     name: str
     monitor: float
     attempts: int
+    is_proved: bool = False
+    doing: str = ""
     since: str = ""
     state: ServiceState = field(default_factory=lambda: ServiceState(Phase.STARTS))
     shown: str = ""
     phase_since: float = -1.0
     excused: frozenset[Task] | None = None
     busy_at: float | None = None
+    started_at: float | None = None
     awaits_node: bool = False
     serving: frozenset[str] = frozenset()
     serving_since: float = 0.0
@@ -130,6 +158,22 @@ class _Watch:
     @property
     def exits(self) -> frozenset[Task]:
         return frozenset(task for task in self.tasks if task.created >= self.since and has_exited(task))
+
+    @property
+    def outcome(self) -> ServiceState:
+        """The state at the end of the wait. Swarm has no error for a task that never becomes healthy."""
+        if self.state.cause or not self.doing.startswith(HEALTH_CHECK):
+            return self.state
+        return replace(self.state, cause=f"{self.doing}: unhealthy container")
+
+    @property
+    def reason(self) -> str:
+        """Why the wait goes on, in a few words."""
+        if self.state.phase is Phase.RUNS:
+            return "a node that fits" if self.awaits_node else "its tasks run, and are monitored"
+        if self.state.awaited:
+            return f"{self.state.awaited} has its data"
+        return self.doing or self.state.cause or self.state.problem
 
     def note_phase(self, state: ServiceState, now: float) -> None:
         """Swarm ends an update only after it has monitored the new tasks. That time counts, if the same ones run."""
@@ -152,16 +196,20 @@ class _Watches:
         ctx: Context,
         cluster: str,
         entries: Sequence[Mapping[str, Any]],
-        give_way: Callable[[], bool] = lambda: False,
-        masks: Sequence[Callable[[str], str]] = (),
+        company: Company | None = None,
+        unchanged: Collection[str] = (),
     ) -> None:
         self._ctx = ctx
-        self._give_way = give_way
+        self._company = company or Company()
+        self._activity = Activity(ctx)
         self._progress_at = ctx.run.clock()
         self._cluster = cluster
-        self._errors = TaskErrors(ctx, masks)
+        self._errors = TaskErrors(ctx)
         self._services = {
-            str(entry["ID"]): _Watch(str(entry["Spec"]["Name"]), _monitor(entry), _attempts(entry)) for entry in entries
+            str(entry["ID"]): _Watch(
+                name := str(entry["Spec"]["Name"]), _watch_seconds(entry), _attempts(entry), name in unchanged
+            )
+            for entry in entries
         }
 
     def look(self, api: DockerApi, *, joining: bool = False) -> list[_Watch]:
@@ -188,6 +236,9 @@ class _Watches:
             watch.tasks, watch.since = tasks.get(id_, []), changed_at(entries[id_])
             state = examine_service(entries[id_], watch.tasks, nodes)
             self._note(watch, _unless_idle(watch, entries[id_], state, now) if is_job(entries[id_]) else state, now)
+            self._enforce_time_limit(api, watch, entries[id_], now)
+            is_pending = watch.state.phase is Phase.STARTS
+            watch.doing = self._activity.describe(entries[id_], watch.tasks, nodes) if is_pending else ""
             watch.awaits_node = joining and is_global(entries[id_]) and not state.wanted
             if watch.awaits_node:
                 watch.phase_since, watch.is_done = now, False
@@ -196,20 +247,35 @@ class _Watches:
                     watch.phase_since = now
                 self._place(api, watch, entries[id_], nodes, now)
         left = [one for one in self._services.values() if not one.is_done and one.state.phase is not Phase.FAILS]
-        _give_up_exits(left)
+        self._company.is_starting = any(not watch.exits and watch.state.phase is not Phase.RUNS for watch in left)
+        _give_up_exits(left, is_excused=self._company.is_starting or self._company.others_start())
         self._await_hosts(left, now, is_stopping=is_stopping)
+        failed = (watch for watch in self._services.values() if watch.state.phase is Phase.FAILS)
+        self._company.given_up.update({watch.name: watch.state for watch in failed})
         return [watch for watch in left if watch.state.phase is not Phase.FAILS]
 
     def failures(self) -> dict[str, ServiceState]:
         """Return the services that do not run, by name."""
-        return {watch.name: watch.state for watch in self._services.values() if watch.state.problem}
+        return {watch.name: watch.outcome for watch in self._services.values() if watch.state.problem}
+
+    def _enforce_time_limit(self, api: DockerApi, watch: _Watch, entry: Mapping[str, Any], now: float) -> None:
+        """Stop a job whose time is over. The time begins with its first container, and includes all attempts."""
+        limit = time_limit_of(entry["Spec"]) if is_job(entry) else 0
+        if not limit or watch.state.phase in (Phase.RUNS, Phase.FAILS):
+            return
+        if watch.started_at is None:
+            has_run = any(task.state in ("running", "failed") for task in latest_run(entry, watch.tasks))
+            watch.started_at = now if has_run else None
+        elif now - watch.started_at >= limit:
+            stop_job(api, entry)
+            watch.state = ServiceState(Phase.FAILS, "the job has failed", f"{TIME_LIMIT} of {limit} s")
 
     def _await_hosts(self, left: Sequence[_Watch], now: float, *, is_stopping: bool) -> None:
         """Let hosts be changed if all tasks wait for a node. They may need the new labels of such a host."""
         is_stalled = left and all(watch.state.phase is Phase.WAITS or watch.awaits_node for watch in left)
         if is_stopping or not is_stalled:
             self._progress_at = now
-        elif now - self._progress_at >= _REPLACE_SECONDS and self._give_way():
+        elif now - self._progress_at >= _REPLACE_SECONDS and self._company.give_way():
             for watch in left:
                 watch.phase_since = now
 
@@ -222,7 +288,7 @@ class _Watches:
             self._ctx.run.progress(f"{self._cluster}: service {watch.name}: {state}")
         watch.state = state
         monitor = watch.monitor if any(task.created >= watch.since for task in watch.tasks) else _NOTICE_SECONDS
-        watch.is_done = state.phase is Phase.RUNS and now - watch.phase_since >= monitor
+        watch.is_done = state.phase is Phase.RUNS and (watch.is_proved or now - watch.phase_since >= monitor)
 
     def _place(
         self, api: DockerApi, watch: _Watch, entry: Mapping[str, Any], nodes: Sequence[NodeCandidate], now: float
@@ -256,9 +322,12 @@ def _unless_idle(watch: _Watch, entry: Mapping[str, Any], state: ServiceState, n
     return ServiceState(Phase.FAILS, f"the job has stopped ({state.problem})", state.cause)
 
 
-def _give_up_exits(left: Collection[_Watch]) -> None:
-    """Give up services whose containers end again and again, although no other service is still starting."""
-    if any(not watch.exits and watch.state.phase is not Phase.RUNS for watch in left):
+def _give_up_exits(left: Collection[_Watch], *, is_excused: bool) -> None:
+    """Give up services whose containers end again and again.
+
+    :param is_excused: another service is still starting.
+    """
+    if is_excused:
         for watch in left:
             watch.excused = None
         return
@@ -273,19 +342,16 @@ def await_services(
     cluster: str,
     managers: Managers,
     services: Collection[str],
-    give_way: Callable[[], bool] = lambda: False,
-    step: str = "the deployment",
-    masks: Sequence[Callable[[str], str]] = (),
+    company: Company | None = None,
+    unchanged: Collection[str] = (),
 ) -> dict[str, ServiceState]:
     """Wait until all tasks of the services run, and go on running for the time that updates are monitored.
 
     Tasks may need a worker that still joins in this run. So the deadline begins when no worker is missing, and when
-    all jobs have ended, because services may wait for a migration.
+    all jobs have ended, because services may wait for a migration, or for a service of another stack.
 
     :param services: IDs.
-    :param give_way: called while all tasks wait for a node. Returns True if hosts are still being changed.
-    :param step: subject of the progress messages.
-    :param masks: see :class:`TaskErrors`.
+    :param unchanged: names of services that have run with these settings before. They are not monitored.
     :returns: the problem of each service that does not run, by name. The wait ends when no other attempt can help.
     """
     with managers() as api:
@@ -293,41 +359,48 @@ def await_services(
         nodes = len(api.nodes())
     if not entries:
         return {}
-    watched = _Watches(ctx, cluster, entries, give_way, masks)
+    company = company or Company()
+    watched = _Watches(ctx, cluster, entries, company, unchanged)
     whole = max(own_update_seconds(entry, nodes, start=_seconds_until_rollback(entry)) for entry in entries)
 
     def has_workers() -> bool | Pending:
         with managers() as api:
             joining = _joining(ctx, cluster, api)
             left = watched.look(api, joining=True) if joining else []
-        return Pending(f"{_counted(left)}; {', '.join(joining)} will join") if left else True
+        return Pending.awaiting(f"{', '.join(joining)} to join, or {_awaited(left)}") if left else True
 
     jobs = {str(entry["Spec"]["Name"]) for entry in entries if is_job(entry)}
 
     def has_run_jobs() -> bool | Pending:
         with managers() as api:
             left = [watch for watch in watched.look(api) if watch.name in jobs and watch.state.phase is not Phase.RUNS]
-        return Pending(_counted(left)) if left else True
+        return Pending.awaiting(_awaited(left)) if left else True
 
     def is_stable() -> bool | Pending:
         with managers() as api:
             left = watched.look(api)
-        return Pending(_counted(left)) if left else True
+        return Pending.awaiting(_awaited(left)) if left else True
+
+    def has_company() -> bool | Pending:
+        return is_stable() if company.others_start() else True
+
+    def wait(what: str, probe: Callable[[], bool | Pending], seconds: float) -> None:
+        deadline = ctx.run.deadline(seconds)
+        wait_until(what, probe, deadline=deadline, fail=lambda late, seen: _Late(late, seen=seen), passing=_PASSING)
 
     limits = ctx.fleet.deadlines
+    await_result = partial(wait, "the result of the deployment is known", is_stable, limits.swarm + whole)
     try:
-        for what, probe, seconds in (
-            (f"the services of {cluster} need no further node", has_workers, timeout(ctx, cluster)),
-            *([(f"the jobs of {cluster} have ended", has_run_jobs, limits.job)] if jobs else []),
-            (f"the result of {step} to {cluster} is known", is_stable, limits.swarm + whole),
-        ):
-            wait_until(
-                what,
-                probe,
-                deadline=ctx.run.deadline(seconds),
-                fail=lambda late, seen: _Late(late, seen=seen),
-                passing=_PASSING,
-            )
+        wait("the services need no further node", has_workers, timeout(ctx, cluster))
+        if jobs:
+            wait("the jobs have ended", has_run_jobs, job_seconds(ctx, entries))
+        try:
+            await_result()
+        except _Late:
+            if company.is_starting or not company.others_start():
+                raise
+            wait("the stacks that share its networks run", has_company, timeout(ctx, cluster) + limits.job)
+            await_result()
     except _Late as late:
         if not watched.failures():  # no manager answered
             raise
@@ -343,15 +416,29 @@ class _Late(ClusterError):
     """The deadline of the common wait has passed."""
 
 
-def _counted(left: Sequence[_Watch]) -> str:
-    starting = sorted(watch.name for watch in left if watch.state.phase is not Phase.RUNS or watch.awaits_node)
-    return f"not yet: {', '.join(starting)}" if starting else "all tasks run; monitoring them"
+def _awaited(left: Sequence[_Watch]) -> str:
+    """Name the service that is furthest from running, with the reason, and count the others."""
+    first = min(left, key=lambda watch: (watch.state.phase is Phase.RUNS and not watch.awaits_node, watch.name))
+    return f"{first.name} ({first.reason})" + (f" and {len(left) - 1} more" if len(left) > 1 else "")
+
+
+def job_seconds(ctx: Context, entries: Collection[Mapping[str, Any]]) -> float:
+    """Return how long an update waits for jobs. A longer time limit of a job wins over the deadline `job`."""
+    limits, longest = ctx.fleet.deadlines, max((time_limit_of(entry["Spec"]) for entry in entries), default=0)
+    return max(limits.job, longest + limits.swarm) if longest else limits.job
 
 
 def _attempts(entry: Mapping[str, Any]) -> int:
     """Return how often a task may exit. A job gets all the restarts that it asks for."""
     policy = entry["Spec"]["TaskTemplate"].get("RestartPolicy") or {}
     return max(ATTEMPTS, int(policy.get("MaxAttempts") or 0) + 1) if is_job(entry) else ATTEMPTS
+
+
+def _watch_seconds(entry: Mapping[str, Any]) -> float:
+    """Return how long new tasks must run. A completed job and a passed health check are proof enough."""
+    test = (entry["Spec"]["TaskTemplate"].get("ContainerSpec", {}).get("Healthcheck") or {}).get("Test") or ["NONE"]
+    has_own_time = (entry["Spec"].get("UpdateConfig") or {}).get("Monitor")
+    return 0.0 if is_job(entry) or (test[0] != "NONE" and not has_own_time) else _monitor(entry)
 
 
 def _monitor(entry: Mapping[str, Any]) -> float:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
@@ -38,7 +38,7 @@ class TaskErrors:
     :param ctx: its run may be cancelled.
     """
 
-    def __init__(self, ctx: Context, masks: Sequence[Callable[[str], str]] = ()) -> None:
+    def __init__(self, ctx: Context) -> None:
         self._ctx = ctx
         self._known: dict[tuple[str, str], str] = {}
         self._silent: set[str] = set()

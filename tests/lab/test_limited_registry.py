@@ -144,6 +144,6 @@ def test_a_database_keeps_running_if_its_new_image_cannot_be_pulled(stack: LabSt
     before, file = containers(stack, "shop_"), stack.project.folder / "shop.yml"
     file.write_text(file.read_text().replace("/db:1", "/db:2"))
     output = stack.up().expect(ok=False).output
-    assert "nothing was deployed: n3 cannot get the image" in output
+    assert "nothing was deployed to stack shop: n3 cannot get the image" in output
     assert "next: wait until the rate limit of the registry" in output
     assert containers(stack, "shop_") == before

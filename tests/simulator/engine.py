@@ -163,7 +163,7 @@ class Engine:
         before, session = dict(vars(process)), Session()
 
         def tell(urn: str | None, line: str) -> bool:
-            if "waiting until" not in line:
+            if "waiting until" not in line and "waiting for " not in line.partition("(")[0]:
                 self.world.log(f"| {line}")
             return True
 

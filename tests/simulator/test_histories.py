@@ -230,14 +230,14 @@ def test_a_service_from_before_a_rename_gets_its_stop_grace_period(monkeypatch):
 
 
 def test_a_refused_release_that_is_reverted_is_applied_also_if_a_host_fails_the_update():
-    steps = "start large 442037352160; backups n2 n4; die n4; avoid b; image b; up; revert; up; status"
+    steps = "start large 442037352160; backups n2 n5; die n5; avoid b; image b; up; revert; up; status"
     result = play(steps.split("; "))
     assert result.violation is None, "\n".join(result.trace)
-    assert "cannot move from n4" in "\n".join(result.trace)
+    assert "cannot move from n5" in "\n".join(result.trace)
 
 
 def test_the_update_after_a_move_to_a_host_that_was_being_erased_succeeds():
-    steps = "start small 63722914380; avoid a; up off=36:@a; lose-state; reinstall n2; avoid b; recover"
+    steps = "start small 0; avoid a; up off=36:@a; lose-state; reinstall n2; avoid b; recover"
     result = play(steps.split("; "))
     assert result.violation is None, "\n".join(result.trace)
     assert "n2: cannot finish the move of a volume here" in "\n".join(result.trace)

@@ -60,8 +60,8 @@ HISTORIES = {
         "may have the last backup of shop_data",
     ),
     "a keeper leaves its pool while the state is lost": (
-        "start mixed 8595; backups n2 n3; up; timers; remove n3; lose-state; up",
-        "n3: copying 2 backups",
+        "start mixed 8595; backups n2 n3; up; timers; remove n2; lose-state; up",
+        "n2: copying 2 backups",
     ),
     "status shows a stack whose removal has failed": (
         "start small 0; die n1; remove-stack a; up",
@@ -69,10 +69,10 @@ HISTORIES = {
     ),
     "a host does not apply the placements of a refused deployment": (
         "start large 6345; image a; up; reinstall @b; up off=63:@b; place a manager; avoid b; up refresh; revert; up",
-        "cannot move from n5: the host is unreachable",
+        "cannot move from n4: the host is unreachable",
     ),
     "a label waits for the placement of a refused deployment": (
-        "start large 63; replicas b 0; up flap=3:n2; delete-volume b; replicas b 1; place b n5; up die=1:n3; follow 0; "
+        "start large 63; replicas b 0; up flap=3:n2; delete-volume b; replicas b 1; place b n4; up die=1:n3; follow 0; "
         "place a any; up fill=35:others; label @a; up",
         "its node is not changed",
     ),

@@ -8,7 +8,7 @@ import sys
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from contextlib import contextmanager, nullcontext
-from functools import cache
+from functools import cache, partial
 from importlib import import_module
 from pathlib import Path
 from types import SimpleNamespace
@@ -135,7 +135,7 @@ _REMEMBERED = {
     "commands.review.report.changed_settings": _by_identity,
     "settings.codec.plain_values": _by_identity,
     "settings.codec.unpack": lambda kind, line: (kind, line),
-    "settings.load.load_fleet": lambda fleet, root, owner: (
+    "settings.load.load_fleet": lambda fleet, root, owner, stack=None: (
         json.dumps(fleet),
         now.simulation.files["inventory.yaml"],
         root,
@@ -353,6 +353,25 @@ def _pause(run: Run, seconds: float, *, host: str | None = None) -> None:
         now.world.clock.pause(max(seconds, 0.1))
     if run.cancel.is_set():
         raise Cancelled("cancelled while waiting", host=host, next_step="run the same command again; it resumes")
+
+
+@_replaces("deployment.threads.side_by_side")
+def _side_by_side(jobs: list[Callable[[], None]]) -> None:
+    running, errors = [*jobs], []
+
+    def run(job: Callable[[], None]) -> None:
+        try:
+            job()
+        except Exception as error:
+            errors.append(error)
+        running.remove(job)
+
+    for job in jobs:
+        now.world.clock.start(partial(run, job))
+    while running:
+        now.world.clock.pause(0.1)
+    if errors:
+        raise errors[0]
 
 
 class _YieldingLock:

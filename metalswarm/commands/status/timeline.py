@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from statistics import median
@@ -23,6 +23,7 @@ _MOMENT = 0.05
 
 # The first resource of each host.
 _LOWEST = "BootDevice"
+_STACKS, _STACK_LINE = "DockerStacks", re.compile(r"stack ([\w.-]+): ")
 # Resources that wait until the members of a cluster form a quorum, and the type of these members.
 _BARRIERS = {"ConsulFormed": "ConsulMember", "SwarmFormed": "SwarmNode", "RingFormed": "ManagerNode"}
 
@@ -36,7 +37,7 @@ class Phase(StrEnum):
 
 @dataclass(frozen=True)
 class HostProgress:
-    """Host or cluster in a running update.
+    """Host, cluster or Docker stack in a running update.
 
     :ivar text: what it does or waits for, or its error.
     :ivar seconds: since its first operation.
@@ -63,14 +64,30 @@ def usual_seconds(logs: Iterable[Iterable[Operation]]) -> Usual:
 
 
 def follow_hosts(fleet: Fleet, operations: Sequence[Operation], usual: Usual, now: float) -> list[HostProgress]:
-    """Return the progress of each host and cluster that the update has begun to change.
+    """Return the progress of each host, cluster and Docker stack that the update has begun to change.
 
     :param now: seconds since 1970.
     """
     subjects: dict[str, list[Operation]] = {}
     for operation in operations:
         subjects.setdefault(operation.subject, []).append(operation)
-    return [_progress(fleet, subjects[name], usual, now) for name in sorted(subjects, key=natural)]
+    rows = [_progress(fleet, subjects[name], usual, now) for name in sorted(subjects, key=natural)]
+    stacks = [row for operation in operations for row in _follow_stacks(operation, now)]
+    # A cluster's line would repeat the last line of one of its stacks.
+    return [*(row for row in rows if not _STACK_LINE.match(row.text.removeprefix(f"{_STACKS}: "))), *stacks]
+
+
+def _follow_stacks(operation: Operation, now: float) -> Iterator[HostProgress]:
+    """Yield a row named `cluster/stack` for each Docker stack of a deployment."""
+    lines: dict[str, list[tuple[float, str]]] = {}
+    for at, line in operation.progress if operation.resource == _STACKS else ():
+        if match := _STACK_LINE.match(line):
+            lines.setdefault(match[1], []).append((at, line[match.end() :]))
+    for stack, own in sorted(lines.items()):
+        (began, _), (at, text) = own[0], own[-1]
+        phase = Phase.DONE if text == "released" else Phase.FAILED if text.startswith("failed: ") else Phase.RUNS
+        seconds = (now if phase is Phase.RUNS else at) - began
+        yield HostProgress(f"{operation.subject}/{stack}", phase, text.replace(f"for {stack}_", "for "), seconds)
 
 
 def _progress(fleet: Fleet, operations: Sequence[Operation], usual: Usual, now: float) -> HostProgress:
@@ -167,6 +184,6 @@ def what_took_longest(operation: Operation) -> tuple[str, float]:
     waits: dict[str, float] = {}
     for (at, line), end in zip(operation.progress, ends, strict=False):
         # Logs of release 0.2 have the colon.
-        if found := re.match(r"(?:\S+: )?waiting(?::| until) ([^(]+) \(", line):
+        if found := re.match(r"(?:stack \S+: )?(?:\S+: )?waiting(?::| until| for) ([^(]+) \(", line):
             waits[found[1]] = waits.get(found[1], 0) + end - at
     return max(waits.items(), key=lambda wait: wait[1], default=("", 0.0))

@@ -1,11 +1,11 @@
-"""The rules for a service with a schedule. No I/O."""
+"""The rules for a service with a schedule or a time limit. No I/O."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
 from metalswarm.cluster.cron import Cron
-from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
+from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL, TIMEOUT_LABEL, seconds_in
 from metalswarm.compose.checked import CheckedCluster, CheckedService
 from metalswarm.compose.schedules import AWAITED_JOB, is_scheduled
 
@@ -15,12 +15,25 @@ _FORMS = 'a cron expression like "0 3 * * *", "@hourly" or "CRON_TZ=Europe/Berli
 
 def check_services(checked: CheckedCluster) -> Iterator[str]:
     for service in checked.services:
+        _check_time_limit(service)
         if is_scheduled(service.settings):
             _check_job(service)
             if (service.deploy.get("restart_policy") or {}).get("max_attempts"):
                 yield f"{service.stack.name}: {service.name} has a schedule, so a failed run is not retried"
         elif SCHEDULE_LABEL in (service.settings.get("labels") or {}):
             service.refuse(_PATH[1:], "is a label of the container", "the same label under `deploy.labels`")
+
+
+def _check_time_limit(service: CheckedService) -> None:
+    path, limit = ("deploy", "labels", TIMEOUT_LABEL), (service.deploy.get("labels") or {}).get(TIMEOUT_LABEL)
+    if TIMEOUT_LABEL in (service.settings.get("labels") or {}):
+        service.refuse(path[1:], "is a label of the container", "the same label under `deploy.labels`")
+    if limit is None:
+        return
+    if not (service.mode.endswith("-job") or is_scheduled(service.settings)):
+        service.refuse(path, "limits only jobs", f"the label in a job, or beside {SCHEDULE_LABEL}")
+    elif not seconds_in(str(limit)):
+        service.refuse(path, "is no duration", 'a time like "90s", "10m" or "1h30m"', value=limit)
 
 
 def _check_job(service: CheckedService) -> None:

@@ -75,7 +75,7 @@ def _log(job: Job, record: JobRecord) -> None:
 
 def _read_output(engine: Engine, job: Job) -> str:
     task = job.task
-    if task is None or task["Status"]["State"] not in ("complete", "failed", "shutdown"):
+    if task is None or task["Status"]["State"] not in ("running", "complete", "failed", "shutdown"):
         return ""
     try:
         stream = engine.request("GET", f"/tasks/{task['ID']}/logs?stdout=1&stderr=1&tail={_OUTPUT_LINES}", timeout=5)

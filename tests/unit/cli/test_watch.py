@@ -5,7 +5,8 @@ from __future__ import annotations
 from rich.console import Console
 
 from metalswarm.cli.watch import _news, _shown, _table
-from metalswarm.commands.status.timeline import HostProgress, Phase
+from metalswarm.commands.status.timeline import HostProgress, Phase, follow_hosts
+from metalswarm.update_log import Operation
 from tests.unit.small_fleet import small_fleet
 
 
@@ -48,3 +49,24 @@ def test_a_long_message_leaves_room_for_the_host_and_the_time(tmp_path) -> None:
     assert row.startswith("n1 ")
     assert "SwarmNode: xxx" in row
     assert row.endswith("about 2 min")
+
+
+def test_each_docker_stack_has_one_line_with_its_reason_at_100_columns(tmp_path) -> None:
+    lines = (
+        "stack wiki: deploying wiki_web",
+        "stack shop: waiting for shop_web (health check on n2: curl: (7) Failed to connect), 12 s of 300 s",
+        "stack blog: waiting for stack https (it creates network https_proxy), 3 s of 2 h 0 min",
+        "stack wiki: released",
+    )
+    urn = "urn:pulumi:prod::metalswarm::pulumi-python:dynamic/metalswarm:DockerStacks::blue"
+    deployment = Operation(urn, "blue", "update", 0, progress=tuple(enumerate(lines)))
+    fleet, console = small_fleet(tmp_path), Console(width=100)
+    with console.capture() as shown:
+        console.print(_table(fleet, follow_hosts(fleet, [deployment], {}, 20)))
+    assert [" ".join(row.split()) for row in shown.get().splitlines()] == [
+        "1 of 3 stacks are released",
+        "host or stack step",
+        "blue/blog waiting for stack https (it creates network https_proxy)",
+        "blue/shop waiting for web (health check on n2: curl: (7) Failed to connect)",
+        "blue/wiki done after 3 s",
+    ]

@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import pytest
+
+from metalswarm.compose.source import Source
+from metalswarm.deployment.failure import advise_on_refusal
 from metalswarm.deployment.record import Record
 
 STACKS = {"shop": "1", "wiki": "1"}
@@ -23,3 +27,27 @@ def test_a_stack_that_a_killed_update_may_have_removed_is_deployed_after_the_rev
     state = {"stacks": STACKS}
     journal = Record.of(state).beginning({"stacks": {"shop": "1"}}).outputs()
     assert Record.of(state, journal).scope(state).stacks == {"wiki"}
+
+
+@pytest.mark.parametrize(
+    ("refusal", "file", "advice"),
+    [
+        (
+            "port '80' is already in use by service 'site_web' (x1) as an ingress port",
+            "",
+            "change the published port 80 of service site_web, which stack https needs",
+        ),
+        ("invalid reference format", "", "correct `clusters.blue.https` in the stack file"),
+        ("invalid reference format", "stacks/site.yml", "correct stacks/site.yml"),
+    ],
+)
+def test_the_advice_on_a_refused_stack_names_something_that_the_user_has(refusal, file, advice):
+    assert advise_on_refusal(refusal, Source("https", {}, place="clusters.blue.https"), file) == advice
+
+
+def test_a_stopped_release_outlasts_a_killed_update_of_another_stack():
+    inputs = {"stacks": {"shop": "2", "wiki": "2"}}
+    state = Record.of({"stacks": STACKS}).beginning(inputs).with_failure("shop", ["shop_web"], inputs).outputs()
+    journal = Record.of(state).beginning(inputs).outputs()
+    assert Record.of(state, journal).scope(inputs).stacks == {"wiki"}
+    assert Record.of(state, journal, frozenset(["shop"])).scope(inputs).stacks == {"shop", "wiki"}

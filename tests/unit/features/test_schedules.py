@@ -7,6 +7,7 @@ import time
 import httpx
 import pytest
 
+from metalswarm.cluster.scheduled_job import TIMEOUT_LABEL
 from metalswarm.deployment.drift import digest_service
 from metalswarm.features.schedules.plan import PROGRAM
 from metalswarm.features.schedules.tick import tick
@@ -132,6 +133,18 @@ def test_a_long_run_delays_the_next_and_makes_the_job_miss_one(world, running):
     world.end_task()
     at(world, 33, 34)
     assert (world.runs, world.job.fault(world.now)) == (2, "")
+
+
+def test_a_run_is_stopped_at_its_time_limit_and_the_next_starts_in_time(world, running):
+    world.services["report"]["Spec"]["Labels"][TIMEOUT_LABEL] = "2m30s"
+    at(world, 12.4)
+    assert (world.job.replicas, world.job.fault(world.now)) == (1, "")
+    at(world, 12.5)
+    assert world.job.replicas == 0
+    assert world.job.fault(world.now).endswith("was stopped at its time limit of 150 s")
+    world.tasks.clear()
+    at(world, 13, 20)
+    assert world.runs == 2
 
 
 def test_a_failed_run_is_not_retried_and_a_run_by_hand_ends_the_fault(world, running):

@@ -73,6 +73,8 @@ def test_a_release_deploys_no_task(tmp_path, deploy):
             "deploy: {labels: {metalswarm.schedule: 0 25 * * *}}",
             r"shop.yml.* line \d.*0 25 .*hour outside 0 to 23; allowed: a cron",
         ),
+        ("deploy: {labels: {metalswarm.timeout: '600'}}", "metalswarm.timeout.* is no duration"),
+        ("deploy: {labels: {metalswarm.timeout: 10m, metalswarm.schedule: null}}", "limits only jobs"),
         ("deploy: {replicas: 0}", "replicas = 0: does not switch a schedule off"),
         ("deploy: {replicas: 2}", "replicas = 2: does not fit a scheduled job"),
         ("deploy: {mode: global}", "mode = global: does not fit a scheduled job"),

@@ -81,7 +81,7 @@ class World:
                 "CreatedAt": self.stamp,
                 "UpdatedAt": self.stamp,
                 "DesiredState": wanted,
-                "Status": {"State": state, "Err": error},
+                "Status": {"State": state, "Err": error, "Timestamp": self.stamp},
                 "Spec": self.services[service]["Spec"]["TaskTemplate"],
             }
         )

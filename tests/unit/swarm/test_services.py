@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from metalswarm.swarm import services
+from metalswarm.swarm.activity import Activity, last_check
 from metalswarm.swarm.placement import NodeCandidate, Service, Task
 from metalswarm.swarm.service_state import Phase, ServiceState, changed_at, examine_service, state_of
 from metalswarm.swarm.services import _seconds_until_rollback, _Watches, await_services, own_update_seconds
@@ -142,7 +143,8 @@ class Swarm:
 
     def nodes(self) -> list[dict[str, Any]]:
         status = {"State": "ready"}
-        return [{"ID": "n1", "Spec": {"Role": "worker", "Availability": "active"}, "Status": status}]
+        spec = {"Role": "worker", "Availability": "active"}
+        return [{"ID": "n1", "Spec": spec, "Status": status, "Description": {"Hostname": "n1"}}]
 
     def service_update(self, service: str, version: int, spec: dict[str, Any]) -> None:
         assert spec["TaskTemplate"]["ForceUpdate"] == 1
@@ -220,6 +222,28 @@ def test_a_task_without_a_node_is_placed_again_then_given_up() -> None:
         assert watches.failures()["web"].cause == NO_PORT
 
 
+def test_a_task_that_never_becomes_healthy_gives_its_last_check(monkeypatch: pytest.MonkeyPatch) -> None:
+    log = [{"ExitCode": 1, "Output": "  % Total\ncurl: (7) Failed to connect\n"}]
+    monkeypatch.setattr(Activity, "_ask", lambda *given: last_check({"State": {"Health": {"Log": log}}}))
+    swarm, clock = Swarm("web"), Clock()
+    with watching(swarm, clock) as watches:
+        swarm.add("web", "starting")
+        look(watches, swarm, clock)
+        clock.now += 10
+        assert services._awaited(watches.look(swarm)) == "web (health check on n1: curl: (7) Failed to connect)"
+        assert "curl: (7) Failed to connect" in watches.failures()["web"].cause
+
+
+def test_a_new_task_that_has_passed_its_health_check_is_not_monitored(monkeypatch: pytest.MonkeyPatch) -> None:
+    swarm, clock = Swarm("web"), Clock()
+    (entry,) = swarm.services()
+    entry["Spec"]["TaskTemplate"] = {"ContainerSpec": {"Healthcheck": {"Test": ["CMD", "true"]}}}
+    monkeypatch.setattr(swarm, "services", lambda: [entry])
+    with watching(swarm, clock) as watches:
+        swarm.add("web", "running")
+        assert look(watches, swarm, clock) == []
+
+
 def test_tasks_must_go_on_running() -> None:
     swarm, clock = Swarm("web"), Clock()
     with watching(swarm, clock) as watches:
@@ -271,7 +295,7 @@ def test_errors_from_before_a_change_do_not_count() -> None:
 
 @pytest.mark.parametrize(
     ("joining", "last_line"),
-    [([], "the result of the deployment to blue is known"), (["n2"], "the services of blue need no further node")],
+    [([], "the result of the deployment is known"), (["n2"], "the services need no further node")],
 )
 def test_the_end_of_a_wait_claims_no_success_and_no_join(
     monkeypatch: pytest.MonkeyPatch, joining: list[str], last_line: str
@@ -285,7 +309,7 @@ def test_the_end_of_a_wait_claims_no_success_and_no_join(
 
     monkeypatch.setattr(services, "_joining", lambda *_: joining)
     monkeypatch.setattr(services, "timeout", lambda *_: 10)
-    fleet = SimpleNamespace(facts=lambda _: None, deadlines=SimpleNamespace(swarm=10))
+    fleet = SimpleNamespace(facts=lambda _: None, deadlines=SimpleNamespace(swarm=10, job=10))
     ctx: Any = SimpleNamespace(run=Run(progress=reject_after), fleet=fleet)
     assert await_services(ctx, "blue", lambda: nullcontext(swarm), ["web"])["web"].cause == NO_IMAGE
     assert lines[-1].startswith(last_line)

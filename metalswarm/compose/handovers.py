@@ -1,0 +1,30 @@
+"""The lines of a preview about published ports that pass from one service to another."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from metalswarm.actions import Line, Verb, named
+
+_Plans = Mapping[str, Mapping[str, Any]]
+
+
+def describe_handovers(last: _Plans, now: _Plans) -> Iterator[Line]:
+    before, after = _publishers(last), _publishers(now)
+    for port in sorted(before.keys() & after.keys()):
+        givers, heirs = sorted(before[port] - after[port]), sorted(after[port] - before[port])
+        if givers and heirs:
+            text = f"port {port} is closed while it passes from service {', '.join(givers)} to {', '.join(heirs)}"
+            yield Line(text, may=named(givers, Verb.UPDATE_SERVICE, Verb.OUTAGE))
+
+
+def _publishers(plans: _Plans) -> dict[str, set[str]]:
+    """Return the services that publish each port. A plan writes a port as `80:8000/tcp in host mode`."""
+    services: dict[str, set[str]] = {}
+    for plan in plans.values():
+        for name, service in plan.get("services", {}).items():
+            for text in service.get("ports", ()):
+                if (number := text.partition(":")[0]).isdigit() and ":" in text:
+                    services.setdefault(f"{number}/udp" if "/udp" in text else number, set()).add(name)
+    return services

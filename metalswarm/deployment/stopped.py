@@ -1,0 +1,39 @@
+"""Releases that stay stopped, because their version has failed. No I/O."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Mapping
+
+from metalswarm.actions import Line
+from metalswarm.swarm.service_state import TIME_LIMIT, ServiceState
+
+RETRY = "METALSWARM_RETRY"
+"""Variable with the Docker stacks whose failed releases the user wants to repeat, separated by commas."""
+
+# The container has run. Other errors, as of a registry, a port or a node, say nothing about the version.
+_OWN_FAULT = re.compile(f"non-zero exit|unhealthy container|{TIME_LIMIT}")
+
+
+def retried_in(environment: Mapping[str, str]) -> frozenset[str]:
+    return frozenset(environment.get(RETRY, "").replace(",", " ").split())
+
+
+def blames_version(failures: Collection[ServiceState]) -> bool:
+    """Return True if all failures are those of containers. A container may also exit because its database is gone."""
+    return bool(failures) and all(_OWN_FAULT.search(state.cause) for state in failures)
+
+
+def retry_command(stacks: Collection[str]) -> str:
+    return f"`{RETRY}={','.join(sorted(stacks))} pulumi up`"
+
+
+def describe_stopped(stack: str) -> Line:
+    return Line(
+        f"stack {stack} stays as it is, because its release has failed and its files have not changed since, so this "
+        f"update ends with an error. {retry_command([stack])} tries that release again"
+    )
+
+
+def describe_retry(stack: str) -> Line:
+    return Line(f"the failed release of stack {stack} is tried again ({RETRY}), which may stop its last working tasks")

@@ -1,0 +1,91 @@
+"""No later update replaces a working task with a version that is known to fail."""
+
+from __future__ import annotations
+
+import shutil
+from dataclasses import replace
+
+import pytest
+
+from metalswarm.deployment.stopped import RETRY
+from tests.simulator import test_guards
+from tests.simulator.site import WEB
+from tests.simulator.test_guards import Start, User
+from tests.simulator.test_releases import STACKS, last_run, running, states
+
+start = test_guards.start
+
+
+@pytest.fixture
+def user(start: Start) -> User:
+    """Swarm has paused the update of `site_web`, as it does for a service with a volume. One old task is left."""
+    user = start("small")
+    user.succeeds("version; up")
+    assert f"`{RETRY}=site pulumi up`" in user.fails("version crashing; up")
+    assert running(user) == ["app:1"]
+    return user
+
+
+def test_an_edit_of_another_stack_leaves_the_failed_release_alone_also_on_another_workstation(user: User) -> None:
+    before = last_run(user)
+    shutil.rmtree(".metalswarm")
+    error = user.fails("image a; up refresh")
+    assert "stack site was not deployed, because site_web has failed with these files" in error
+    assert "site_web now serves app:1 (1 task)" in error
+    lines = [line.partition(",")[0] for line in user.outcome.report.lines if "site" in line]
+    assert lines == ["blue: stack site stays as it is"]
+    assert (running(user), last_run(user), running(user, "shop_db")) == (["app:1"], before, ["db:2"])
+    user.succeeds("version; up")
+    assert (running(user), states(user)["site"]) == (["app:3"] * 2, "applied")
+
+
+@pytest.mark.parametrize("cause", ["another service is edited", "the state has not noted the failure"])
+def test_a_paused_update_is_not_resumed_to_the_same_version(user: User, cause: str) -> None:
+    if cause == "another service is edited":
+        user.simulation.stacks["site"]["services"]["cache"] = {
+            "image": "cache:1",
+            "depends_on": ["migrate"],
+            "deploy": {"replicas": 1},
+        }
+    else:
+        state = user.simulation.engine.state
+        outputs = {key: value for key, value in state[STACKS].outputs.items() if key != "stopped"}
+        state[STACKS] = replace(state[STACKS], outputs=outputs)
+    assert "site_web: its update stays paused" in user.fails("up")
+    assert running(user) == ["app:1"]
+    assert bool(running(user, "site_cache")) is (cause == "another service is edited")
+
+
+def test_a_paused_update_resumes_if_another_service_has_cured_it(user: User, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("tests.simulator.swarm.CRASHING", "nothing")
+    user.world.swarm.hurry()
+    user.simulation.stacks["site"]["services"]["queue"]["image"] = "queue:2"
+    user.succeeds("up")
+    assert running(user) == ["app:2-crashing"] * 2
+
+
+def test_the_user_can_ask_for_another_attempt(user: User, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("tests.simulator.swarm.CRASHING", "nothing")
+    user.fails("up")
+    monkeypatch.setenv(RETRY, "shop,site")
+    assert "the failed release of stack site is tried again" in user.succeeds("up").output
+    assert (running(user), states(user)["site"]) == (["app:2-crashing"] * 2, "applied")
+
+
+def test_the_host_of_the_last_working_task_is_not_drained(user: User) -> None:
+    ((host, _),) = user.world.containers(WEB)
+    assert "not drained: a working task of service site_web would be replaced" in user.fails("daemon; up")
+    assert [other for other, _ in user.world.containers(WEB)] == [host]
+    user.succeeds("version; up; up")
+
+
+def test_a_release_that_a_registry_has_failed_needs_no_edit(start: Start) -> None:
+    user = start("small")
+    front = user.simulation.stacks["shop"]["services"]["front"] = {"image": "web:1", "deploy": {"replicas": 2}}
+    user.succeeds("up")
+    front["image"] = "web:2"
+    assert RETRY not in user.fails("registry-fails; up")
+    assert "its update stays paused" in user.fails("up")
+    assert running(user, "shop_front") == ["web:1"]
+    user.succeeds("repair; up")
+    assert running(user, "shop_front") == ["web:2"] * 2
