@@ -19,6 +19,7 @@ from metalswarm.compose.output_cache import OutputCache
 from metalswarm.compose.prepare import prepare_stacks
 from metalswarm.deployment.values import digest_logins, read_values
 from metalswarm.errors import SettingsError
+from metalswarm.features.backups.login import check_logins
 from metalswarm.features.timer_inputs import has_schedules, with_timers
 from metalswarm.runtime.program.emptied import hosts_registered
 from metalswarm.runtime.program.last_plans import last_plans_of
@@ -93,6 +94,7 @@ def read_secrets(fleet: Fleet, environment: Mapping[str, str] = os.environ) -> d
     :raises SettingsError: with everything that is missing or wrong.
     """
     credentials = _credentials(fleet, environment)
+    check_logins(fleet, credentials)
     found: dict[str, Secrets] = {name: {} for name in fleet.clusters}
     failed: list[SettingsError] = []
     for name, cluster in fleet.clusters.items():

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
+from threading import Event
 from typing import NamedTuple
 
 from metalswarm.advice import on_host
@@ -15,10 +16,13 @@ from metalswarm.parallel import in_parallel
 from metalswarm.ssh.session import Ssh
 from metalswarm.volumes.backup_paths import SCRIPT
 from metalswarm.volumes.copies import connect, off_limits
+from metalswarm.volumes.repository_faults import cure_at_url, showing_lock_waits
 from metalswarm.volumes.snapshots import Catalog, Snapshot, owner_of, read_snapshots
 
 BACKUP = HostScript("backup.sh", "", installed=SCRIPT)
 """The host's own copy, which may be that of an earlier release."""
+
+_HEAD_START_SECONDS = 8
 
 
 def read_log(host: str) -> str:
@@ -40,19 +44,7 @@ def list_repositories(
     ctx: Context, cluster: str, askers: Mapping[str, Sequence[str]], reach: Callable[[str], Ssh]
 ) -> Catalog:
     """List each place through the first of its hosts that succeeds."""
-
-    def ask(place: str) -> tuple[str, list[str]] | str:
-        why = ""
-        for host in askers[place]:
-            try:
-                if not (reason := off_limits(ctx, host)):
-                    return host, BACKUP.run(reach(host), "list", place, what="restic failed").splitlines()
-                why = why or f"{host} is {reason}"
-            except HostError as error:
-                why = f"{error.what}: {error.seen}"
-        return why
-
-    answers = in_parallel(ask, askers)
+    answers = in_parallel(lambda place: _list_place(ctx, place, askers[place], reach), askers)
     found = {place: one for place, one in answers.items() if not isinstance(one, str)}
     return Catalog(
         tuple(sorted(one for place, (_, lines) in found.items() for one in read_snapshots(place, lines[0]))),
@@ -62,6 +54,34 @@ def list_repositories(
         owner=owner_of(ctx.fleet.owner, cluster),
         siblings=frozenset(owner_of(ctx.fleet.owner, id_) for id_ in ctx.fleet.clusters if id_ != cluster),
     )
+
+
+def _list_place(
+    ctx: Context, place: str, hosts: Sequence[str], reach: Callable[[str], Ssh]
+) -> tuple[str, list[str]] | str:
+    """Return a host and its answer, or why there is none. Each failure can take 45 s, so the hosts try together."""
+    usable = [host for host in hosts if not off_limits(ctx, host)]
+    if not usable:
+        return f"{hosts[0]} is {off_limits(ctx, hosts[0])}" if hosts else ""
+    listings: dict[str, list[str]] = {}
+    first_has_ended = Event()
+
+    def ask(host: str) -> str:
+        if host != usable[0]:
+            first_has_ended.wait(_HEAD_START_SECONDS)
+        try:
+            if not listings:
+                listings[host] = BACKUP.run(reach(host), "list", place, what="restic failed").splitlines()
+        except HostError as error:
+            return f"{error.what}: {error.seen}"
+        finally:
+            first_has_ended.set()
+        return ""
+
+    errors = [*in_parallel(ask, usable).values()] if usable[1:] else [ask(usable[0])]
+    if listings:
+        return min(listings.items(), key=lambda listing: usable.index(listing[0]))
+    return next(filter(cure_at_url, errors), errors[-1])
 
 
 class Attempt(NamedTuple):
@@ -87,7 +107,13 @@ def parse_attempts(text: str) -> dict[str, Attempt]:
 
 def back_up(ctx: Context, host: str, volumes: Collection[str]) -> None:
     """Back up volumes of a host to all places now."""
-    run_job(ctx, connect(ctx, host), "now", *volumes, what=f"the backup of {', '.join(volumes)} failed")
+    try:
+        run_job(ctx, connect(ctx, host), "now", *volumes, what=f"the backup of {', '.join(volumes)} failed")
+    except HostError as error:
+        own = (cluster.backup.volumes for cluster in ctx.fleet.clusters.values() if host in cluster.hosts)
+        if any(wanted and wanted.url for wanted in own):
+            error.next_step = cure_at_url(error.seen or "") or error.next_step
+        raise
 
 
 def fetch(ctx: Context, host: str, snapshot: Snapshot, directory: str) -> None:
@@ -100,4 +126,5 @@ def run_job(ctx: Context, ssh: Ssh, *words: str, what: str, unit: str = "", scri
     """Run a command in a unit, which ends an earlier one of the same name; default: the first two words."""
     seconds = ctx.fleet.deadlines.move
     job = ("job", unit or "-".join(words[:2]), f"{seconds:.0f}")
-    script.run(ssh, *job, *words, what=what, next_step=read_log(ssh.access.host), timeout=seconds)
+    with showing_lock_waits(ctx.run, ssh):
+        script.run(ssh, *job, *words, what=what, next_step=read_log(ssh.access.host), timeout=seconds)

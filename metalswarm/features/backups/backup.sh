@@ -7,7 +7,7 @@ export TZ=UTC LC_ALL=C RESTIC_CACHE_DIR=/var/cache/metalswarm-backup
 # A login must not reach more or less than the timer. The settings of a URL bring the proxy of the host.
 unset {http,https,all,no}_proxy {HTTP,HTTPS,ALL,NO}_PROXY
 here=${0%/*} name=metalswarm-backup
-state=/var/lib/$name
+state=/var/lib/$name waiting=/run/$name.waiting
 
 fail() { echo "$*" >&2; exit 1; }
 docker() { timeout 60 docker --host unix:///var/run/docker.sock "$@"; }
@@ -16,7 +16,14 @@ has_engine() { systemctl -q is-active docker.service; }
 enter() { root=$(docker info --format '{{.DockerRootDir}}'); cd -- "${root:?}/volumes"; }
 free_bytes() { echo $(($(stat -f -c '%a*%S' -- "$1"))); }
 modified() { stat -c %Y -- "$1" 2>/dev/null || echo 0; }
-brief() { sed -E 's/\x1b\[[0-9;?]*[A-Za-z]//g; s|//[^/@ ]*:[^/@ ]*@|//|g; /^\s*$/d' | tail -n 4 | cut -c -300 | paste -sd ' '; }
+
+# Prints the end of an output as one line. When restic is stopped during its retries, only the retries tell the reason.
+brief() {
+    sed -E 's/\x1b\[[0-9;?]*[A-Za-z]//g; s|//[^/@ ]*:[^/@ ]*@|//|g; s/returned error, retrying after [^ ]+:/failed:/
+        s/^timeout: sending signal INT .*/restic was stopped after its time limit./
+        /^Is there a repository at/,+1d; /signal interrupt received|: context canceled$|^\s*$/d' |
+        uniq | tail -n 4 | cut -c -300 | paste -sd ' '
+}
 
 # guarded SECONDS COMMAND...: runs a command of this script. It is killed after that time, or before it fills the disk.
 guarded() {
@@ -45,6 +52,7 @@ do_observe() {
         systemctl -q is-enabled "$unit" && systemctl -q is-active "$unit" || echo "$unit is stopped or disabled"
     done
     [ -z "$listen" ] || [ -e $state/repository/config ] || echo "$state/repository is missing"
+    for place in "${!urls[@]}"; do [ ! -e "$state/id-$place.gone" ] || echo "the repository on $place is gone"; done
 }
 
 do_start() {

@@ -7,13 +7,8 @@ from collections.abc import Mapping
 from urllib.parse import quote, urlsplit
 
 from metalswarm.compose.volumes import NO_DATA
-from metalswarm.features.backups.keys import (
-    Login,
-    keeper_certificate,
-    keeper_login,
-    keeper_password,
-    repository_password,
-)
+from metalswarm.features.backups.keys import keeper_certificate, keeper_login, keeper_password, repository_password
+from metalswarm.features.backups.login import Login
 from metalswarm.features.backups.scripts import REVISION, SCRIPTS, UNITS
 from metalswarm.host.packages import PROXY
 from metalswarm.host.service import UNIT_FOLDER
@@ -40,6 +35,7 @@ def render_files(
         "self": host,
         "member": "yes" * role.member,
         "maintains": "yes" * role.maintains,
+        "at_url": "yes" * bool(wanted.url),
         "listen": ends.get(host, ""),
         "interval": wanted.seconds,
         "keep": wanted.keep if wanted.prune else "",

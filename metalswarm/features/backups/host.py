@@ -13,7 +13,7 @@ from metalswarm.errors import HostError
 from metalswarm.features.backups.foreign import foreign_repository
 from metalswarm.features.backups.guard import guard_host, guard_silent_keeper, guard_update
 from metalswarm.features.backups.history import CONFIG, FORMER_LOGIN, LOGIN, UNFILLED, History, histories
-from metalswarm.features.backups.keys import read_login
+from metalswarm.features.backups.login import read_login
 from metalswarm.features.backups.peers import Erasures
 from metalswarm.features.backups.plan import gets_history
 from metalswarm.features.backups.programs import install_programs

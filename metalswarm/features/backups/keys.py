@@ -1,12 +1,9 @@
-"""Secrets of the backups: those derived from the seed, and the login for a URL. No I/O."""
+"""The secrets of the backups that are derived from the seed. No I/O."""
 
 from __future__ import annotations
 
 import base64
 import hashlib
-import re
-from collections.abc import Mapping
-from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from ipaddress import ip_address
 
@@ -14,13 +11,8 @@ from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from metalswarm.errors import SettingsError
 from metalswarm.masking import keep_secrets
 from metalswarm.pki.secrets import derive
-from metalswarm.settings.credentials import Credentials, correction
-
-_PEM = re.compile(r"-----BEGIN ([A-Z ]+)-----.*?-----END \1-----", re.DOTALL)
-_VARIABLE = re.compile(r"(AWS_[A-Z_]+|RESTIC_(?:REST_USERNAME|REST_PASSWORD|PASSWORD))=(.+)")
 
 
 def repository_password(seed: bytes, cluster: str) -> str:
@@ -56,30 +48,3 @@ def keeper_certificate(seed: bytes, cluster: str, address: str) -> tuple[str, st
     )
     private = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
     return certificate.public_bytes(Encoding.PEM).decode(), private.decode()
-
-
-@dataclass(frozen=True, repr=False)
-class Login:
-    """The secret that `credentials` names."""
-
-    variables: Mapping[str, str] = field(default_factory=dict)
-    ssh_key: str = ""
-    certificates: str = ""
-
-
-def read_login(credentials: Credentials, profile: str | None) -> Login:
-    """Read lines like `NAME=value`, and PEM blocks.
-
-    :raises SettingsError: the secret is missing, or has other text.
-    """
-    text = credentials.secret(profile) if profile else ""
-    lines = [_VARIABLE.fullmatch(line.strip()) for line in _PEM.sub("", text).splitlines() if line.strip()]
-    if not all(lines):
-        key = f"metalswarm:secret-{profile}"
-        allowed = "NAME=value for AWS_*, RESTIC_REST_USERNAME, RESTIC_REST_PASSWORD and RESTIC_PASSWORD, and PEM blocks"
-        raise SettingsError([f"{key}: is not a login for backups; allowed: {allowed}"], next_step=correction(key))
-    blocks = [*_PEM.finditer(text)]
-    return Login(
-        {line[1]: line[2] for line in lines if line},
-        *("".join(f"{one[0]}\n" for one in blocks if kind in one[1]) for kind in ("PRIVATE KEY", "CERTIFICATE")),
-    )

@@ -19,18 +19,62 @@ own() {
 patiently() {
     local said end=$((SECONDS + 600))
     until said=$("$@" 2>&1); do
-        [[ $said == *"already locked"* ]] && ((SECONDS < end)) || { brief <<<"$said" >&2; return 1; }
+        if [[ $said != *"already locked"* ]] || ((SECONDS >= end)); then
+            rm -f "$waiting"
+            brief <<<"$said" >&2
+            return 1
+        fi
+        echo "waiting for the repository, which is $(lock_owner <<<"$said")" >"$waiting"
         sleep 5
     done
+    rm -f "$waiting"
 }
+
+lock_owner() {
+    sed -En 's/.*already (locked .*by PID [0-9]+ on [^ ]+).*/\1/p; s/^lock was created at (.{19}).*/since \1/p' |
+        tail -n 2 | paste -sd ' '
+}
+
+# Prints the kind of an error of restic, from which `status` and the notifications choose their text.
+cause_of() {
+    case ${1,,} in
+    *"already locked"*) echo "the repository is locked" ;;
+    *"access key id"* | *"request signature"* | *"access denied"* | *"(401)"* | *"(403)"* | *"denied (publickey"*)
+        echo "its login is refused" ;;
+    *"bucket does not exist"* | *"open config file"*"does not exist"* | *"open config file"*"no such file"*)
+        echo "the repository is gone" ;;
+    *x509:*) echo "its certificate is not trusted" ;;
+    *"dial tcp"* | *"connect to host"* | *"resolve hostname"* | *"i/o timeout"* | *"sending signal int"* | *"time limit"*)
+        echo "its server does not answer" ;;
+    esac
+}
+
+# opening PLACE COMMAND...: runs a command that opens a repository, and prints the cause of a failure first.
+#
+# A URL without a repository is noted, so that a refresh finds it and needs no connection to that server.
+opening() {
+    local said cause gone=$state/id-$1.gone
+    if { said=$("${@:2}" 2>&1 >&3); } 3>&1; then
+        rm -f "$gone"
+        return
+    fi
+    cause=$(cause_of "$said")
+    [[ $cause != *gone || -z $at_url ]] || { mkdir -p "$state" && touch "$gone"; }
+    echo "${cause:+$cause: }$(brief <<<"$said")" >&2
+    return 1
+}
+
+# Prints the URL of a place without its login.
+address_of() { echo "${urls[$1]/\/\/*@/\/\/}"; }
 
 # probe PLACE: opens its repository, and notes if that is no longer the one which this host has known.
 do_probe() {
     local id known=$state/id-$1
-    id=$(limit=${limit:-45} at "$1" cat config --no-lock | grep -Eo '[0-9a-f]{64}') || return
+    id=$(limit=${limit:-45} opening "$1" at "$1" cat config --no-lock | grep -Eo '[0-9a-f]{64}') || return
     mkdir -p "$state"
     [[ ! -s $known || $(<"$known") == "$id" ]] || echo " $id" >"$state/replaced-$1"
     echo "$id" >"$known"
+    address_of "$1" >"$known.url"
 }
 
 # Probes each place every 15 minutes. A failure is left to the next backup, which records it.
@@ -44,7 +88,7 @@ watch_repositories() {
 }
 
 # repository_at PLACE: prints a text that changes with its address, and when a new repository takes that address.
-repository_at() { echo "${urls[$1]/\/\/*@/\/\/}$(cat "$state/replaced-$1" 2>/dev/null || :)"; }
+repository_at() { echo "$(address_of "$1")$(cat "$state/replaced-$1" 2>/dev/null || :)"; }
 
 # Prints the ID of the key that a password opens, or nothing for a wrong password.
 key_of() {
@@ -58,6 +102,13 @@ key_of() {
 
 add_key() { RESTIC_PASSWORD=$1 own key add <<<"$2"; }
 
+# Called after a repository was created.
+warn_of_loss() {
+    local place=${!urls[*]}
+    [[ -n $at_url && $(cat "$state/id-$place.url" 2>/dev/null || :) == "$(address_of "$place")" ]] || return 0
+    echo "the repository on $place was gone, WITH ALL EARLIER BACKUPS; an empty one was created"
+}
+
 # Standard input: the user's own password or an empty line, then the passwords of earlier seeds.
 do_open() {
     local limit=90 passwords password key said
@@ -69,7 +120,11 @@ do_open() {
         install -d -m 700 "$state/repository"
         chown -hR "$name:$name" "$state/repository"
     fi
-    said=$(own init 2>&1) || [[ $said == *already* ]] || fail "$(brief <<<"$said")"
+    if said=$(own init 2>&1); then
+        warn_of_loss
+    else
+        [[ $said == *already* ]] || fail "$(brief <<<"$said")"
+    fi
     key=$(key_of "$RESTIC_PASSWORD")
     for password in "${passwords[@]}"; do
         [ -z "$key" ] && [ -n "$password" ] || continue
@@ -88,6 +143,8 @@ do_open() {
 # On a disk that is nearly full, the server cannot write any file. Restores take no lock, so they still work.
 do_serve() {
     cd "$RUNTIME_DIRECTORY"
+    # A power cut may have left the lock of the daily check.
+    [ -z "$(ls -A "$state/repository/locks" 2>/dev/null)" ] || do_unlock || :
     install -m 400 -o "$name" "$here/keeper.pem" "$here/htpasswd" .
     env -i "PATH=$PATH" HOME="$state" "${as_keeper[@]}" rclone --config '' serve restic --append-only \
         --cache-objects=false --addr "$listen" --cert keeper.pem --key keeper.pem --htpasswd htpasswd "$state/repository" &
@@ -118,6 +175,17 @@ await_server() {
 # Removes only the locks of ended processes on this host, and those older than 30 minutes.
 do_unlock() { limit=120 own unlock --quiet >/dev/null; }
 
+# Removes the locks that this host had when it went down. Other hosts could only wait 30 minutes until they expire.
+unlock_after_boot() {
+    local place limit=20 booted=/run/$name.booted
+    [ -e "$booted" ] || touch "$booted"
+    (($(date +%s) - $(modified "$booted") < 1800)) || return 0
+    for place in "${!urls[@]}"; do
+        [[ $place != "$self" && ! -e $booted-$place ]] || continue
+        ! at "$place" unlock --quiet &>/dev/null || touch "$booted-$place"
+    done
+}
+
 do_maintain() {
     local day=$(($(date +%s) / 86400)) part said
     do_fill || : # `list` reports it
@@ -143,7 +211,7 @@ do_check() {
 
 # list PLACE: prints the snapshots as one line of JSON, then a line for each fault of the repository.
 do_list() {
-    limit=45 at "$1" snapshots --no-lock --json
+    limit=45 opening "$1" at "$1" snapshots --no-lock --json
     [ -z "$listen" ] || ! is_full || echo "its disk has less free space than backup.volumes.reserve"
     [ -z "$listen" ] || grep -s . "$state/lacks/.error" || :
     if [ -z "$maintains" ]; then
@@ -172,6 +240,6 @@ do_fetch() {
 do_download() {
     local sparse=
     [[ $(restic restore --help) != *--sparse* ]] || sparse=--sparse
-    limit=60 at "$2" cat config --no-lock >/dev/null
+    limit=60 opening "$2" at "$2" cat config --no-lock >/dev/null
     at "$2" restore $sparse --quiet --no-lock --verify --include "/$1/staging" --target incoming-download "$3"
 }

@@ -75,6 +75,7 @@ is_due() {
 
 do_resume() {
     local id
+    rm -f "$waiting" # a command that still waits writes it again
     [ -e "$paused" ] && has_engine || return 0
     for id in $(<"$paused"); do docker unpause "$id" &>/dev/null || :; done
     id=$(docker ps --quiet --no-trunc --filter status=paused)
@@ -100,6 +101,7 @@ begin() {
 }
 
 do_due() {
+    unlock_after_boot
     has_engine || return 0
     watch_repositories
     begin
@@ -194,8 +196,10 @@ report() {
 # Prints why a place accepts no backup now. No container pauses for it.
 refusal() {
     local limit=45 said
-    said=$({ at "$1" unlock --quiet && patiently at "$1" cat config; } 2>&1) || echo "$1: $(brief <<<"$said")"
+    said=$(opening "$1" await_lock "$1" 2>&1) || echo "$1: $said"
 }
+
+await_lock() { at "$1" unlock --quiet >/dev/null && patiently at "$1" cat config; }
 
 # postpone SECONDS VOLUME...: the timer leaves the volumes alone for that time.
 postpone() {
@@ -407,13 +411,14 @@ is_pending() {
 do_attempts() {
     has_engine || return 0
     enter
-    local stopped=
+    local stopped='' wait
+    wait=$(cat "$waiting" 2>/dev/null || :)
     systemctl -q is-active $name.timer || stopped="$name.timer is stopped; \`pulumi up --refresh\` starts it"
     for marker in */_data.marker; do
         volume=${marker%/*} since=0
         ! is_pending "$volume" || since=$(for file in "$marker" "$here/settings" "$volume/directories"; do
             modified "$file"
         done | sort -n | tail -n 1)
-        echo "$volume $since ${stopped:-$(cat "$volume/.backup/error" 2>/dev/null || :)}"
+        echo "$volume $since ${stopped:-${wait:-$(cat "$volume/.backup/error" 2>/dev/null || :)}}"
     done
 }

@@ -10,7 +10,8 @@ from threading import Event
 from metalswarm.context import Context
 from metalswarm.errors import MetalError
 from metalswarm.features.backups.files import render_files
-from metalswarm.features.backups.keys import read_login, repository_password
+from metalswarm.features.backups.keys import repository_password
+from metalswarm.features.backups.login import read_login
 from metalswarm.host.script import HostScript
 from metalswarm.settings.volume_backups import BackupRole
 from metalswarm.ssh.session import File, Ssh

@@ -19,10 +19,12 @@ from metalswarm.volumes.coverage import Gap, needs_backup
 from metalswarm.volumes.gaps import observe_gaps
 from metalswarm.volumes.observe import observe as observe_swarm
 from metalswarm.volumes.repositories import Attempt, read_attempts, read_catalog
+from metalswarm.volumes.repository_faults import cure_at_url
 from metalswarm.volumes.snapshots import Catalog, Snapshot
 from metalswarm.volumes.status import BackupStatus, VolumeStatus
 
 _GRACE_SECONDS = 600
+_LOCK_WAIT = "waiting for the repository"
 
 
 @dataclass(frozen=True)
@@ -65,7 +67,9 @@ class ClusterBackups(FeatureStatus):
     def _failed_attempts(self) -> Iterator[str]:
         """Explain the failures that are no fault yet, because an earlier backup is recent enough."""
         for name, backup in self.backups.items():
-            if backup.error and not backup.fault:
+            if backup.error.startswith(_LOCK_WAIT) and not backup.fault:
+                yield f"warning: volume {name} in {self.cluster}: the backups of its host are {backup.error}"
+            elif backup.error and not backup.fault:
                 yield (
                     f"warning: volume {name} in {self.cluster}: its backup is not overdue, but the last attempt failed "
                     f"({backup.error}). To try again now, run `metalswarm volume backup {name}`"
@@ -114,6 +118,8 @@ def observe(ctx: Context, view: ClusterView) -> ClusterBackups | None:
         one.name: compare_backups(one, catalog, wanted.seconds, time(), *attempts[one.home].get(one.name, Attempt()))
         for one in due
     }
+    if cure := _cure(cluster, catalog):
+        found = {name: replace(backup, next_step=cure) for name, backup in found.items()}
     others = catalog.other_writers([volume.copy for volume in volumes], time()) if wanted.url else {}
     return ClusterBackups(cluster.name, found, tuple(_faults(ctx, cluster, catalog)), _gaps(ctx, cluster), others)
 
@@ -140,7 +146,8 @@ def compare_backups(
     places = [place for place in catalog.asked if place != volume.home]
     late = [place for place in places if not any(one.place == place and one.taken >= limit for one in own)]
     fault = "" if places else "no repository on another host answers"
-    if late and (error or since < limit):
+    has_failed = error and not error.startswith(_LOCK_WAIT)
+    if late and (has_failed or since < limit):
         fault = f"its backup on {', '.join(late)} is overdue"
     status = BackupStatus(fault=fault, error=error, unasked=tuple(sorted({*catalog.silent} - {volume.home})))
     if not places and status.unasked:
@@ -157,11 +164,17 @@ def compare_backups(
     return replace(status, time=own[-1].time, age=max(0, int(now - own[-1].taken))) if own else status
 
 
+def _cure(cluster: ClusterSpec, catalog: Catalog) -> str:
+    """Return the advice for a URL that cannot be listed; empty otherwise."""
+    wanted = cluster.backup.volumes
+    return cure_at_url(catalog.silent.get(wanted.server, "")) if wanted and wanted.url else ""
+
+
 def _faults(ctx: Context, cluster: ClusterSpec, catalog: Catalog) -> Iterator[Problem]:
     for place, why in catalog.silent.items():
         if not (place in ctx.fleet.hosts and off_limits(ctx, place)):  # the row of the host has the fault, or the hold
             what = f"the backups of {cluster.name} on {place} cannot be listed: {why}"
-            yield Problem(what, f"look at the backup server on {place}, and at the network")
+            yield Problem(what, _cure(cluster, catalog) or f"look at the backup server on {place}, and at the network")
     for place, fault in catalog.faults.items():
         check = on_host(catalog.asked[place], "systemctl start metalswarm-backup-check")
         yield Problem(f"the backup repository of {cluster.name} on {place}: {fault}", f"correct that, then run {check}")

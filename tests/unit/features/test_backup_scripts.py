@@ -13,7 +13,8 @@ from pathlib import Path
 import pytest
 
 from metalswarm.features.backups.files import render_files
-from metalswarm.features.backups.keys import Login, repository_password
+from metalswarm.features.backups.keys import repository_password
+from metalswarm.features.backups.login import Login
 from metalswarm.features.backups.status import compare_backups
 from metalswarm.settings.volume_backups import BackupRole, VolumeBackups
 from metalswarm.volumes import repositories
@@ -53,7 +54,7 @@ class Host:
         with (self.root / "settings").open("a") as settings:
             settings.write(f"""
                 name=..$here/run state=$here/state RESTIC_CACHE_DIR=$here/cache urls[{PLACE}]=$here/{repository}
-                paused=$here/paused
+                paused=$here/paused waiting=$here/waiting
                 if [ -d $here/containers ]; then PATH=$here/client:$PATH
                 else docker() {{ [ "$1" != info ] || echo "$here"; }}; fi
                 systemctl() {{ :; }}
@@ -364,6 +365,7 @@ def test_the_webhook_hears_once_of_a_failed_backup_and_once_of_its_end(host: Hos
     host.run("due")
     (failure,) = watch()
     assert failure.startswith(f"blue: the backup of volume {VOLUME} on n1 failed: ")
+    assert "the repository is gone" in failure
     host.run("due")
     assert not watch()
     host.configure()

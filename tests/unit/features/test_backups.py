@@ -4,17 +4,19 @@ from __future__ import annotations
 
 import mmap
 import subprocess
+from contextlib import nullcontext
 from dataclasses import replace
 
 import pytest
 
 from metalswarm.commands.status.prometheus import format_metrics
 from metalswarm.commands.status.report import FleetStatus
+from metalswarm.components.internal.inputs import read_secrets
 from metalswarm.compose.checks import check_stacks
 from metalswarm.compose.source import Source
 from metalswarm.errors import SettingsError
 from metalswarm.features.backups.files import render_files
-from metalswarm.features.backups.keys import Login, read_login
+from metalswarm.features.backups.login import Login, read_login
 from metalswarm.features.backups.plan import FEATURE
 from metalswarm.features.backups.status import ClusterBackups, compare_backups
 from metalswarm.settings.credentials import Credentials
@@ -153,3 +155,25 @@ def test_a_failed_attempt_has_a_reason_and_a_next_step_before_the_backup_is_over
     backups = {"shop_data": failed, "good": BackupStatus(age=60), "late": replace(failed, fault="overdue")}
     (line,) = ClusterBackups("blue", backups).lines()
     assert line.endswith(f"({failed.error}). To try again now, run `metalswarm volume backup shop_data`")
+
+
+ID = "AWS_ACCESS_KEY_ID=shop\n"
+
+
+@pytest.mark.parametrize(
+    ("login", "fault"),
+    [
+        (f"{ID}AWS_SECRET_ACESS_KEY=hunter2", "has AWS_SECRET_ACESS_KEY, which restic does not know"),
+        (ID, "has no AWS_SECRET_ACCESS_KEY"),
+        (f'{ID}AWS_SECRET_ACCESS_KEY="hunter2"', "has quotes around the value of AWS_SECRET_ACCESS_KEY"),
+        (f"{ID}AWS_SECRET_ACCESS_KEY=hunter2\nAWS_DEFAULT_REGION=north", ""),
+        (f"{ID}AWS_SECRET_KEY=hunter2", ""),
+        ("AWS_PROFILE=shop", ""),
+    ],
+)
+def test_the_preview_refuses_an_s3_key_that_cannot_work(tmp_path, login, fault):
+    wanted = document()
+    wanted["clusters"]["blue"]["backup"] = {"volumes": {"to": "s3:https://s3.test/shop", "credentials": "s3"}}
+    with pytest.raises(SettingsError, match=fault) if fault else nullcontext() as caught:
+        read_secrets(small_fleet(tmp_path, wanted), {"METALSWARM_SECRET_S3": login})
+    assert "hunter2" not in str(caught)
