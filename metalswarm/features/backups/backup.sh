@@ -1,6 +1,6 @@
 #!/bin/bash
 # Volume backups of Metalswarm: backup.sh COMMAND [ARGUMENT...] runs the function do_COMMAND.
-# shellcheck disable=SC2154,SC1090 # the settings and the other parts are read in the last lines
+# shellcheck disable=SC2154,SC1090,SC2034 # the settings and the other parts are read in the last lines
 set -euo pipefail
 shopt -s nullglob inherit_errexit
 export TZ=UTC LC_ALL=C RESTIC_CACHE_DIR=/var/cache/metalswarm-backup
