@@ -61,7 +61,7 @@ def stored(stack: Project) -> str:
 def test_no_output_and_no_state_has_a_planted_secret(tmp_path: Path, pulumi_bin: Path, compose_bin: Path) -> None:
     stack = create_stack(tmp_path / "project", pulumi_bin)
     stack.environment |= {**STORED, "FAKE_PLAN": "true", "METALSWARM_LOG": "debug"}
-    stack.write("import careless\nimport metalswarm\n\nmetalswarm.run()\n", modules={"careless": CARELESS})
+    stack.write("import careless\nimport metalswarm\n\nmetalswarm.run()\n", modules={"careless.py": CARELESS})
     (stack.folder / "printed").write_text(printed(SETTING))
     stack.config({"metalswarm:fleet": plant(stack.folder) | {"hooks": {"agent": {"after": "ready", "run": "true"}}}})
     outputs = {"validate": command(stack, "validate", "Pulumi.dev.yaml", "--show")}

@@ -14,6 +14,7 @@ from metalswarm.cluster.quorum import majority, membership
 from metalswarm.commands.status.report import LAYERS, FleetStatus, HostStatus
 from metalswarm.commands.status.stacks import StackStatus
 from metalswarm.commands.status.timeline import longest_path, what_took_longest
+from metalswarm.masking import masked
 from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec, Purpose
 from metalswarm.settings.validate import natural
 from metalswarm.update_log import Operation
@@ -59,9 +60,8 @@ class Tile:
     @property
     def words(self) -> str:
         """Text that a search looks in."""
-        return " ".join(
-            (self.name, self.address, self.pool, self.cluster, self.role, self.health, *self.faults)
-        ).lower()
+        words = " ".join((self.name, self.address, self.pool, self.cluster, self.role, self.health, *self.faults))
+        return masked(words).lower()
 
 
 @dataclass(frozen=True)

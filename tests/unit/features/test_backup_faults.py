@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import shutil
-import signal
 import socket
 import subprocess
 import threading
@@ -117,9 +116,8 @@ def test_a_backup_names_the_owner_of_the_lock_while_it_waits(host: Host, monkeyp
                 wait_for("the wait is shown", lambda: shown, seconds=60)
             backup = host.status()
         finally:
-            owner.send_signal(signal.SIGINT)
-            owner.wait(30)
             (host.root / "held").unlink()
+            owner.stdin.close()
         calls["backup"].result()
     wait = f"waiting for the repository, which is locked exclusively by PID {owner.pid} on {socket.gethostname()} since"
     assert shown[0].startswith(f"n2: {wait}")
