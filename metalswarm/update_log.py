@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import threading
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -56,12 +56,8 @@ class Operation:
 
 @dataclass
 class UpdateLog:
-    """Writer for the operations of one process, which begins a new file with the first of them.
+    """Writer for the operations of one process, which begins a new file with the first of them."""
 
-    :ivar mask: removes secrets from a message.
-    """
-
-    mask: Callable[[str], str] = str
     _lock: threading.Lock = field(default_factory=threading.Lock)
     _file: IO[str] | None = None
 

@@ -63,7 +63,7 @@ class ProviderProcess:
         self.replaced_inputs = ReplacedInputs()
         # The first operations of a run begin, and may fail, before its context is open.
         self.slots = RolloutSlots()
-        self.update_log = UpdateLog(lambda text: session.secrecy.masked(text))
+        self.update_log = UpdateLog()
         self._lock = threading.Lock()
         self._loading = threading.Lock()
         self._preparing = threading.Lock()
