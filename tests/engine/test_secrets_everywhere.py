@@ -23,7 +23,6 @@ from pathlib import Path
 
 from metalswarm.debug_log import logged
 from metalswarm.deployment.deploy import read_stacks
-from metalswarm.errors import MetalError
 from metalswarm.providers import hook
 from metalswarm.runtime.provider.process import process
 from tests.engine.fakemetal import links  # replaces all hosts
@@ -37,8 +36,8 @@ class Hook(hook.HookProvider):
         ctx.run.progress(text)
         process.session.warn(text)
         with logged("ssh", props["host"], text):
-            if failure := {"expected": MetalError, "unexpected": ValueError}.get(os.environ.get("FAILURE")):
-                raise failure(text)
+            if os.environ.get("FAILURE"):
+                raise ValueError(text)
         return {}
 
 
@@ -69,8 +68,10 @@ def test_no_output_and_no_state_has_a_planted_secret(tmp_path: Path, pulumi_bin:
     stack.run("config", "set", "--stack", "dev", "--secret", "--path", path, SETTING).expect()
 
     outputs["plan"] = command(stack, "plan", "--stack", "dev", "--markdown")
-    for failure in ("expected", "unexpected", ""):
+    for failure in ("", "yes"):
         stack.environment["FAILURE"] = failure
+        if failure:
+            stack.run("config", "set", "--stack", "dev", "--secret", "--path", path, f"{SETTING}\n: x").expect()
         update = stack.up("--diff", "--debug").expect(ok=not failure)
         assert "#7 0.21 ${CACHE}" in update.output
         outputs[f"update {failure}"] = update.output + json.dumps(update.events)
