@@ -75,7 +75,7 @@ class Pebble(ExitStack):
         pebble = [programs / "pebble", "-config=pebble.json", f"-dnsserver={address}:8053"]
         self.enter_context(running(folder / "pebble.log", *pebble, **predictable))
         wait_for("Pebble listens", lambda: all(listens(address, port) for port in (8055, 14000, 15000)))
-        root = httpx.get(f"https://{address}:15000/roots/0", verify=_trusting(self._certificate), trust_env=False)
+        root = httpx.get(f"https://{address}:15000/roots/0", verify=trusting(self._certificate), trust_env=False)
         self.root.write_text(root.raise_for_status().text)
         return self
 
@@ -112,7 +112,7 @@ def visit(address: str, domain: str, root: Path, path: str = "/", timeout: float
     """Send one request on a new connection."""
     try:
         with socket.create_connection((address, 443), timeout) as link, closing(HTTPConnection(domain)) as site:
-            site.sock = _trusting(root).wrap_socket(link, server_hostname=domain)
+            site.sock = trusting(root).wrap_socket(link, server_hostname=domain)
             serial = site.sock.getpeercert()["serialNumber"]
             site.request("GET", path)
             answer = site.getresponse()
@@ -143,7 +143,7 @@ def always_answering(request: Callable[[], Page], pause: float = 0.05) -> Iterat
     assert not errors, f"{len(errors)} of {len(pages)} requests failed: {errors[:20]}"
 
 
-def _trusting(root: Path) -> ssl.SSLContext:
+def trusting(root: Path) -> ssl.SSLContext:
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     tls.load_verify_locations(root)
     return tls

@@ -369,7 +369,8 @@ class LabStack:
 
     def _slowness(self, host: str) -> int:
         """Return the factor for timeouts. An emulated server that runs a swarm answers late."""
-        return 8 if any(each.name == host and each.redundant for each in self.lab.spec.machines) else 1
+        is_redundant = any(each.name == host and each.redundant for each in self.lab.spec.machines)
+        return 8 if is_redundant or self.lab.spec.own_kernel else 1
 
     def _ssh_command(self, host: str) -> list[str]:
         connect = f"ConnectTimeout={5 * self._slowness(host)}"
