@@ -28,6 +28,7 @@ class Scope:
     :ivar stopped: stacks that stay as they are, with the services that have failed in their last release.
     :ivar retried: stacks whose failed version the user wants to try again.
     :ivar proved: stacks whose files are those of their last release that succeeded.
+    :ivar unfinished: stacks whose last release did not finish, so that any of their services may restart.
     """
 
     stacks: frozenset[str] = frozenset()
@@ -37,6 +38,7 @@ class Scope:
     stopped: Mapping[str, Sequence[str]] = field(default_factory=dict)
     retried: frozenset[str] = frozenset()
     proved: frozenset[str] = frozenset()
+    unfinished: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True)
@@ -119,6 +121,7 @@ class Record:
             stopped={name: self.stopped[name]["services"] for name in stopped},
             retried=self.retried,
             proved=frozenset(name for name in wanted if self.stacks.get(name) == wanted[name]),
+            unfinished=frozenset(self.unfinished),
             repairs=self.leftovers.union(self.drifted),
             recorded=self.deployed,
             may_be_empty=inputs.get("rejoin", self.rejoin) != self.rejoin,

@@ -13,6 +13,7 @@ from metalswarm.deployment.cleanup import make_way, read_contents
 from metalswarm.deployment.dependencies import Clearing, awaited_stack, neighbours_of, plan_clearings
 from metalswarm.deployment.drift import describe_left_alone, digest_service, is_as_recorded
 from metalswarm.deployment.images import resolve_rule
+from metalswarm.deployment.ingress import open_ports
 from metalswarm.deployment.manager import deploy_stack, forget_hand_image, update_service
 from metalswarm.deployment.objects import Entry, id_of, name_of
 from metalswarm.deployment.paused import await_recovery, find_paused
@@ -283,6 +284,13 @@ class _StackSteps:
         if not release.has_failed:
             images = {name: str(release.services[name]["image"]) for name in release.deployed}
             release.note_failures(wrong_versions(self._ctx, self._managers, images))
+        self._open_ports()  # also after a failure, because a rollback changes the ports too
+
+    def _open_ports(self) -> None:
+        steps, release = self._steps, self._release
+        named = release.deployed if release.name in steps.scope.unfinished else steps.scope.repairs
+        closed = open_ports(self._ctx, self._cluster, self._managers, release.deployed, steps.before, named, steps.warn)
+        release.note_failures({name: state for name, state in closed.items() if name not in release.failures})
 
     def _await(self, services: Collection[str], unchanged: Collection[str] = ()) -> None:
         self._release.note_failures(
