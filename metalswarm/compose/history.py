@@ -16,17 +16,19 @@ LastPlans = Callable[[], Mapping[str, Mapping[str, Any]]]
 """Returns the stored plans of a cluster by Docker stack. It reads the state, so it is called only if they matter."""
 
 _ADAPTED, _DOTENV, _NO_DOTENV = "adapted", "dotenv", "no_dotenv"
+ROUTES_CONTAINERS = "routes_containers"
 
 
 def remembered(source: Source) -> dict[str, Any]:
     """Return the facts for the plan of a Docker stack."""
     facts = {_ADAPTED: source.is_adapted, _DOTENV: source.used_dotenv, _NO_DOTENV: source.missing_dotenv}
+    facts[ROUTES_CONTAINERS] = source.routes_containers
     return {key: value for key, value in facts.items() if value} | build_facts(source.builds)
 
 
 def only_remembered(plan: Mapping[str, Any]) -> dict[str, Any]:
     """Return those facts without the rest of a plan, which may hold a secret setting."""
-    return {key: plan[key] for key in (_ADAPTED, _DOTENV, _NO_DOTENV, *BUILD_FACTS) if key in plan}
+    return {key: plan[key] for key in (_ADAPTED, _DOTENV, _NO_DOTENV, ROUTES_CONTAINERS, *BUILD_FACTS) if key in plan}
 
 
 def runs_unadapted(stack: str, last_plans: LastPlans) -> bool:

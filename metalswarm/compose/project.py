@@ -18,6 +18,7 @@ from metalswarm.compose.builds.inheritance import inherited_paths, without_state
 from metalswarm.compose.builds.project_files import ProjectFiles
 from metalswarm.compose.builds.spec import Build
 from metalswarm.compose.built_images import tag_built_images
+from metalswarm.compose.container_routes import route_containers
 from metalswarm.compose.document import check_aliases, entries, read_document, texts, write_document
 from metalswarm.compose.history import LastPlans, runs_unadapted, unadapted_warning
 from metalswarm.compose.output_cache import OutputCache
@@ -46,6 +47,7 @@ class Workspace:
     :ivar root: the project's folder.
     :ivar values: secrets by profile.
     :ivar left_out: of the contexts of builds.
+    :ivar has_proxy: the cluster has `https`.
     """
 
     root: Path
@@ -53,6 +55,7 @@ class Workspace:
     last_plans: LastPlans
     left_out: ProjectFiles | None
     outputs: OutputCache | None
+    has_proxy: bool
 
 
 def read_project(
@@ -81,6 +84,7 @@ def read_project(
         if spec.adapt is None and result.risks and runs_unadapted(name, workspace.last_plans):
             result = translation(adapt=False)
             result.notes.append(unadapted_warning(result.risks))
+        routes = workspace.has_proxy and spec.adapt is not False and route_containers(result, workspace.last_plans)
     except SettingsError as error:
         problems.lines += map(project.source().masked, error.problems)
         problems.lines += filter(None, [project.unread])
@@ -95,7 +99,7 @@ def read_project(
     builds = _read_builds(result, project, workspace, problems) if spec.build else ()
     by_default = spec.adapt is None and result.adapt and bool(result.risks)
     source = replace(project.source(result), renamed=renamed, is_adapted=result.adapt, adapts_by_default=by_default)
-    source = replace(source, builds=builds, builder=spec.builder)
+    source = replace(source, builds=builds, builder=spec.builder, routes_containers=routes)
     notes = [
         *project.notes(reading),
         *undecodable_values(result, project.variables),

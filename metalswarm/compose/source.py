@@ -59,6 +59,7 @@ class Source:
     :ivar unretried: with `compose: true`, the awaited jobs with `restart: "no"`, for which `files` still have retries.
     :ivar safe_updates: that key of its cluster.
     :ivar is_proxied: its cluster has `https`, and its files may have labels for the proxy.
+    :ivar routes_containers: the translation gives the Traefik labels of containers to the proxy.
     :ivar is_adapted: the translation has all adaptations that the files need.
     :ivar adapts_by_default: it has some, and the key `adapt` is not set.
     :ivar used_dotenv, missing_dotenv: with `compose: true`, path of a `.env` that has values, or that does not exist.
@@ -86,6 +87,7 @@ class Source:
     unretried: frozenset[str] = frozenset()
     safe_updates: bool | None = False
     is_proxied: bool = False
+    routes_containers: bool = False
     is_adapted: bool = False
     adapts_by_default: bool = False
     used_dotenv: str = ""

@@ -55,7 +55,8 @@ def read_sources(
     place: Place = ("clusters", spec.name)
     found = [portainer_stack(spec, fleet.docker, values, problems), proxy_stack(spec, root, values, problems)]
     left_out = ProjectFiles.read(fleet, root) if any(stack.build for stack in spec.stacks.values()) else None
-    projects = _read_projects(spec, Workspace(root, values, last_plans, left_out, outputs), problems)
+    workspace = Workspace(root, values, last_plans, left_out, outputs, has_proxy=bool(spec.https))
+    projects = _read_projects(spec, workspace, problems)
     for name, stack in spec.stacks.items():
         if stack.compose:
             found.append(projects[name])
