@@ -84,7 +84,7 @@ def read_project(
         if spec.adapt is None and result.risks and runs_unadapted(name, workspace.last_plans):
             result = translation(adapt=False)
             result.notes.append(unadapted_warning(result.risks))
-        routes = workspace.has_proxy and spec.adapt is not False and route_containers(result, workspace.last_plans)
+        routes = _route_containers(result, spec, workspace)
     except SettingsError as error:
         problems.lines += map(project.source().masked, error.problems)
         problems.lines += filter(None, [project.unread])
@@ -110,6 +110,10 @@ def read_project(
     services = reading.document.get("services") or {}
     depends = {key: tuple(service.get("depends_on") or ()) for key, service in services.items()}
     return replace(source, depends=depends, notes=tuple(f"{name}: {note}" for note in dict.fromkeys(notes)))
+
+
+def _route_containers(result: Translated, spec: DockerStackSpec, workspace: Workspace) -> bool:
+    return workspace.has_proxy and spec.adapt is not False and route_containers(result, workspace.last_plans)
 
 
 def _read_builds(result: Translated, project: _Project, workspace: Workspace, problems: Problems) -> tuple[Build, ...]:

@@ -50,7 +50,7 @@ def certificates_of(service: CheckedService) -> list[str]:
 
 
 def _check_api(service: CheckedService, options: str) -> None:
-    """The API is on for the managers' use. A label that was copied from another setup must not publish it."""
+    """Refuse a route to the API, which is on only for the managers. Labels from other setups often have one."""
     if re.search(r"--api\b", options):
         return
     for label, value in service_labels(service.settings).items():
@@ -114,9 +114,9 @@ def _missing_certificates(service: CheckedService, router: Definition, certified
     domains = dict.fromkeys(filter(is_domain, [*hosts_in(router.rule), *map(str.lower, listed)]))
     begin = f"{service.stack.name}: {WARNING}the router {router.name} of {service.name} gets no certificate"
     if missing := [domain for domain in domains if domain not in certified]:
-        yield f"{begin} for {', '.join(missing)}. List all domains of {service.name} in the label `{CERTIFICATES}`"
+        yield f"{begin} for {', '.join(missing)}. List all domains in `{CERTIFICATES}` of `deploy.labels`"
     elif not certificates_of(service) and not domains and "host" in without_values(router.rule).lower():
-        yield f"{begin}, because its rule names no domain. List its domains in the label `{CERTIFICATES}`"
+        yield f"{begin}, because its rule names no domain. List its domains in `{CERTIFICATES}` of `deploy.labels`"
 
 
 def _ends_tls(router: Definition) -> bool:
