@@ -18,6 +18,7 @@ from metalswarm.host.script import HostScript
 from metalswarm.ssh.session import Ssh
 
 _SCRIPT = HostScript.load("metalswarm.docker", "layers.sh")
+_EXPORT = Path(__file__).with_name("export_layers.py")
 
 
 @dataclass(frozen=True)
@@ -49,17 +50,30 @@ class StoredLayers:
     def needless(self, layers: Sequence[Layer]) -> set[str]:
         """Return the paths that an archive for this engine can leave out."""
         stored = {f"blobs/{digest.replace(':', '/')}" for digest in self.blobs}
-        shared = max((_common_length(layers, chain.split()) for chain in self.chains), default=0)
+        shared = self.shared_length([layer.digest for layer in layers])
         # An archive has one file for a layer that occurs twice.
         needed = {layer.digest for layer in layers[shared:]}
         return {layer.path for layer in layers if layer.path in stored or layer.digest not in needed}
 
+    def shared_length(self, digests: Sequence[str]) -> int:
+        """Return how many of an image's lowest layers the classic store has."""
+        return max((_common_length(digests, chain.split()) for chain in self.chains), default=0)
 
-def _common_length(layers: Sequence[Layer], chain: Sequence[str]) -> int:
-    for position, (layer, digest) in enumerate(zip(layers, chain, strict=False)):
-        if layer.digest != digest:
+
+def _common_length(digests: Sequence[str], chain: Sequence[str]) -> int:
+    for position, (wanted, stored) in enumerate(zip(digests, chain, strict=False)):
+        if wanted != stored:
             return position
-    return min(len(layers), len(chain))
+    return min(len(digests), len(chain))
+
+
+def has_built(ssh: Ssh) -> bool:
+    """Return True if an engine has the cache of an earlier build."""
+    return not _SCRIPT.call(ssh, "has-built").rc
+
+
+def note_build(ssh: Ssh) -> None:
+    _SCRIPT.run(ssh, "note-build")
 
 
 def _list_layers(read: Callable[[str], bytes]) -> list[Layer]:
@@ -101,11 +115,26 @@ class UnpackedImage:
 
 
 @contextmanager
-def unpack_image(source: Ssh, names: Collection[str], *, seconds: float) -> Iterator[UnpackedImage]:
-    """Keep the files of an image on its host during the block."""
-    directory = _SCRIPT.run(source, "unpack", *names, timeout=seconds).strip()
+def unpack_image(
+    source: Ssh, names: Sequence[str], targets: Collection[StoredLayers], *, seconds: float
+) -> Iterator[UnpackedImage]:
+    """Keep the files of an image on its host during the block.
+
+    :param targets: the layers of the engines that will get the image.
+    """
+    if skipped := _skippable(source, names[0], targets):
+        program = _EXPORT.read_text("utf-8")
+        directory = _SCRIPT.run(source, "export", str(skipped), *names, stdin=program, timeout=seconds).strip()
+    else:
+        directory = _SCRIPT.run(source, "unpack", *names, timeout=seconds).strip()
     try:
         layers = _list_layers(lambda path: source.run(["cat", f"{directory}/{path}"]).raw)
         yield UnpackedImage(source, names, directory, layers)
     finally:
         source.run(["rm", "-rf", "--", directory])
+
+
+def _skippable(source: Ssh, name: str, targets: Collection[StoredLayers]) -> int:
+    """Return how many lower layers no target needs, if the host can export an image without them."""
+    digests = _SCRIPT.run(source, "list-exportable", name).split()
+    return min((target.shared_length(digests) for target in targets), default=0)

@@ -10,7 +10,7 @@ from typing import IO
 from metalswarm.context import Context
 from metalswarm.deployment.builds.builder import Builder
 from metalswarm.docker.api import DockerApi
-from metalswarm.docker.layers import StoredLayers, unpack_image, write_missing
+from metalswarm.docker.layers import StoredLayers, has_built, unpack_image, write_missing
 from metalswarm.errors import ClusterError, HostError, MetalError
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.images import connect, copy_from, on_engines
@@ -35,6 +35,18 @@ def find_holders(
             holders[host] = frozenset[str]().union(*present.values())
 
     return holders, on_engines(ctx, hosts, look)
+
+
+def choose_builder(ctx: Context, hosts: Sequence[str]) -> str:
+    """Return the first of the hosts that has built before, and so has the cache; otherwise the first host."""
+    builders = set()
+
+    def look(host: str, ssh: Ssh, _api: DockerApi) -> None:
+        if has_built(ssh):
+            builders.add(host)
+
+    on_engines(ctx, hosts, look)
+    return min(builders, key=hosts.index, default=hosts[0])
 
 
 def upload(ctx: Context, builder: Builder, images: Sequence[str], host: str) -> None:
@@ -73,14 +85,16 @@ def spread(ctx: Context, images: Sequence[str], source: str, targets: Sequence[s
 def _copy_layers(ctx: Context, images: Sequence[str], source: str, targets: Sequence[str]) -> dict[str, MetalError]:
     seconds = ctx.fleet.deadlines.packages
     limit = f"at most {seconds:g} s"
+    stored: dict[str, StoredLayers] = {}
+    failures = on_engines(ctx, targets, lambda host, ssh, api: stored.update({host: StoredLayers.read(ssh, api)}))
     ctx.run.progress(f"{source}: unpacking the new image for {', '.join(targets)} ({limit})")
     try:
-        with unpack_image(connect(ctx, source), images, seconds=seconds) as unpacked:
+        with unpack_image(connect(ctx, source), images, stored.values(), seconds=seconds) as unpacked:
 
-            def copy(host: str, ssh: Ssh, api: DockerApi) -> None:
+            def copy(host: str, ssh: Ssh, _api: DockerApi) -> None:
                 ctx.run.progress(f"{host}: copying the image's new layers from {source} ({limit})")
-                unpacked.copy_to(ssh, StoredLayers.read(ssh, api), seconds=seconds)
+                unpacked.copy_to(ssh, stored[host], seconds=seconds)
 
-            return on_engines(ctx, targets, copy)
+            return failures | on_engines(ctx, [*stored], copy)
     except HostError as error:
         return dict.fromkeys(targets, error)

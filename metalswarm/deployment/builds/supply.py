@@ -13,12 +13,13 @@ from metalswarm.compose.source import Source
 from metalswarm.context import Context
 from metalswarm.deployment.builds.advice import build_advice
 from metalswarm.deployment.builds.builder import Builder, DockerFailed
-from metalswarm.deployment.builds.delivery import find_holders, spread, upload
+from metalswarm.deployment.builds.delivery import choose_builder, find_holders, spread, upload
 from metalswarm.deployment.builds.plan import hosts_by_architecture
 from metalswarm.deployment.builds.stock import ready_nodes
 from metalswarm.deployment.images import IMAGE_LABEL
 from metalswarm.deployment.objects import Entry, labels_of
 from metalswarm.docker.api import DockerApi, EngineRefused
+from metalswarm.docker.layers import note_build
 from metalswarm.docker.registry import registry_login
 from metalswarm.errors import Cancelled, MetalError, PlanRefused
 from metalswarm.masking import masked_output
@@ -95,7 +96,7 @@ class _Supply:
         images = self.build.images
         holders, silent = find_holders(self.ctx, images, hosts)
         answering = _answering(hosts, silent)
-        first = min(holders, key=hosts.index, default=answering[0])
+        first = min(holders, key=hosts.index) if holders else choose_builder(self.ctx, answering)
         if not holders:
             with self._built(architecture, first) as builder:
                 if not builder.host:
@@ -119,11 +120,12 @@ class _Supply:
                 next_step=f"set `platform: linux/{architecture}` in its services; or remove the registry from `image`, "
                 "so that each host gets the image for its own architecture",
             )
-        host = _answering(hosts, on_engines(self.ctx, hosts, lambda _host, _ssh, api: None))[0]
+        answering = _answering(hosts, on_engines(self.ctx, hosts, lambda _host, _ssh, api: None))
+        host = answering[0]
         missing = [image for image in self.build.images if not self._is_in_registry(host, image, architecture)]
         if not missing:
             return
-        with self._built(architecture, host) as builder:
+        with self._built(architecture, choose_builder(self.ctx, answering)) as builder:
             for image in missing:
                 self._push(builder, image)
         for image in missing:
@@ -193,6 +195,7 @@ class _Supply:
         with ExitStack() as tunnel:
             if self.source.builder == "cluster" or not (self.source.builder or builder.answers()):
                 builder = tunnel.enter_context(builder.on(connect(self.ctx, host)))
+                note_build(connect(self.ctx, host))
             try:
                 builder.build(self.build, architecture)
             except DockerFailed as error:
