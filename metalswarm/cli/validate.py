@@ -60,7 +60,7 @@ def validate(
         for cluster, stacks in prepared.items() if show else ():
             for source in stacks.sources:
                 text = yaml.safe_dump(
-                    shown_document(source, stacks.normal[source.name]), sort_keys=False, allow_unicode=True
+                    shown_document(source, stacks.as_new(source.name)), sort_keys=False, allow_unicode=True
                 )
                 typer.echo(f"---\n# Docker stack {source.name} of cluster {cluster}\n{text}", nl=False)
     for claim in claims:

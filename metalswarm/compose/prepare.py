@@ -10,6 +10,7 @@ from typing import Any
 from metalswarm.compose.checks import check_stacks
 from metalswarm.compose.differences import find_differences
 from metalswarm.compose.history import LastPlans, remembered
+from metalswarm.compose.late_defaults import LateDefaults, find_late_defaults, with_defaults
 from metalswarm.compose.notes import find_notes
 from metalswarm.compose.output_cache import OutputCache
 from metalswarm.compose.plan import plan_stack
@@ -19,6 +20,7 @@ from metalswarm.compose.schedules import with_idle_jobs
 from metalswarm.compose.sites import plan_sites
 from metalswarm.compose.source import Source
 from metalswarm.compose.stacks import read_sources
+from metalswarm.compose.translation import without_retries
 from metalswarm.errors import SettingsError
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import Fleet
@@ -33,12 +35,22 @@ class Prepared:
     :ivar normal: result of `docker stack config` by stack; empty if it was not asked.
     :ivar notes: lines about what Swarm ignores. Each begins with the name of its stack.
     :ivar unguarded: such lines about services that need the key `safe_updates`.
+    :ivar late_defaults: by the name of each service in Docker. `normal` lacks them.
     """
 
     sources: tuple[Source, ...] = ()
     normal: Mapping[str, Mapping[str, Any]] = field(default_factory=dict, repr=False)
     notes: tuple[str, ...] = ()
     unguarded: tuple[str, ...] = ()
+    late_defaults: Mapping[str, LateDefaults] = field(default_factory=dict)
+
+    def as_new(self, stack: str) -> dict[str, Any]:
+        """Return the normal form of a stack with the late defaults, which a new service gets at once."""
+        services = {
+            name: with_defaults(service, self.late_defaults[f"{stack}_{name}"].wanted)
+            for name, service in (self.normal[stack].get("services") or {}).items()
+        }
+        return {**self.normal[stack], "services": services}
 
     def digests(self, seed: bytes) -> dict[str, str]:
         """Return a text for each stack that differs if anything of the stack does. It is the same on every machine."""
@@ -82,7 +94,7 @@ def prepare_stacks(
     for source in sources if normalise else ():
         assert normalise is not None
         try:
-            normal[source.name] = normalise(source)
+            normal[source.name] = without_retries(normalise(source), source.unretried)
         except SettingsError as error:
             problems.lines += error.problems
     normal = with_routes(sources, normal)
@@ -101,14 +113,21 @@ def prepare_stacks(
 
 
 def _guarded(prepared: Prepared, cluster: str) -> Prepared:
-    """Apply the key `safe_updates`, or warn that it is not set."""
+    """Apply the key `safe_updates`, or warn that it is not set. Find the late defaults, which depend on it."""
     normal, warnings = dict(prepared.normal), list[str]()
     for source in prepared.sources:
         if source.name in normal and source.safe_updates:
             normal[source.name] = with_safe_updates(source.name, normal[source.name])
         elif source.name in normal and source.safe_updates is None:
             warnings += warn_of_unguarded(cluster, source.name, normal[source.name])
-    return replace(prepared, normal=normal, unguarded=tuple(warnings))
+    late_defaults = {
+        f"{source.name}_{name}": find_late_defaults(
+            written, normal[source.name]["services"][name], safe_updates=bool(source.safe_updates)
+        )
+        for source in prepared.sources
+        for name, written in (prepared.normal.get(source.name, {}).get("services") or {}).items()
+    }
+    return replace(prepared, normal=normal, unguarded=tuple(warnings), late_defaults=late_defaults)
 
 
 def _masked(note: str, sources: Sequence[Source]) -> str:

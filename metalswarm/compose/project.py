@@ -314,6 +314,7 @@ class _Project:
             missing_dotenv="" if self.has_dotenv else self.dotenv,
             unread=self.unread,
             faults=tuple(result.faults) if result else (),
+            unretried=frozenset(result.unretried if result else ()),
         )
 
     def _from_env_files(self, document: Mapping[str, Any]) -> Iterator[tuple[str, str]]:

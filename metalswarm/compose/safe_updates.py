@@ -9,12 +9,12 @@ from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.objects import object_name, used_networks
 from metalswarm.compose.volumes import Consumer, consumers_in, exclusive_mounts, mounts_in
 
-__all__ = ["UNGUARDED", "warn_of_unguarded", "with_safe_updates"]
+__all__ = ["UNGUARDED", "is_meant_to_end", "warn_of_unguarded", "with_safe_updates"]
 
 UNGUARDED = "a version that crashes can take down all tasks"
 """Words that mark the warning about a cluster without the key."""
 
-# Swarm also watches each new task for at least this long. Source: swarmkit, manager/orchestrator/update/updater.go.
+# A task that crashes in this time stops the update before it reaches the next task. See also `late_defaults.py`.
 _DELAY = "10s"
 
 _Settings = Mapping[str, Any]
@@ -28,7 +28,7 @@ def with_safe_updates(stack: str, normal: _Settings) -> dict[str, Any]:
     services = dict(normal.get("services") or {})
     for name, consumer in zip(list(services), consumers_in(stack, normal), strict=True):
         service = services[name]
-        if _is_meant_to_end(service):
+        if is_meant_to_end(service):
             continue
         deploy = dict(service.get("deploy") or {})
         defaults = {"delay": _DELAY}
@@ -58,10 +58,10 @@ def _is_unguarded(service: _Settings) -> bool:
     update = deploy.get("update_config") or {}
     has_several_tasks = deploy.get("mode") == "global" or int(deploy.get("replicas", 1)) > 1
     is_guarded = update.get("delay") or update.get("failure_action")
-    return has_several_tasks and not is_guarded and not _is_meant_to_end(service)
+    return has_several_tasks and not is_guarded and not is_meant_to_end(service)
 
 
-def _is_meant_to_end(service: _Settings) -> bool:
+def is_meant_to_end(service: _Settings) -> bool:
     """Jobs take no update settings. In other services, Swarm takes the end of a new task for a failed update."""
     deploy = service.get("deploy") or {}
     policy = deploy.get("restart_policy") or {}

@@ -54,6 +54,7 @@ class Translated:
     :ivar ignored: keys without an equivalent that a service can run without, with the services that have them.
     :ivar suggested: names of the volumes that refusals suggest, by the local path that each replaces.
     :ivar may_end: services that look like setup steps, but stay services.
+    :ivar unretried: see :func:`metalswarm.compose.translation.without_retries`.
     :ivar adapt: see :meth:`adapts`.
     :ivar risks: what goes wrong in Swarm without the adaptations.
     """
@@ -68,6 +69,7 @@ class Translated:
     notes: list[str] = field(default_factory=list)
     faults: list[Fault] = field(default_factory=list, repr=False)
     may_end: list[str] = field(default_factory=list)
+    unretried: list[str] = field(default_factory=list)
     adapt: bool = True
     risks: list[str] = field(default_factory=list)
 

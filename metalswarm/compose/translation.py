@@ -5,7 +5,7 @@ from __future__ import annotations
 import copy
 import ipaddress
 import re
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import Any
 
 from metalswarm.cluster.preview import names_in_short
@@ -17,7 +17,7 @@ from metalswarm.compose.translated import Local, Service, Translated
 from metalswarm.compose.translated_health import adapt_health_check
 from metalswarm.compose.translated_placement import place_services
 
-__all__ = ["local_paths", "translate"]
+__all__ = ["local_paths", "translate", "without_retries"]
 
 _Rule = Callable[[Service, str, Any], None]
 """Called with the service, a key and its value."""
@@ -306,6 +306,9 @@ def _one_shot(service: Service) -> None:
     how = "runs once per deployment"
     if _add_restart_policy(service):
         how += f", with up to {_ATTEMPTS} retries"
+        # Only an awaited job starts after the services that it needs. Another job needs its retries.
+        if _COMPLETED in awaited and _restarts(read) == "none":
+            service.stack.unretried.append(service.name)
     if _COMPLETED not in awaited:
         service.note(f"{service.name} is a job that {how}. If it should keep running, set `deploy.mode: replicated`")
 
@@ -325,6 +328,21 @@ def _add_restart_policy(job: Service) -> bool:
         return True
     deploy["restart_policy"] = {"condition": "none"}
     return False
+
+
+def without_retries(normal: Mapping[str, Any], jobs: Collection[str]) -> Mapping[str, Any]:
+    """Give one attempt to the awaited jobs with `restart: "no"`.
+
+    This follows the translation, because the translation is part of a stack's digest. With another digest than that
+    of release 0.5, an upgrade would run these jobs again.
+    """
+    if not jobs:
+        return normal
+    services = dict(normal["services"])
+    for name in jobs:
+        deploy = {**services[name]["deploy"], "restart_policy": {"condition": "none"}}
+        services[name] = {**services[name], "deploy": deploy}
+    return {**normal, "services": services}
 
 
 def _named(result: Translated, name: str, entry: Mapping[str, Any] | None) -> dict[str, Any]:

@@ -21,6 +21,7 @@ from metalswarm.deployment.command import normalise_on
 from metalswarm.deployment.drift import CLOSED_PORT, FAILED_UPDATE, digest_services
 from metalswarm.deployment.failure import explain_failures
 from metalswarm.deployment.ingress import closed_services
+from metalswarm.deployment.late_defaults import with_late_defaults
 from metalswarm.deployment.manager import newest_manager
 from metalswarm.deployment.objects import Entry, labels_of, name_of
 from metalswarm.deployment.outcome import cancelled, combined, still_stopped
@@ -169,6 +170,7 @@ def _plan(
     """Return the plan, and the services that the swarm has."""
     with any_manager(ctx, cluster)() as api:
         contents = read_contents(api)
+        wanted = with_late_defaults(wanted, prepared.late_defaults, contents.services, api.nodes(), scope.restarts)
         plan = plan_stacks(wanted, contents, ctx.fleet.owner, manager=api.host, deployed=scope.recorded)
     if refused := [*plan.refused, *unasked_adaptations(prepared, contents.services, scope.recorded)]:
         raise PlanRefused(

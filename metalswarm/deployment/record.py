@@ -29,6 +29,7 @@ class Scope:
     :ivar retried: stacks whose failed version the user wants to try again.
     :ivar proved: stacks whose files are those of their last release that succeeded.
     :ivar unfinished: stacks whose last release did not finish, so that any of their services may restart.
+    :ivar restarts: services whose tasks get other settings.
     """
 
     stacks: frozenset[str] = frozenset()
@@ -39,6 +40,7 @@ class Scope:
     retried: frozenset[str] = frozenset()
     proved: frozenset[str] = frozenset()
     unfinished: frozenset[str] = frozenset()
+    restarts: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True)
@@ -125,6 +127,7 @@ class Record:
             repairs=self.leftovers.union(self.drifted),
             recorded=self.deployed,
             may_be_empty=inputs.get("rejoin", self.rejoin) != self.rejoin,
+            restarts=StacksUpdate(self.plans, plans_in(inputs)).restarted,
         )
 
     def completing(self, update: StacksUpdate) -> StacksUpdate:
