@@ -7,7 +7,7 @@ TOOLS := $(PYTHON) -m tools
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help venv test test-integration test-long test-full test-lab test-histories lint docs demo demo-metal demo-down bench bench-ansible bench-bmc bench-daily bench-floating bench-https bench-lifecycle bench-netboot bench-scale bench-simulated bench-volumes lock
+.PHONY: help venv test test-integration test-long test-full test-lab test-histories lint docs demo demo-metal demo-down bench bench-ansible bench-bmc bench-daily bench-floating bench-https bench-lifecycle bench-netboot bench-release bench-scale bench-simulated bench-volumes lock
 
 help:  ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -81,6 +81,9 @@ bench-lifecycle: venv  ## measure changes of a cluster into docs/benchmarks.md (
 
 bench-netboot: venv  ## measure installations over the network into docs/benchmarks.md (as root)
 	@$(VENV)/python -m bench.netboot
+
+bench-release: venv  ## measure the release of one changed line beside Docker's commands into docs/benchmarks.md (as root)
+	@$(VENV)/python -m bench.release
 
 bench-scale: venv  ## measure stacks of hundreds of hosts into docs/benchmarks.md
 	@$(VENV)/python -m bench.scale
