@@ -302,14 +302,18 @@ def _one_shot(service: Service) -> None:
         if not serves and "mode" not in deploy and _may_end(service):
             service.stack.may_end.append(service.name)
         return
+    _make_job(service, is_awaited=_COMPLETED in awaited)
+
+
+def _make_job(service: Service, *, is_awaited: bool) -> None:
     service.at("deploy")["mode"] = "replicated-job"
     how = "runs once per deployment"
     if _add_restart_policy(service):
         how += f", with up to {_ATTEMPTS} retries"
         # Only an awaited job starts after the services that it needs. Another job needs its retries.
-        if _COMPLETED in awaited and _restarts(read) == "none":
+        if is_awaited and _restarts(service.read) == "none":
             service.stack.unretried.append(service.name)
-    if _COMPLETED not in awaited:
+    if not is_awaited:
         service.note(f"{service.name} is a job that {how}. If it should keep running, set `deploy.mode: replicated`")
 
 

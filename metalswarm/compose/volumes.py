@@ -102,6 +102,11 @@ class Mount:
     labels: Mapping[str, str] = field(default_factory=dict)
 
     @property
+    def is_plain_volume(self) -> bool:
+        """True for a volume with a fixed name and without mount options."""
+        return self.kind == "volume" and bool(self.source) and not self.options and "{{" not in self.source
+
+    @property
     def is_shared(self) -> bool:
         return self.labels.get(SHARED) == "true"
 
@@ -167,21 +172,26 @@ class Consumer:
                 continue
             if mount.labels.get(DISPOSABLE) == "true":
                 disposable.append(mount.source)
-            elif mount.kind == "volume" and mount.source and not mount.options and "{{" not in mount.source:
+            elif mount.is_plain_volume:
                 named.append(mount)
             # Portainer's agents mount the directory of all volumes in order to browse it.
             elif not mount.read_only and self.name != f"{PORTAINER}_agent" and (what := _describe(mount)):
                 other.append(what)
+        written = [mount for mount in named if not mount.read_only]
         return replace(
             self,
-            volumes=tuple(sorted({mount.source for mount in named})),
-            written=tuple(sorted({mount.source for mount in named if not mount.read_only})),
-            shared=tuple(sorted({mount.source for mount in named if mount.is_shared and not mount.read_only})),
+            volumes=_sources(named),
+            written=_sources(written),
+            shared=_sources(mount for mount in written if mount.is_shared),
             follows=follows,
             disposable=tuple(disposable),
             other_data=tuple(other),
             labels={mount.source: mount.labels for mount in named if mount.labels},
         )
+
+
+def _sources(mounts: Iterable[Mount]) -> tuple[str, ...]:
+    return tuple(sorted({mount.source for mount in mounts}))
 
 
 def exclusive_mounts(mounts: Iterable[Mount]) -> list[Mount]:

@@ -55,7 +55,7 @@ def interrupted(
     The flag tells whether the image is new. Any other update stops at its first failure, and old tasks keep running.
     """
     wanted = {f"{one.name}_{name}": new for one in stacks for name, new in (one.document.get("services") or {}).items()}
-    stopping = {user.name for one in stacks for user in consumers_in(one.name, one.document) if user.exclusive}
+    exclusive = _with_exclusive_volumes(stacks)
     for entry in services:
         if (new := wanted.get(name_of(entry))) is None:
             continue
@@ -64,7 +64,7 @@ def interrupted(
         replicas = min(old.replicas or 0, int(deploy.get("replicas", 1)))
         # A global service stops on each node before that node pulls the image.
         at_once = deploy.get("mode") == "global" or 0 < replicas <= (int(update.get("parallelism", 1)) or replicas)
-        keeps_serving = not at_once or (update.get("order") == "start-first" and not (bound and old.name in stopping))
+        keeps_serving = not at_once or _starts_first(update, bound, is_exclusive=old.name in exclusive)
         if keeps_serving and old.name not in also:
             continue
         volumes = _still_bound(bound, deploy)
@@ -101,3 +101,12 @@ def heirs_of_ports(stacks: Sequence[Deployment], services: Sequence[Entry]) -> I
 def _still_bound(volumes: Collection[str], deploy: Entry) -> Collection[str]:
     """Return the volumes that keep a service on their host after its deployment. Several replicas are not bound."""
     return volumes if int(deploy.get("replicas", 1)) <= 1 else ()
+
+
+def _with_exclusive_volumes(stacks: Sequence[Deployment]) -> set[str]:
+    return {user.name for stack in stacks for user in consumers_in(stack.name, stack.document) if user.exclusive}
+
+
+def _starts_first(update: Entry, bound: Collection[str], *, is_exclusive: bool) -> bool:
+    """Return True if a service's order is `start-first`, and its binding does not override that."""
+    return update.get("order") == "start-first" and not (bound and is_exclusive)

@@ -54,6 +54,10 @@ def unbound_data(consumer: Consumer, bound: Collection[str], remote: Collection[
             yield f"{what} of service {consumer.name}"
 
 
+def _count_by_host(volumes: Collection[str], bindings: Mapping[str, Binding]) -> Counter[str]:
+    return Counter(bindings[name].host for name in volumes if name in bindings)
+
+
 def choose_hosts(
     group: Group,
     bindings: Mapping[str, Binding],
@@ -67,8 +71,7 @@ def choose_hosts(
     :param leaving: host that must not have it.
     :param related: volumes whose host is preferred.
     """
-    beside = Counter(bindings[name].host for name in related if name in bindings)
-    own = Counter(bindings[name].host for name in group.volumes if name in bindings)
+    own, beside = _count_by_host(group.volumes, bindings), _count_by_host(related, bindings)
     pinned = {bindings[name].host for name in group.volumes if name in bindings and is_pin(name)}
     load = Counter(binding.host for binding in bindings.values())
     fitting = [host for host in hosts if host.keeps and host.name != leaving and host.fits(group.consumers)]
