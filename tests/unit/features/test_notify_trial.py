@@ -12,6 +12,7 @@ from metalswarm.features.notify.spec import NotifySpec
 from metalswarm.features.notify.tick import SETTINGS
 from metalswarm.features.notify.trial import try_webhook
 from metalswarm.runtime.provider.process import process
+from metalswarm.runtime.server.unfinished import Unfinished
 from tests.unit.features.machine import Machine
 from tests.unit.features.test_notify import webhook as webhook
 from tests.unit.small_fleet import OWNER
@@ -58,3 +59,16 @@ def test_a_url_that_a_manager_already_uses_gives_only_a_warning(machine, webhook
     webhook.status = 503
     (warning,) = try_on(machine)
     assert warning.startswith("the webhook in secret ops has not accepted a test message")
+
+
+def test_an_update_announces_the_message_and_installs_no_url_that_refuses_it(stack, machine, webhook):
+    edit = {"clusters": {"blue": {"managers": ["n2"], "notify": "ops"}}}
+    webhook.status = 404
+    with pytest.raises(Unfinished) as failure:
+        stack.up(edit)
+    assert "has not accepted a test message" in str(failure.value.cause)
+    assert not machine.read(SETTINGS)
+    webhook.status = 200
+    stack.up(edit)
+    assert any("a test message" in line for line in stack.lines)
+    assert len(webhook.lines) == 1
