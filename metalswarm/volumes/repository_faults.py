@@ -1,4 +1,4 @@
-"""Why a backup repository does not open or keeps a command waiting, and the cures."""
+"""Cures for a backup repository that does not open, and progress while a command waits for its lock."""
 
 from __future__ import annotations
 
