@@ -266,7 +266,7 @@ _PLURAL = {
 
 
 def summarise(old: Membership | None, new: Membership) -> tuple[Line, ...]:
-    """Describe a membership change in a few lines; steps that change voters are numbered in the order of the run.
+    """Describe a membership change in a few lines; several steps that change voters are numbered in their order.
 
     Warnings come first, because Pulumi shows the last line longest.
 
@@ -277,8 +277,9 @@ def summarise(old: Membership | None, new: Membership) -> tuple[Line, ...]:
     alike = old is None or old.managers == old.consul_servers
     words = _Wording(old, new, alike and new.managers == new.consul_servers)
     lines = [Line(text) for text in _racks(new, alike=words.alike)] if voting else []
-    for number, line in enumerate(words.voting_steps(voting, born=old is None), start=1):
-        lines.append(Line(f"{number}. {line}", line.will, line.may))
+    ordered = words.voting_steps(voting, born=old is None)
+    for number, line in enumerate(ordered, start=1):
+        lines.append(Line(f"{number}. {line}", line.will, line.may) if len(ordered) > 1 else line)
     for step in planned:
         # An evicted host has a line of its own.
         hosts = tuple(name for name in step.hosts if step.kind is not Kind.WAIT or not new.members[name].evicted)

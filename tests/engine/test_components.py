@@ -42,7 +42,7 @@ def program():
 
 stack = automation.Stack.select("dev", automation.LocalWorkspace(work_dir=".", program=program))
 for _ in range(2):
-    print("blue: 1. n1 joins as manager" in stack.preview().stdout)
+    print("blue: n1 joins as manager" in stack.preview().stdout)
 """
 
 

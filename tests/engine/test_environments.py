@@ -18,7 +18,7 @@ EXAMPLES = CHECKOUT / "examples"
 @pytest.mark.parametrize(
     ("stack", "folder", "told"),
     [
-        ("dev", CHECKOUT, "blue: 1. n1, n2, n3 join as manager"),
+        ("dev", CHECKOUT, "blue: n1, n2, n3 join as manager"),
         (
             "staging",
             EXAMPLES,
@@ -50,7 +50,7 @@ def test_the_settings_that_init_writes_have_a_preview(project, monkeypatch) -> N
     CliRunner().invoke(init, [*hosts, "--cluster=blue"], catch_exceptions=False)
     shown = project.create((CHECKOUT / "__main__.py").read_text()).preview().expect()
     assert shown.diagnostics("warning") == []
-    assert "blue: 1. r1-01, r2-01, r3-01 join as manager (3 voters, 2 needed, 1 may fail)" in shown.output
+    assert "blue: r1-01, r2-01, r3-01 join as manager (3 voters, 2 needed, 1 may fail)" in shown.output
     assert "erased" not in shown.output
 
     with (project.folder / "Pulumi.prod.yaml").open("a") as file:

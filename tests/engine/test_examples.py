@@ -39,8 +39,8 @@ def python(project: Project, *arguments: str) -> str:
 @pytest.mark.parametrize(
     ("example", "lines"),
     [
-        ("in-code", ["web: 1. n1 joins as manager", "web: n2 joins as worker", "data: 1. n3 joins as manager"]),
-        ("components", ["blue: 1. n1, n2, n3 join as manager", "ManagerNode n5", "DockerEngine builder"]),
+        ("in-code", ["web: n1 joins as manager", "web: n2 joins as worker", "data: n3 joins as manager"]),
+        ("components", ["blue: n1, n2, n3 join as manager", "ManagerNode n5", "DockerEngine builder"]),
     ],
 )
 def test_a_copy_with_servers_has_a_preview_after_init(tmp_path: Path, pulumi_bin: Path, example, lines) -> None:

@@ -50,7 +50,7 @@ def test_an_empty_folder_and_the_package_are_enough_for_a_preview(team: Project,
     team.run("stack", "init", "prod").expect()
     shown = team.preview().expect()
     assert shown.diagnostics("warning") == []
-    assert "blue: 1. n1, n2, n3 join as manager" in shown.output
+    assert "blue: n1, n2, n3 join as manager" in shown.output
 
 
 def test_pulumi_install_makes_the_environment_of_a_clone(team: Project) -> None:

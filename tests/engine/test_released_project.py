@@ -49,5 +49,5 @@ def test_a_program_with_swarms_in_python_runs(project):
     consul = {"version": "1.22.7", "url": "https://mirror.example.net/consul", "sha256": "0" * 64}
     project.config({"metalswarm:fleet": json.dumps({"consul": consul})})
     shown = project.preview().expect().output
-    for line in ("web: 1. n1 joins as manager", "web: n2 joins as worker", "data: 1. n3 joins as manager"):
+    for line in ("web: n1 joins as manager", "web: n2 joins as worker", "data: n3 joins as manager"):
         assert line in shown

@@ -72,7 +72,7 @@ def describe(stack, program: str) -> None:
 def test_other_resources_wait_for_the_whole_swarm_and_get_its_outputs(team) -> None:
     team.config({"metalswarm:fleet": json.dumps(COMMON)})
     shown = team.preview().expect()
-    assert "blue: 1. n1 joins as manager" in shown.output
+    assert "blue: n1 joins as manager" in shown.output
     made, notes = team.up_with(COMMON)
     made.expect()
     assert notes[-1] == "act Noted ['tcp://10.0.0.1:2475']"
@@ -94,7 +94,7 @@ def test_the_example_is_a_whole_project(team) -> None:
     settings = yaml.safe_load((example / "Pulumi.prod.yaml").read_text())["config"]["metalswarm:fleet"]
     team.config({"metalswarm:fleet": json.dumps({**settings, "include": "defaults.yaml"})})
     shown = team.preview().expect()
-    for line in ("web: 1. n1 joins as manager", "web: n2 joins as worker", "data: 1. n3 joins as manager"):
+    for line in ("web: n1 joins as manager", "web: n2 joins as worker", "data: n3 joins as manager"):
         assert line in shown.output, shown.output
 
 

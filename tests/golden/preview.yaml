@@ -64,7 +64,7 @@ a manager is reinstalled:
   edit: {hosts: {n3: {generation: 2}}}
   lines:
   - "n3: WILL BE REINSTALLED, all data is lost"
-  - "blue: 1. n3 is reinstalled and joins again (meanwhile 2 voters, 2 needed, none may fail)"
+  - "blue: n3 is reinstalled and joins again (meanwhile 2 voters, 2 needed, none may fail)"
   - "4 other hosts are not touched"
 
 workers and a manager are reinstalled:

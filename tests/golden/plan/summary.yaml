@@ -2,7 +2,7 @@ adopted:
   old: null
   new: {n1: manager kept, n2: worker kept}
   expect:
-  - '1. n1 joins as manager (Swarm: 1 voter, 1 needed, none may fail)'
+  - 'n1 joins as manager (Swarm: 1 voter, 1 needed, none may fail)'
   - n2 joins as worker
   - n1, n2 keep the existing Docker Engine configuration; no Docker API on port 2475
 
@@ -63,13 +63,13 @@ birth-of-many:
     w49: worker
     w50: worker
   expect:
-  - 1. n1, n2, n3 join as manager (3 voters, 2 needed, 1 may fail)
+  - n1, n2, n3 join as manager (3 voters, 2 needed, 1 may fail)
   - w01, w02, w03, w04, w05, w06 and 44 more join as worker
 
 birth:
   old: null
   new: {n1: manager server, n2: manager server, n3: manager server, n4: worker}
-  expect: ['1. n1, n2, n3 join as manager (3 voters, 2 needed, 1 may fail)', n4 joins as worker]
+  expect: ['n1, n2, n3 join as manager (3 voters, 2 needed, 1 may fail)', n4 joins as worker]
 
 consul-server-moves:
   old: {n1: manager server, n2: manager server, n3: manager server, n4: worker}
@@ -172,7 +172,7 @@ one-rack:
     n2: manager server %lab
     n3: manager server
     n4: worker %lab
-  expect: ['1. n1, n2, n3 join as manager (3 voters, 2 needed, 1 may fail)', n4 joins as worker]
+  expect: ['n1, n2, n3 join as manager (3 voters, 2 needed, 1 may fail)', n4 joins as worker]
 
 racks-apart:
   old: {n1: manager server, n2: manager server, n3: manager server}
@@ -197,7 +197,7 @@ racks:
     n4: worker %r3
   expect:
   - 'if rack r1 fails, the cluster loses its quorum: 1 of 3 voters left, 2 needed'
-  - 1. n1, n2, n3 join as manager (3 voters, 2 needed, 1 may fail)
+  - n1, n2, n3 join as manager (3 voters, 2 needed, 1 may fail)
   - n4 joins as worker
 
 reinstall-and-swap:
@@ -221,7 +221,7 @@ reinstall-and-swap:
 reinstall-one:
   old: {n1: manager server, n2: manager server, n3: manager server}
   new: {n1: manager server, n2: manager server g2, n3: manager server}
-  expect: ['1. n2 is reinstalled and joins again (meanwhile 2 voters, 2 needed, none may fail)']
+  expect: ['n2 is reinstalled and joins again (meanwhile 2 voters, 2 needed, none may fail)']
 
 replace-all-in-place-of-three:
   old: {n1: manager server, n2: manager server, n3: manager server}

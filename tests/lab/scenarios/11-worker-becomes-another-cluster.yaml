@@ -13,7 +13,7 @@ steps:
         leaf: {cluster: green, hosts: [n7]}
     says:
       - "blue: n7 leaves"
-      - "green: 1. n7 joins as manager (1 voter, 1 needed, none may fail)"
+      - "green: n7 joins as manager (1 voter, 1 needed, none may fail)"
     touched: {dev: [FleetPlan], green: [ClusterIdentity, ConsulFormed, SwarmFormed, RingFormed], n7: chain}
     order:
       - [delete ManagerNode n7, delete SwarmNode n7]

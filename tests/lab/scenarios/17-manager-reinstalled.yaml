@@ -11,7 +11,7 @@ steps:
       hosts: {n7: {generation: 2}}
       pools: {web: {hosts: [n1, n2, n5, n6]}, spare: {hosts: [n4, n8, n9]}}
     says:
-      - "blue: 1. n7 is reinstalled and joins again (meanwhile 2 voters, 2 needed, none may fail)"
+      - "blue: n7 is reinstalled and joins again (meanwhile 2 voters, 2 needed, none may fail)"
       - "blue: n1, n2 join as worker"
       - "n7: WILL BE REINSTALLED, all data is lost"
     touched: {dev: [FleetPlan], n7: chain, n1: chain, n2: chain}

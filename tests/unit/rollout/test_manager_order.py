@@ -13,7 +13,7 @@ def test_a_preview_numbers_the_changes_of_managers(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     first = small_fleet(tmp_path, three_managers())
     born = "\n".join(preview_of(None, first).lines)
-    assert "blue: 1. n1, n2, n3 join as manager (3 voters, 2 needed, 1 may fail)" in born
+    assert "blue: n1, n2, n3 join as manager (3 voters, 2 needed, 1 may fail)" in born
     assert "blue: n4 joins as worker" in born
     swap = patched(three_managers(), {"clusters": {"blue": {"managers": ["n1", "n2", "n4"]}}})
     shown = "\n".join(preview_of(first, small_fleet(tmp_path, swap)).lines)
