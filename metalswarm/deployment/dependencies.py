@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from metalswarm.compose.objects import networks_in, object_name
@@ -56,18 +56,29 @@ def _connections(plan: StackPlan, releases: Sequence[Release], services: Sequenc
     late_ports = {id_ for release in releases for id_ in release.ports}
     for entry in services:
         id_, stack = id_of(entry), labels_of(entry).get(NAMESPACE)
-        own = {("stack", release.name) for release in releases if release.name == stack}
+        own = _keys(release for release in releases if release.name == stack)
         if id_ in plan.services and id_ not in late_services:
-            heirs = {("stack", release.name) for release in releases if _takes_place_of(release, entry)}
+            heirs = _keys(release for release in releases if _takes_place_of(release, entry))
             networks = {("network", network) for network in networks_of(entry) & {*plan.networks}}
             yield {("service", id_), *own, *heirs, *networks}
         if id_ in plan.ports and id_ not in late_ports:
-            ports = {str(port) for port, _ in plan.ports[id_]}
-            yield {("ports", id_), *own, *(("stack", release.name) for release in releases if ports & _ports(release))}
+            yield {("ports", id_), *own, *_heirs_of_ports(plan.ports[id_], releases)}
     for id_, name in plan.networks.items():
-        # Another stack may want the network's subnet.
-        users = (release for release in releases if name in _networks(release) or _chosen_networks(release))
-        yield {("network", id_), *(("stack", release.name) for release in users)}
+        yield {("network", id_), *_heirs_of_network(name, releases)}
+
+
+def _keys(releases: Iterable[Release]) -> set[_Key]:
+    return {("stack", release.name) for release in releases}
+
+
+def _heirs_of_ports(ports: Collection[tuple[int, str]], releases: Sequence[Release]) -> set[_Key]:
+    numbers = {str(port) for port, _ in ports}
+    return _keys(release for release in releases if numbers & _ports(release))
+
+
+def _heirs_of_network(name: str, releases: Sequence[Release]) -> set[_Key]:
+    """A stack may want the network's name, or its subnet."""
+    return _keys(release for release in releases if name in _networks(release) or _chosen_networks(release))
 
 
 def _takes_place_of(release: Release, entry: Entry) -> bool:

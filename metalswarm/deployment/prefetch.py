@@ -60,12 +60,9 @@ def interrupted(
         if (new := wanted.get(name_of(entry))) is None:
             continue
         old, template, deploy = service_of(entry), entry["Spec"]["TaskTemplate"], new.get("deploy") or {}
-        update, bound = deploy.get("update_config") or {}, bound_volumes(old.constraints)
-        replicas = min(old.replicas or 0, int(deploy.get("replicas", 1)))
-        # A global service stops on each node before that node pulls the image.
-        at_once = deploy.get("mode") == "global" or 0 < replicas <= (int(update.get("parallelism", 1)) or replicas)
-        keeps_serving = not at_once or _starts_first(update, bound, is_exclusive=old.name in exclusive)
-        if keeps_serving and old.name not in also:
+        bound = bound_volumes(old.constraints)
+        starts_first = _starts_first(deploy.get("update_config") or {}, bound, is_exclusive=old.name in exclusive)
+        if (starts_first or not _stops_at_once(old.replicas, deploy)) and old.name not in also:
             continue
         volumes = _still_bound(bound, deploy)
         constraints = with_volumes((deploy.get("placement") or {}).get("constraints") or (), volumes)
@@ -77,6 +74,12 @@ def interrupted(
         placement = {**(template.get("Placement") or {}), "Constraints": constraints}
         template = {**template, "ContainerSpec": {"Image": image}, "Placement": placement}
         yield {**entry, "Spec": {**entry["Spec"], "TaskTemplate": template}}, new_image
+
+
+def _stops_at_once(running: int | None, deploy: Entry) -> bool:
+    """Return True if one batch has all replicas. A global service stops on each node before that node pulls."""
+    update, replicas = deploy.get("update_config") or {}, min(running or 0, int(deploy.get("replicas", 1)))
+    return deploy.get("mode") == "global" or 0 < replicas <= (int(update.get("parallelism", 1)) or replicas)
 
 
 def heirs_of_ports(stacks: Sequence[Deployment], services: Sequence[Entry]) -> Iterator[tuple[Entry, bool]]:
