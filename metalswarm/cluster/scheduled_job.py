@@ -219,7 +219,7 @@ class Job:
         return Decision(record)
 
     def _overrun(self, now: int) -> str:
-        """The time counts from the start of the container, not from the wait for a node or an image."""
+        """Count the time from the start of the container, without the wait for a node or an image."""
         task, limit = self.task, time_limit_of(self.service["Spec"])
         if not (limit and task and task["Status"]["State"] == "running"):
             return ""

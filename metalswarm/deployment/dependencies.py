@@ -77,7 +77,7 @@ def _heirs_of_ports(ports: Collection[tuple[int, str]], releases: Sequence[Relea
 
 
 def _heirs_of_network(name: str, releases: Sequence[Release]) -> set[_Key]:
-    """A stack may want the network's name, or its subnet."""
+    """Return the stacks that may want the network's name, or its subnet."""
     return _keys(release for release in releases if name in _networks(release) or _chosen_networks(release))
 
 

@@ -82,7 +82,7 @@ class Release:
 
     @property
     def reason(self) -> str:
-        """Why it has not succeeded, in one line."""
+        """The cause of its failure, in one line."""
         failures = [f"service {name}: {state}" for name, state in self.failures.items()]
         return "; ".join(filter(None, (self.refusal, *failures))) or (self.error.brief if self.error else "")
 

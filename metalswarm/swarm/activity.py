@@ -1,4 +1,4 @@
-"""What the newest task of a service does while Swarm reports no error."""
+"""The activity of a service's newest task, while Swarm reports no error."""
 
 from __future__ import annotations
 

@@ -105,7 +105,7 @@ def any_manager(ctx: Context, cluster: str) -> Managers:
 
 @dataclass
 class Company:
-    """What a wait for services shares with the waits for other Docker stacks.
+    """Facts that a wait for services shares with the waits for other Docker stacks.
 
     :ivar give_way: called while all tasks wait for a node. Returns True if hosts may still be changed.
     :ivar others_start: returns True while services still start that these services may need.
@@ -168,7 +168,7 @@ class _Watch:
 
     @property
     def reason(self) -> str:
-        """Why the wait goes on, in a few words."""
+        """The cause of the wait, in a few words."""
         if self.state.phase is Phase.RUNS:
             return "a node that fits" if self.awaits_node else "its tasks run, and are monitored"
         if self.state.awaited:
