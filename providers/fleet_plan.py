@@ -38,6 +38,7 @@ from metalswarm.cluster.fleet_plan import (
 )
 from metalswarm.cluster.quorum import Judgement
 from metalswarm.compat.plan import read_plan
+from metalswarm.compat.releases import RELEASE, newer_release_warning, this_release
 from metalswarm.errors import PlanRefused
 from metalswarm.features.plan import FEATURES
 from metalswarm.features.ssh_keys.revoked import describe_skipped, with_revocations
@@ -67,6 +68,8 @@ class FleetPlanProvider(HostResource):
 
     def check(self, olds: dict[str, Any], news: dict[str, Any]) -> CheckResult:
         process.session.keep_secret(decode(Secrecy, plain(olds or {}).get("secrecy", {})))
+        if warning := newer_release_warning(plain(olds or {})):
+            process.say_once(RELEASE, warning)
         wanted = decode(Plan, plain(news))
         last = read_plan(plain(olds or {}), wanted.fleet)
         compare_with_other_stacks(last.fleet, wanted.fleet)
@@ -98,6 +101,7 @@ class FleetPlanProvider(HostResource):
         again = reinstalled_hosts(old, new)
         refused += [CheckFailure("", reason) for feature in FEATURES for reason in feature.refusals(*fleets, again)]
         kept: dict[str, Any] = {name: news[name] for name in ("owner", "secrecy") if name in news}
+        kept[RELEASE] = this_release()
         # For policy packs, which see only the inputs.
         return CheckResult({**kept, **encode(new), **({REINSTALLS: again} if again else {})}, refused)
 

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import json
 import os
+import sys
 import tempfile
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from functools import cached_property
+from functools import cache, cached_property
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +21,7 @@ from metalswarm.commands.status.last_update import (
     saved_host_keys,
     saved_revocations,
 )
+from metalswarm.compat.releases import newer_state_warning
 from metalswarm.context import Context
 from metalswarm.debug_log import hide_arguments
 from metalswarm.errors import HostError, HostFault, SettingsError
@@ -87,6 +89,8 @@ class Stack:
     def state(self) -> dict[str, Any]:
         """Return the output of `pulumi stack export`, with the secret settings in plain text."""
         state = dict(self._ask("stack", "export"))
+        if warning := newer_state_warning(state):
+            _warn_once(warning)
         if not has_secrets(state):
             return state
         hide_arguments()
@@ -109,6 +113,11 @@ class Stack:
 
     def _ask(self, *arguments: str, **variables: str) -> Any:
         return json.loads(ask_pulumi(self.folder, *arguments, "--stack", self.name, **variables))
+
+
+@cache
+def _warn_once(warning: str) -> None:
+    sys.stderr.write(f"warning: {warning}\n")
 
 
 def open_stack(stack: str | None = None, *, root: Path | None = None) -> tuple[Fleet, Credentials]:

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from metalswarm.compat.releases import RELEASE, newer_state_warning
+from metalswarm.errors import SettingsError
 from metalswarm.rollout.destroying import Destruction, refuse_unannounced
+from metalswarm.runtime.command import saved_state
 from metalswarm.runtime.provider.partial import check_destroy
 from metalswarm.runtime.provider.process import process
 from metalswarm.runtime.provider.stack_state import may_reinstall, read_resources
@@ -31,6 +35,9 @@ def _prepare(owner: str) -> None:
     from metalswarm.swarm.contents import observe_contents
 
     ctx = process.ctx(owner)
+    with suppress(SettingsError):  # the guards below decide about an unreadable state
+        if warning := newer_state_warning(saved_state.read_state(owner)):
+            process.say_once(RELEASE, warning)
     parts = check_destroy(owner)
     built = read_resources(owner, process.unsaved.earlier(owner).values())
     volumes = {cluster: read_known(ctx.fleet, cluster, Path.cwd()) for cluster in ctx.fleet.clusters}

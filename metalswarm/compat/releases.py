@@ -1,0 +1,51 @@
+"""The release that wrote a state. An older one lacks the guards of the newer one, so it warns before it acts."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from functools import cache
+from importlib.metadata import version
+from typing import Any
+
+RELEASE = "release"
+"""The input of `FleetPlan` with the version of the package. No diff compares it."""
+
+# Like 0.5.0.post1954+g0ae1c1bdc, with the number of commits and the commit.
+_VERSION = re.compile(r"(?P<release>\d+(?:\.\d+)*)(?:\.post(?P<commits>\d+))?[^+]*(?:\+g(?P<commit>[0-9a-f]{7}))?")
+
+
+@cache
+def this_release() -> str:
+    return version("metalswarm")
+
+
+def newer_release_warning(plan: Mapping[str, Any]) -> str:
+    """Return a warning if a newer release wrote these inputs of `FleetPlan`; otherwise an empty string."""
+    written = str(plan.get(RELEASE, ""))
+    if not _is_newer(written, this_release()):
+        return ""
+    return (
+        f"Metalswarm {written} made the last update, but this is the older {this_release()}, which may undo its "
+        "changes and lacks its guards\n  next: run `git pull` and `.venv/bin/pip install -r requirements.txt` in the "
+        "project, unless you are going back on purpose"
+    )
+
+
+def newer_state_warning(state: Mapping[str, Any]) -> str:
+    """Return the same for the output of `pulumi stack export`."""
+    resources = (state.get("deployment") or {}).get("resources") or ()
+    plans = (resource.get("inputs") or {} for resource in resources if resource["type"].endswith(":FleetPlan"))
+    return newer_release_warning(next(plans, {}))
+
+
+def _is_newer(written: str, running: str) -> bool:
+    first, second = _VERSION.match(written), _VERSION.match(running)
+    # A shallow clone counts fewer commits for the same one.
+    if not (first and second) or (first["commit"] and first["commit"] == second["commit"]):
+        return False
+    return _order(first) > _order(second)
+
+
+def _order(parts: re.Match[str]) -> tuple[list[int], int]:
+    return [*map(int, parts["release"].split("."))], int(parts["commits"] or 0)
