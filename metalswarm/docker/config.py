@@ -355,6 +355,7 @@ def observe_engine(ctx: Context, access: Access) -> EngineStatus:
         accepts_hosts=accepts_hosts(as_text(started), as_text(authorities)),
         runtime_exposed=is_runtime_exposed(ssh),
         reconfigured=changed is not None or is_ahead(as_text(started)),
+        lost_certificates=started is not None and not (certificate and authorities and _has_key(ssh)),
     )
     if not unit.up:
         return seen
@@ -365,6 +366,10 @@ def observe_engine(ctx: Context, access: Access) -> EngineStatus:
     except EngineSilent:
         return seen
     return replace(seen, version=str(info["ServerVersion"]), swarm=swarm_state(info))
+
+
+def _has_key(ssh: Ssh) -> bool:
+    return ssh.run(["test", "-s", f"{TLS_DIRECTORY}/key.pem"], check=False).rc == 0
 
 
 def swarm_state(info: Mapping[str, Any]) -> str:

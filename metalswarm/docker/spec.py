@@ -145,6 +145,7 @@ class EngineStatus:
     :ivar accepts_hosts: see :data:`ACCEPTS_HOSTS`.
     :ivar runtime_exposed: unattended-upgrades may replace containerd and runc.
     :ivar reconfigured: changed in the drain for features, and not checked by its resource since.
+    :ivar lost_certificates: a TLS file that Metalswarm wrote is gone, so the engine could not start again.
     """
 
     installed: bool
@@ -160,10 +161,11 @@ class EngineStatus:
     accepts_hosts: bool = False
     runtime_exposed: bool = False
     reconfigured: bool = False
+    lost_certificates: bool = False
 
     def renewal_due(self, now: datetime) -> bool:
-        """Return True if the certificate ends within :data:`RENEW_BEFORE_DAYS`."""
-        return is_due(self.not_after, now, days=RENEW_BEFORE_DAYS)
+        """Return True if the certificate is lost, or ends within :data:`RENEW_BEFORE_DAYS`."""
+        return self.lost_certificates or is_due(self.not_after, now, days=RENEW_BEFORE_DAYS)
 
 
 UNIT = "docker.service"
