@@ -28,3 +28,4 @@ chmod -- "$mode" "$tmp"
 sync -- "$tmp"
 mv -fT -- "$tmp" "$destination"
 if command -v restorecon >/dev/null 2>&1; then restorecon -- "$destination" || true; fi
+sync -- "$folder"

@@ -44,6 +44,7 @@ _FOLDER = "/run/metalswarm"
 _TAIL = 15
 _OUTPUT_LINES = 20_000
 _STOP_SECONDS = 60.0
+_SYNC_SECONDS = 600.0
 # Extra time for systemd to stop the unit at its deadline.
 _GRACE_SECONDS = 120.0
 _AWAIT_SECONDS = 15
@@ -162,6 +163,8 @@ def run_job(ctx: Context, access: Access, job: Job) -> None:
     else:
         _start(ssh, job)
     _await_end(ctx, ssh, job)
+    # The caller records the job as done, so its files must survive a power cut, wherever they are.
+    ssh.run(["sync"], timeout=_SYNC_SECONDS)
     _stop(ssh, job)
 
 

@@ -28,4 +28,6 @@ member=$(sha256sum <"$tmp" | cut -d' ' -f1)
 mv -fT -- "$tmp" "$destination"
 if command -v restorecon >/dev/null 2>&1; then restorecon -- "$destination" || true; fi
 printf 'destination %s\narchive %s\nmember %s\n' "$destination" "$digest" "$member" >"$stamp.new"
+sync -- "$folder" "$stamp.new"
 mv -fT -- "$stamp.new" "$stamp"
+sync -- "$(dirname -- "$stamp")"

@@ -10,12 +10,14 @@ if [ "$3" = yes ]; then
   (
     umask 077
     openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out "$key.new"
+    sync -- "$key.new"
     mv -f -- "$key.new" "$key"
   )
 fi
 own() { [ "$(stat -c '%a %U:%G' -- "$1")" = "$2 $owner" ] || { chown "$owner" "$1"; chmod "$2" "$1"; }; }
 own "$1" 750
 own "$key" 600
+sync -- "$key" "$1"
 [ "$4" = yes ] || exit 0
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT

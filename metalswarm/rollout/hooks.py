@@ -129,7 +129,7 @@ def end_hook(ctx: Context, access: Access, name: str, spec: HookSpec, *, leaves:
     if spec.last and (ssh or spec.here):
         ctx.run.record(Action(Verb.END_HOOK, access.host, name))
         # The host removes the record itself, so that a run after a killed one does not repeat the command.
-        _run(ctx, access, name, spec, spec.last if spec.here else f"{spec.last}\nrm -f {record}")
+        _run(ctx, access, name, spec, spec.last if spec.here else f"{spec.last}\nsync\nrm -f {record}")
     if ssh:
         ssh.remove(record)
 

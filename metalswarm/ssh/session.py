@@ -63,10 +63,13 @@ WRITE = read_script(__package__, "write_files.sh")
 # Prints the paths that existed.
 REMOVE = """
 for path; do
+  shift
   [ -e "$path" ] || [ -L "$path" ] || continue
   rm -f -- "$path"
   printf '%s\\n' "$path"
+  set -- "$@" "$(dirname -- "$path")"
 done
+[ "$#" -eq 0 ] || sync -- "$@"
 """
 
 

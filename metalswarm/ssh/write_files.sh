@@ -33,7 +33,12 @@ write() (
   if command -v restorecon >/dev/null 2>&1; then restorecon -- "$path" || true; fi
   printf '%s\n' "$path"
 )
-while [ "$#" -gt 0 ]; do
+# Each file's four arguments give way to its directory, which has the new name only after a sync.
+left=$(($# / 4))
+while [ "$left" -gt 0 ]; do
   write "$1" "$2" "$3" "$4"
+  case $1 in */*) set -- "$@" "${1%/*}/" ;; *) set -- "$@" . ;; esac
   shift 4
+  left=$((left - 1))
 done
+[ "$#" -eq 0 ] || sync -- "$@"

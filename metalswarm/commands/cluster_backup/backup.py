@@ -142,9 +142,11 @@ tar -C "$folder.new" --strip-components=1 -xzf -
 [ -s "$folder.new/docker-state.json" ]
 # Without it, the engine starts in no swarm. `swarm init` then accepts certificates that have expired since the backup.
 rm "$folder.new/docker-state.json"
+sync -f "$folder.new"
 rm -rf "$folder.old"
 [ ! -e "$folder" ] || mv "$folder" "$folder.old"
 mv "$folder.new" "$folder"
+sync "$(dirname "$folder")"
 """
 
 # Prints the time of the last write to the raft log, or nothing if the host is no manager.

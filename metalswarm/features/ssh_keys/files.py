@@ -21,7 +21,7 @@ _APPEND = f"""
 {LOCK}
 {KEY_FILES}
 append_key "$@"
-sync "$2"
+sync "$2" "$(dirname "$(readlink -f "$2")")"
 """
 
 # Arguments: file, commands of sed.
@@ -29,7 +29,7 @@ _DELETE = f"""
 # revoke keys
 {LOCK}
 sed -i --follow-symlinks "$2" "$1"
-sync "$1"
+sync "$1" "$(dirname "$(readlink -f "$1")")"
 """
 
 
