@@ -25,7 +25,7 @@ def test_an_older_release_warns_and_changes_no_resource(stack, tmp_path):
 
     plan_inputs(state)["release"] = "99.0.0"
     (tmp_path / "state.json").write_text(json.dumps({"version": 3, "deployment": state}))
-    stack.run("stack", "import", "--file", str(tmp_path / "state.json")).expect()
+    stack.run("stack", "import", "--stack", stack.stack, "--file", str(tmp_path / "state.json")).expect()
     assert "Metalswarm 99.0.0 made the last update" in stack.preview().expect().output
     update = stack.up().expect()
     assert "Metalswarm 99.0.0 made the last update" in update.output

@@ -346,3 +346,12 @@ def test_a_cluster_whose_services_are_unknown_is_not_deleted(
     refusal = pytest.raises(PlanRefused, match=r"(?s)it is unknown which services.*set `hosts.n1.lost: true`")
     with refusal if refused else nullcontext():
         PROVIDER.update("x", last_update(before), news)
+
+
+def test_another_release_alone_changes_nothing_but_the_stored_release(begin) -> None:
+    fleet = begin()
+    inputs = checked({}, wanted(fleet))
+    made = PROVIDER.create({**inputs, "release": "99.0.0"})
+    later = checked({**inputs, "release": "99.0.0"}, wanted(fleet))
+    assert later["release"] == inputs["release"]
+    assert not PROVIDER.diff(made.id, arriving(made.outs), later).changes
