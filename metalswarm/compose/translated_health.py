@@ -29,7 +29,7 @@ def adapt_health_check(service: Service) -> None:
 
 
 def _add_start_period(service: Service) -> None:
-    """A database may need long for its recovery. A service with shared volumes is rolled back like a stateless one."""
+    """Give a database time for its recovery. A service with shared volumes counts as stateless."""
     has_data = service.consumer.exclusive or service.consumer.other_data
     service.keys["healthcheck"]["start_period"] = _START_PERIOD_WITH_DATA if has_data else _START_PERIOD
     if has_data and is_routed(service.keys):
