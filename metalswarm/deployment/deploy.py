@@ -20,6 +20,7 @@ from metalswarm.deployment.cleanup import make_way, read_contents, remove_unused
 from metalswarm.deployment.command import normalise_on
 from metalswarm.deployment.drift import CLOSED_PORT, FAILED_UPDATE, digest_services
 from metalswarm.deployment.failure import explain_failures
+from metalswarm.deployment.gate import Gate
 from metalswarm.deployment.ingress import closed_services
 from metalswarm.deployment.late_defaults import with_late_defaults
 from metalswarm.deployment.manager import newest_manager
@@ -68,6 +69,7 @@ def deploy_stacks(
     warn: Callable[[str], None],
     before: Mapping[str, Step],
     after: Mapping[str, Step],
+    gate: Callable[[Context], Gate],
 ) -> dict[str, str]:
     """Release the Docker stacks that the preview has named. One that waits or fails does not hold up the others.
 
@@ -93,7 +95,7 @@ def deploy_stacks(
     releases, turn = plan_releases(prepared, plan, scope, services), Turn(ctx, cluster, binding)
 
     # 2. Release the stacks side by side. Each one fetches its images, runs its jobs, then updates its services.
-    steps = Steps(ctx, cluster, managers, releases, services, scope, turn, before, warn)
+    steps = Steps(ctx, cluster, managers, releases, services, scope, turn, before, warn, gate)
     steps.run(plan)
 
     # 3. Record which stacks have succeeded, and which versions have failed.
@@ -112,7 +114,8 @@ def deploy_stacks(
 
 def _stays_stopped(release: Release, scope: Scope) -> bool:
     """Files that have been released before stay the way back, also if they fail now."""
-    return release.name in scope.stacks - scope.proved and blames_version(release.failures.values())
+    is_at_fault = bool(release.unreachable) or blames_version(release.failures.values())
+    return release.name in scope.stacks - scope.proved and is_at_fault
 
 
 def _record_successes(

@@ -77,10 +77,12 @@ class _Failure:
             if _is_rolled_back(self._entries.get(name, {})):  # the failure was noted before the rollback ended
                 problem = problem.replace("rollback started", "rollback completed")
             yield f"service {name}: {replace(state, problem=problem)}"
+        yield from (problem.what for problem in self._release.unreachable.values())
 
     def cures(self) -> Iterator[str]:
         for name, state in self._release.failures.items():
             yield advise(self._swarm, name, state.cause)
+        yield from (problem.next_step for problem in self._release.unreachable.values())
 
     def versions(self) -> Iterator[str]:
         for name, entry in sorted(self._entries.items()):

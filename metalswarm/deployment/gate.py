@@ -11,7 +11,7 @@ from metalswarm.deployment.objects import Entry
 
 
 class Gate(Protocol):
-    """Problems are listed by the name of their service. With any, the release of that Docker stack has failed."""
+    """The judge of one Docker stack's release, which fails with any problem. Problems are listed by service."""
 
     def watches(self, stack: Deployment) -> bool:
         """Return False if the other methods have nothing to do for this stack."""
@@ -29,5 +29,5 @@ class Gate(Protocol):
         :param before: the services before the update.
         """
 
-    def close(self, stack: str) -> None:
+    def close(self) -> None:
         """Remove what `admit` has left running."""

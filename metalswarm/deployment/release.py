@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
+from metalswarm.advice import Problem
 from metalswarm.compose.deployment import Deployment
 from metalswarm.compose.prepare import Prepared
 from metalswarm.compose.stages import Dependencies, Stage
@@ -29,6 +30,7 @@ class Release:
     :ivar ports: those that a service hands over only then, by its ID.
     :ivar deployed: services of the stages that have begun.
     :ivar refusal: error of `docker stack deploy`.
+    :ivar unreachable: services that the gate has refused.
     :ivar error: has ended its steps early.
     :ivar company: what its wait for services shares with the other stacks.
     :ivar is_prepared, is_complete: it has taken the steps before its first change, and all steps.
@@ -43,6 +45,7 @@ class Release:
     deployed: frozenset[str] = frozenset()
     refusal: str = ""
     failures: dict[str, ServiceState] = field(default_factory=dict)
+    unreachable: dict[str, Problem] = field(default_factory=dict)
     error: MetalError | None = None
     company: Company | None = None
     is_prepared: bool = False
@@ -70,11 +73,11 @@ class Release:
 
     @property
     def has_failed(self) -> bool:
-        return bool(self.refusal or self.failures)
+        return bool(self.refusal or self.failures or self.unreachable)
 
     @property
     def failed_services(self) -> set[str]:
-        return {*self.failures}
+        return {*self.failures, *self.unreachable}
 
     @property
     def has_succeeded(self) -> bool:
@@ -84,6 +87,7 @@ class Release:
     def reason(self) -> str:
         """The cause of its failure, in one line."""
         failures = [f"service {name}: {state}" for name, state in self.failures.items()]
+        failures += (problem.what.partition("\n")[0] for problem in self.unreachable.values())
         return "; ".join(filter(None, (self.refusal, *failures))) or (self.error.brief if self.error else "")
 
     @property

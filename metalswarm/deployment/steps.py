@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import closing
 from dataclasses import dataclass, field, replace
 from functools import partial
 
+from metalswarm.compose.names import HTTPS
 from metalswarm.compose.stages import Stage
 from metalswarm.context import Context
 from metalswarm.deployment.changed import Bound, rebound, service_actions, with_bindings
 from metalswarm.deployment.cleanup import make_way, read_contents
 from metalswarm.deployment.dependencies import Clearing, awaited_stack, neighbours_of, plan_clearings
 from metalswarm.deployment.drift import describe_left_alone, digest_service, is_as_recorded
+from metalswarm.deployment.gate import Gate
 from metalswarm.deployment.images import resolve_rule
 from metalswarm.deployment.ingress import open_ports
 from metalswarm.deployment.manager import deploy_stack, forget_hand_image, update_service
@@ -47,6 +50,7 @@ class Steps:
 
     :ivar before: the services before the update, as the API lists them.
     :ivar preparations: steps before the first change of a stack, by its name.
+    :ivar gate: makes the gate of one stack, which reports its progress to that context.
     :ivar digests: of each service after its last release. The steps renew those of the services that they change.
     :ivar errors: that belong to no single stack.
     """
@@ -60,6 +64,7 @@ class Steps:
     turn: Turn
     preparations: Mapping[str, Step]
     warn: Callable[[str], None]
+    gate: Callable[[Context], Gate]
     digests: dict[str, str] = field(default_factory=dict)
     errors: list[MetalError] = field(default_factory=list)
     _intact: set[str] = field(default_factory=set)
@@ -140,6 +145,8 @@ class _StackSteps:
         self._steps, self._release, self._clearing, self._cluster = steps, release, clearing, steps.cluster
         self._ctx = steps.ctx.with_run(replace(steps.ctx.run, progress=self._tell))
         self._managers = any_manager(self._ctx, steps.cluster)
+        self._gate = steps.gate(self._ctx)
+        self._bound: Bound | None = None
         self._unchanged: set[str] = set()
         self._last_stage = release.stages[-1].services
         self._late_removals = StackPlan(services=release.removals, ports=release.ports)
@@ -152,9 +159,11 @@ class _StackSteps:
         try:
             self._prepare()
             self._make_way()
-            while release.continues:
-                self._run_stage()
-            self._verify()
+            with closing(self._gate):
+                while release.continues:
+                    self._run_stage()
+                self._verify()
+                self._confirm()
             release.is_complete = True
         except MetalError as error:
             release.error = error
@@ -209,6 +218,8 @@ class _StackSteps:
         release = self._release
         self._await_stacks(self._awaited_stack)
         self._guard_paused_updates()
+        if not release.has_failed:
+            self._admit(release.stages[0])
         if release.has_failed:
             return
         stage = release.stages[0]
@@ -234,6 +245,23 @@ class _StackSteps:
         elif paused:
             release.put_off(paused)
 
+    def _admit(self, stage: Stage) -> None:
+        """Let the gate try the new versions. That may take minutes, so other stacks can change services meanwhile."""
+        release = self._release
+        stack = release.part(stage.services)
+        if not self._gate.watches(stack):
+            return
+        if self._bound is None and any(service.get("volumes") for service in stack.document["services"].values()):
+            self._steps.turn.deploy(self._ctx, release.name, self._note_bindings)
+        release.unreachable = self._gate.admit(with_bindings(stack, self._bound or {}), self._resolve_rule())
+
+    def _note_bindings(self, bound: Bound) -> None:
+        self._bound = bound
+
+    def _resolve_rule(self) -> str:
+        with open_record(self._ctx, self._cluster) as record:
+            return resolve_rule(self._release.stack, record.images())
+
     def _awaited_stack(self) -> str:
         releases = self._steps.releases
         earlier = releases[: [release.name for release in releases].index(self._release.name)]
@@ -245,6 +273,7 @@ class _StackSteps:
 
     def _deploy(self, stage: Stage, scheduled: Sequence[Entry], cuts_runs: bool, bound: Bound) -> None:
         release = self._release
+        self._note_bindings(bound)
         with holding_runs(self._ctx, self._cluster, scheduled) as is_idle:
             if not (is_idle or cuts_runs):
                 return
@@ -260,10 +289,8 @@ class _StackSteps:
         self._tell(f"deploying {', '.join(sorted(services))}")
         for entry in _entries(self._managers, services):
             forget_hand_image(ctx, self._managers, entry, str(release.services[name_of(entry)]["image"]))
-        with open_record(ctx, cluster) as record:
-            resolve = resolve_rule(release.stack, record.images())
         stack = with_bindings(release.part(services), bound)
-        release.refusal = deploy_stack(ctx, cluster, self._managers, stack, resolve)
+        release.refusal = deploy_stack(ctx, cluster, self._managers, stack, self._resolve_rule())
         after, seed = _entries(self._managers, services), ctx.credentials.seed()
         for action in service_actions(cluster, [stack], steps.before, after, seed, steps.digests):
             ctx.run.record(action)
@@ -291,6 +318,17 @@ class _StackSteps:
         named = release.deployed if release.name in steps.scope.unfinished else steps.scope.repairs
         closed = open_ports(self._ctx, self._cluster, self._managers, release.deployed, steps.before, named, steps.warn)
         release.note_failures({name: state for name, state in closed.items() if name not in release.failures})
+
+    def _confirm(self) -> None:
+        """Ask the proxies, after this update has started or restarted them."""
+        steps, release = self._steps, self._release
+        if release.has_failed or not self._gate.watches(release.part(release.deployed)):
+            return
+        proxies = [other for other in steps.releases if other.name == HTTPS and (other.stages or other.deployed)]
+        if any(not other.is_over for other in proxies):
+            steps.turn.leave(release.name)  # the proxies may wait for a host that needs the turn
+            self._await_stacks(lambda: "" if all(other.is_over for other in proxies) else f"stack {HTTPS}")
+        release.unreachable = self._gate.confirm(release.stack, release.deployed, steps.before)
 
     def _await(self, services: Collection[str], unchanged: Collection[str] = ()) -> None:
         self._release.note_failures(

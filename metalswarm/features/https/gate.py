@@ -34,11 +34,11 @@ _ASKED_TASKS = 3
 
 
 class RouteGate:
-    """The :class:`metalswarm.deployment.gate.Gate` of a cluster. Each Docker stack may call it from its own thread."""
+    """The :class:`metalswarm.deployment.gate.Gate` of a Docker stack. Without `https`, it does nothing."""
 
     def __init__(self, ctx: Context, cluster: str, root: Path, warn: Callable[[str], None]) -> None:
         self._ctx, self._cluster, self._root, self._warn = ctx, cluster, root, warn
-        self._trials: dict[str, set[str]] = {}
+        self._trials: set[str] = set()
 
     @cached_property
     def _probes(self) -> Probes:
@@ -54,7 +54,7 @@ class RouteGate:
         verdicts = in_parallel(lambda name: trials[name].judge(self._warn), trials)
         for name in candidates:
             if not (name in trials and trials[name].serves):
-                self._remove(stage.name, f"{stage.name}_{trial_name(stage.name, name)}")
+                self._remove(f"{stage.name}_{trial_name(stage.name, name)}")
         return {candidates[name].name: problem for name, problem in verdicts.items() if problem}
 
     def confirm(self, stack: Deployment, deployed: Collection[str], before: Sequence[Entry]) -> dict[str, Problem]:
@@ -65,9 +65,9 @@ class RouteGate:
         confirmation = Confirmation(self._ctx, self._cluster, self._probes, labels, existing)
         return confirmation.judge(self._names_of_other_stacks(stack.name), self._warn)
 
-    def close(self, stack: str) -> None:
-        for name in sorted(self._trials.get(stack, ())):
-            self._remove(stack, name)
+    def close(self) -> None:
+        for name in sorted(self._trials):
+            self._remove(name)
 
     def _routed(self, stack: Deployment) -> dict[str, Entry]:
         if self._ctx.fleet.clusters[self._cluster].https is None:
@@ -111,8 +111,8 @@ class RouteGate:
         names = {name: trial_name(stage.name, name) for name in candidates}
         copies = {names[name]: trial_settings(candidates[name].name, services[name]) for name in candidates}
         for copy in copies:  # a killed update may have left it, with its task
-            self._remove(stage.name, f"{stage.name}_{copy}")
-        self._trials.setdefault(stage.name, set()).update(f"{stage.name}_{copy}" for copy in copies)
+            self._remove(f"{stage.name}_{copy}")
+        self._trials.update(f"{stage.name}_{copy}" for copy in copies)
         if all(keeps_image(candidates[name].current, services[name]["image"]) for name in candidates):
             resolve = "never"
         stack = replace(stage, document={**stage.document, "services": copies})
@@ -128,10 +128,10 @@ class RouteGate:
             for name, candidate in candidates.items()
         }
 
-    def _remove(self, stack: str, service: str) -> None:
+    def _remove(self, service: str) -> None:
         with self._probes.managers() as api:
             api.service_remove(service)
-        self._trials.get(stack, set()).discard(service)
+        self._trials.discard(service)
 
     def _names_of_other_stacks(self, stack: str) -> set[str]:
         """Return the names of the middlewares and services of Traefik that they define."""
