@@ -51,6 +51,7 @@ class DockerStacksProvider(HostResource):
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
         from metalswarm.compose.names import HTTPS, PORTAINER
         from metalswarm.deployment.deploy import deploy_stacks
+        from metalswarm.features.https.gate import RouteGate
         from metalswarm.features.https.release import await_managers, provide_certificates
         from metalswarm.portainer.registration import register
         from metalswarm.portainer.update import prepare_update
@@ -93,6 +94,7 @@ class DockerStacksProvider(HostResource):
                 warn=process.warn,
                 before={PORTAINER: prepare_update, HTTPS: await_managers},
                 after={PORTAINER: register, HTTPS: partial(provide_certificates, warn=process.warn)},
+                gate=partial(RouteGate, cluster=str(props["cluster"]), root=Path.cwd(), warn=process.warn),
             )
             volumes.warn_of_unbound()
             volumes.verify()

@@ -115,6 +115,7 @@ class HttpsStatus(FeatureStatus):
 
     :ivar answers: see :func:`ask_managers`.
     :ivar proxies: see :func:`ask_proxies`.
+    :ivar wants_api: `https.options` turns Traefik's API on, so a router may lead to it.
     """
 
     key = NAME
@@ -122,6 +123,7 @@ class HttpsStatus(FeatureStatus):
     cluster: str
     answers: Mapping[str, list[DomainReport] | str]
     proxies: Mapping[str, RouteReport | str] = field(default_factory=dict)
+    wants_api: bool = False
 
     @property
     def routes(self) -> Routes:
@@ -153,7 +155,15 @@ class HttpsStatus(FeatureStatus):
             if isinstance(why, str)
         ]
         certificates = filter(None, (domain.problem(self.cluster) for domain in self.domains()))
-        return [*self.routes.problems(), *certificates, *unknown]
+        return [*self.routes.problems(), *self._published_api(), *certificates, *unknown]
+
+    def _published_api(self) -> Iterator[Problem]:
+        routers = {router for report in self.routes.reports().values() for router in report.api_routers}
+        for router in () if self.wants_api else sorted(routers):
+            what = (
+                f"{self.cluster}: the router {router} publishes Traefik's API, which shows all routes and credentials"
+            )
+            yield Problem(what, f"remove the labels `traefik.http.routers.{router}.*` from their service")
 
     def lines(self) -> list[str]:
         good = (domain.report for domain in self.domains() if not domain.problem(self.cluster))
@@ -185,4 +195,5 @@ def observe(ctx: Context, view: ClusterView) -> HttpsStatus | None:
     if Routes(cluster.name, proxies).faults():
         ctx.run.pause(_RECHECK_SECONDS)
         proxies = ask_proxies(ctx, cluster)
-    return HttpsStatus(cluster.name, ask_managers(ctx, cluster), proxies)
+    wants_api = any(option.lower().startswith("--api") for option in cluster.https.options)
+    return HttpsStatus(cluster.name, ask_managers(ctx, cluster), proxies, wants_api)

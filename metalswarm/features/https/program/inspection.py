@@ -25,6 +25,7 @@ from .routes import (
     RoutedService,
     RouteFault,
     RouteReport,
+    api_routers,
     is_enabled,
     is_proxy_error,
     is_serving,
@@ -53,15 +54,15 @@ def inspect_routes(
             return None
         with ThreadPoolExecutor(_THREADS) as inside:
             proxy = _Proxy(engine, container, inside)
-            routed = [*_routed_services(engine, names, proxy.configuration())]
+            traefik = proxy.configuration()
+            routed = [*_routed_services(engine, names, traefik)]
             faults = proxy.faults(routed)
     except EngineError as error:
         raise HttpsError(f"Docker Engine does not answer: {error}") from error
     services = [service for service, _ in routed]
     domains = {domain: service.name for service in services for domain in sorted(service.secure_domains())}
-    report = RouteReport(
-        faults, uncertified={domain: name for domain, name in domains.items() if not is_certified(domain)}
-    )
+    uncertified = {domain: name for domain, name in domains.items() if not is_certified(domain)}
+    report = RouteReport(faults, uncertified=uncertified, api_routers=api_routers(traefik))
     faulty = {fault.service for fault in faults}
     _visit_all(settings.address, [service for service in services if service.name not in faulty], report)
     return report

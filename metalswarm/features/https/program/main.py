@@ -28,11 +28,15 @@ from .settings import JOINED, HttpsError, Settings
 from .store import Store, write_file
 from .swarm import wanted_domains
 
+_OBSTACLE = "obstacle"
+"""File with the reason why this host's last renewal could not even begin its orders."""
+
 
 def renew(store: Store, *forced: str) -> None:
     domains = wanted_domains(store.settings)
     if unknown := sorted({*forced} - {*domains}):
         raise HttpsError(f"no service has the domain {unknown[0]}; known: {', '.join(domains) or 'none'}")
+    obstacle = ""
     try:
         store.sync()
         records = store.records()
@@ -40,7 +44,11 @@ def renew(store: Store, *forced: str) -> None:
         is_ordering = any(attempt.failures and not attempt.error for attempt in map(records.attempt, domains))
         if forced or is_ordering or due_domains(records, domains):
             store.consul.run_locked([sys.executable, "-IS", store.settings.home, "order", *forced])
+    except HttpsError as error:
+        obstacle = str(error)
+        raise
     finally:
+        write_file(Path(store.settings.home, _OBSTACLE), obstacle)
         _write_faults(store, domains)
     if failed := [domain for domain in forced if store.records().attempt(domain).error]:
         raise HttpsError(f"no new certificate for {', '.join(failed)}")
@@ -61,7 +69,7 @@ def order_under_lock(store: Store, *forced: str) -> None:
 def report(store: Store) -> None:
     records, reports = store.records(), []
     for domain in wanted_domains(store.settings):
-        fault = records.fault(domain, time.time())
+        fault = records.fault(domain, time.time(), _read_obstacle(store))
         if certificates := records.certificates(domain):
             expires = day(min(certificate.ends for certificate in certificates))
             is_stale = serves_another(store.settings.address, domain, certificates)
@@ -93,9 +101,14 @@ def replace_own(store: Store) -> None:
 
 def _write_faults(store: Store, domains: list[str]) -> None:
     """Write the file that `notify` reads."""
-    records = store.records()
-    lines = (f"{domain} {fault}\n" for domain in domains if (fault := records.fault(domain, time.time())))
+    records, obstacle = store.records(), _read_obstacle(store)
+    lines = (f"{domain} {fault}\n" for domain in domains if (fault := records.fault(domain, time.time(), obstacle)))
     write_file(Path(store.settings.home, "faults"), "".join(lines))
+
+
+def _read_obstacle(store: Store) -> str:
+    file = Path(store.settings.home, _OBSTACLE)
+    return " ".join(file.read_text().split()) if file.exists() else ""
 
 
 def _log(line: str) -> None:

@@ -97,9 +97,12 @@ class Records:
         issued = self._issued(domain)
         return not self.own(domain) and (issued is None or now >= issued.renews)
 
-    def fault(self, domain: str, now: float) -> str:
-        """Return an empty text if all is well, or if the first order has no result yet."""
-        certificates, error = self.certificates(domain), self.attempt(domain).error
+    def fault(self, domain: str, now: float, obstacle: str = "") -> str:
+        """Return an empty text if all is well, or if the first order has no result yet.
+
+        :param obstacle: why no order can be made at all. It counts only for a domain that needs one.
+        """
+        certificates, error = self.certificates(domain), obstacle or self.attempt(domain).error
         if not certificates:
             return error and f"{domain} has no certificate: {error}"
         first = min(certificates, key=lambda certificate: certificate.ends)

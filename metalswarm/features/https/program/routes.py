@@ -49,16 +49,18 @@ class RouteReport:
     """The routes of one proxy.
 
     :ivar answers: the application's HTTP status, by URL.
+    :ivar api_routers: routers of services that lead to Traefik's own API.
     :ivar uncertified: services by the domains that are routed to them, but for which no certificate is ordered.
     """
 
     faults: list[RouteFault] = field(default_factory=list)
     answers: dict[str, int] = field(default_factory=dict)
     uncertified: dict[str, str] = field(default_factory=dict)
+    api_routers: list[str] = field(default_factory=list)
 
     @classmethod
     def of(cls, content: Mapping[str, Any]) -> RouteReport:
-        return cls([RouteFault(**fault) for fault in content["faults"]], content["answers"], content["uncertified"])
+        return cls(**{**content, "faults": [RouteFault(**fault) for fault in content["faults"]]})
 
 
 @dataclass(frozen=True)
@@ -155,6 +157,11 @@ class RoutedService:
         for part in sorted({part.strip() for value in values for part in value.split(",")}, key=len, reverse=True):
             reason = reason.replace(part, "...") if len(part) > 3 else reason
         return re.sub(r"(error parsing \w+User: ).*", r"\1...", reason)
+
+
+def api_routers(traefik: Mapping[str, Mapping[str, Entry]]) -> list[str]:
+    users = traefik.get("services", {}).get("api@internal", {}).get("usedBy", ())
+    return sorted(name.removesuffix("@swarm") for name in users if name.endswith("@swarm"))
 
 
 def lower_keys(labels: Mapping[str, str]) -> dict[str, str]:

@@ -190,6 +190,15 @@ def test_a_proxy_starts_without_consul(cluster, shop):
         assert cluster.await_site("shop.test") == shop
 
 
+def test_an_order_that_consul_blocks_is_reported(cluster, shop):
+    serve(cluster, "shop.test", "blocked.test")
+    with cluster.without_consul():
+        cluster.managers[0].run("renew", fails=True)
+        (fault,) = cluster.managers[0].faults().splitlines()
+        assert fault.startswith("blocked.test blocked.test has no certificate: Consul does not answer")
+        assert "Consul does not answer" in problems(cluster)[0].what
+
+
 @pytest.mark.parametrize("event", ["Consul loses its data", "an entry is damaged", "the seed is rotated"])
 def test_a_new_manager_gets_the_certificate_without_an_order(cluster, shop, event):
     first, second = cluster.managers

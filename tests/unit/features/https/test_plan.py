@@ -46,6 +46,13 @@ def test_a_renewal_that_never_runs_becomes_a_fault_before_the_expiry(days, is_du
         )
 
 
+def test_a_renewal_that_cannot_begin_is_a_fault_as_soon_as_it_is_due():
+    records = Records({Records({}, "ca").name("certificate", "shop.test"): CERTIFICATE}, "ca")
+    assert not records.fault("shop.test", 59 * DAY, "no leader")
+    assert records.fault("shop.test", 60 * DAY, "no leader").endswith("and was not renewed: no leader")
+    assert records.fault("new.test", 0, "no leader") == "new.test has no certificate: no leader"
+
+
 def test_lets_encrypt_is_never_asked_for_the_domains_of_examples_and_tests():
     assert all(is_refused_by(LETS_ENCRYPT, domain) for domain in ("shop.example.net", "example.com", "shop.test"))
     assert not is_refused_by(LETS_ENCRYPT, "test.unreserved")

@@ -173,6 +173,18 @@ def test_the_api_is_not_served_to_visitors(site):
     assert site.get("127.0.0.1", "/api/rawdata", "http").status_code == 301
 
 
+def test_a_label_that_publishes_the_api_is_a_fault_unless_the_options_ask_for_the_api(site):
+    before, labels = site.swarm.services, router("dash", "Host(`dash.test`)", service="api@internal")
+    site.swarm.services = [*before, {"ID": "dash", "Spec": {"Name": "dash", "Labels": labels}}]
+    try:
+        wait_for("Traefik has the router", lambda: not site.ask("dash").faults)
+        status = HttpsStatus("blue", {"n1": []}, {"n1": site.ask("dash")})
+    finally:
+        site.swarm.services = before
+    assert "the router dash publishes Traefik's API" in status.problems()[0].what
+    assert not replace(status, wants_api=True).problems()
+
+
 def test_a_trial_gets_the_visitors_and_keeps_the_middlewares_of_its_service(site):
     def labels(port):
         return router("shop", "Host(`shop.test`)", port, middlewares="guard@swarm", service="shop") | {
