@@ -36,6 +36,8 @@ class Https(Feature[HttpsRole, State]):
             return Line(f"lego, openssl and python3 are installed, to obtain HTTPS certificates from {issuer}")
         if old.server != new.server:
             return Line(f"the HTTPS certificates are replaced with new ones from {issuer}")
+        if old.seed_number != new.seed_number:
+            return Line(f"the HTTPS certificates are replaced with new ones from {issuer}, which have new keys")
         if replace(old, proxies=new.proxies) == new:
             return Line("the list of HTTPS proxies is updated")
         return Line(f"the renewal of HTTPS certificates from {issuer} is updated")

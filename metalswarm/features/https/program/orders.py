@@ -66,7 +66,7 @@ def _obtain(store: Store, domain: str) -> None:
     settings, records = store.settings, store.records()
     if is_refused_by(settings.server, domain):
         raise HttpsError("Let's Encrypt issues no certificates for reserved names")
-    account = records.name("account", settings.email.encode().hex())
+    account = records.account(settings.email)
     with tempfile.TemporaryDirectory(dir=settings.home) as directory:
         work = Path(directory)
         for path, text in records.entries.get(account, {}).items():
@@ -74,6 +74,7 @@ def _obtain(store: Store, domain: str) -> None:
         try:
             _run_lego(settings, work, domain)
             store.save(records.name("certificate", domain), asdict(_read_certificate(work, domain)))
+            store.save(records.name("seed", domain), {"number": settings.seed_number})
         finally:  # servers also limit the number of new accounts
             files = filter(Path.is_file, work.glob("accounts/**/*"))
             store.save(account, {str(file.relative_to(work)): file.read_text() for file in files})

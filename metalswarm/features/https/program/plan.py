@@ -65,10 +65,14 @@ class Attempt:
 
 @dataclass(frozen=True)
 class Records:
-    """The entries that the managers share, as one with this ACME server reads them."""
+    """The entries that the managers share, as one with this ACME server reads them.
+
+    :ivar seed_number: whoever had an earlier seed could read the private keys of its time.
+    """
 
     entries: Mapping[str, Any]
     server: str
+    seed_number: int = 1
 
     def name(self, kind: str, subject: str) -> str:
         """Return an entry's name. Managers that disagree about the server must not undo each other's work."""
@@ -95,7 +99,12 @@ class Records:
 
     def needs_order(self, domain: str, now: float) -> bool:
         issued = self._issued(domain)
-        return not self.own(domain) and (issued is None or now >= issued.renews)
+        has_old_key = self.entries.get(self.name("seed", domain), {"number": 1})["number"] < self.seed_number
+        return not self.own(domain) and (issued is None or now >= issued.renews or has_old_key)
+
+    def account(self, email: str) -> str:
+        """Return the name of the ACME account's entry. Its key can order certificates, so each seed has its own."""
+        return self.name("account", email.encode().hex() + (f"-{self.seed_number}" if self.seed_number > 1 else ""))
 
     def fault(self, domain: str, now: float, obstacle: str = "") -> str:
         """Return an empty text if all is well, or if the first order has no result yet.

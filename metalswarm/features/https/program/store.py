@@ -34,7 +34,8 @@ class Store:
         self._file, self._key = Path(settings.home, "entries.json"), Path(settings.home, "key")
 
     def records(self) -> Records:
-        return Records({name: entry.value for name, entry in self._load().items()}, self.settings.server)
+        entries = {name: entry.value for name, entry in self._load().items()}
+        return Records(entries, self.settings.server, self.settings.seed_number)
 
     def save(self, name: str, value: Any) -> None:
         """Write to the disk first, so that a new certificate outlasts a failure of Consul."""

@@ -219,6 +219,17 @@ def test_a_new_manager_gets_the_certificate_without_an_order(cluster, shop, even
     assert cluster.await_site("shop.test") == shop
 
 
+def test_a_new_seed_gives_a_site_a_new_key(cluster, shop):
+    for manager in cluster.managers:
+        manager.configure(seed_number=manager.settings.seed_number + 1)
+    cluster.managers[0].pass_time("shop.test", 600)
+    cluster.managers[0].run("renew")
+    renewed = cluster.await_site("shop.test", former=shop)
+    cluster.managers[0].pass_time("shop.test", 600)
+    cluster.managers[0].run("renew")
+    assert cluster.await_site("shop.test") == renewed
+
+
 def test_a_proxy_that_does_not_serve_its_hosts_copy_is_reported(cluster, shop):
     second = cluster.managers[1]
     second.timer.close()

@@ -53,6 +53,17 @@ def test_a_renewal_that_cannot_begin_is_a_fault_as_soon_as_it_is_due():
     assert records.fault("new.test", 0, "no leader") == "new.test has no certificate: no leader"
 
 
+def test_a_new_seed_replaces_each_private_key_once():
+    name = Records({}, "ca").name
+    entries = {name("certificate", "shop.test"): CERTIFICATE}
+    old, new = Records(entries, "ca"), Records(entries, "ca", seed_number=2)
+    assert [records.needs_order("shop.test", DAY) for records in (old, new)] == [False, True]
+    assert new.served() == old.served()
+    assert new.account("ops@shop.test") != old.account("ops@shop.test")
+    entries[name("seed", "shop.test")] = {"number": 2}
+    assert not new.needs_order("shop.test", DAY)
+
+
 def test_lets_encrypt_is_never_asked_for_the_domains_of_examples_and_tests():
     assert all(is_refused_by(LETS_ENCRYPT, domain) for domain in ("shop.example.net", "example.com", "shop.test"))
     assert not is_refused_by(LETS_ENCRYPT, "test.unreserved")
