@@ -38,6 +38,7 @@ nav:
       - applications/compose.md
       - applications/push-images.md
       - applications/https.md
+      - applications/routes.md
       - applications/floating-address.md
       - applications/portainer.md
       - applications/stackengine.md
