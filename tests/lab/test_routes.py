@@ -30,7 +30,11 @@ class Shop:
             "manager": {"driver": "none"},
             "safe_updates": True,
             "stacks": {"shop": "shop.yml"},
-            "https": {"email": "ops@example.net", "certificates": [{"file": self.chain.name, "key": "own"}]},
+            "https": {
+                "email": "ops@example.net",
+                "server": "https://127.0.0.1:14000/dir",  # never asked, because the certificate covers the domain
+                "certificates": [{"file": self.chain.name, "key": "own"}],
+            },
         }
 
     def write(self, version: str, bind: str, port: int, labels: dict[str, str] | None = None) -> None:
