@@ -102,7 +102,7 @@ class Confirmation:
         return route_problem(fault, fault.service)
 
     def _undo(self, name: str, problem: Problem) -> Problem:
-        """A service without rollbacks may have changed its data, so it gets only its former labels back."""
+        """Undo the change. A service without rollbacks may have changed its data, so only its labels go back."""
         old, managers = self._before.get(name), self._probes.managers
         with managers() as api:
             new = api.service(name)

@@ -61,7 +61,7 @@ def general_cure(service: str, port: int) -> str:
 
 
 def _address(digits: str) -> _Address:
-    """The kernel writes an address as words of 32 bits, each with its lowest byte first."""
+    """Decode an address, which the kernel writes as words of 32 bits, each with its lowest byte first."""
     words = (bytes.fromhex(digits[start : start + 8])[::-1] for start in range(0, len(digits), 8))
     address = ipaddress.ip_address(b"".join(words))
     return getattr(address, "ipv4_mapped", None) or address
