@@ -74,7 +74,7 @@ class Confirmation:
                 return routes if self._has_lasted(faults) else Pending(faults[0].text, last=routes)
             return routes if is_current else Pending("Traefik reads the new labels", last=routes)
 
-        what = f"the proxies serve {', '.join(sorted(self._labels))}"
+        what = f"the proxies have judged the routes of {', '.join(sorted(self._labels))}"
         return wait_until(what, probe, deadline=run.deadline(_PROXY_SECONDS + LONG_PATIENCE))
 
     def _has_lasted(self, faults: Collection[RouteFault]) -> bool:

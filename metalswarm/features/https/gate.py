@@ -98,7 +98,7 @@ class RouteGate:
             answer = self._probes.open_ports(tasks, former | ports)
             return Pending("none runs, or its manager is unreachable", last=None) if answer is None else answer
 
-        open_ports = wait_until("a proxy answers", probe, deadline=self._ctx.run.deadline(_PROXY_SECONDS))
+        open_ports = wait_until("the proxies were asked", probe, deadline=self._ctx.run.deadline(_PROXY_SECONDS))
         if open_ports is None:
             self._warn(f"{name_of(current)} is updated without a trial, because no proxy answers")
         if not (open_ports and open_ports & former):

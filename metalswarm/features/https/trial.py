@@ -110,7 +110,7 @@ class Trial:
             return result
 
         return wait_until(
-            f"the proxy reaches the new version of {self._candidate.name}",
+            f"the trial of {self._candidate.name} has a result",
             probe,
             deadline=self._ctx.run.deadline(start + LONG_PATIENCE + SHORT_PATIENCE),
             next_step="run `metalswarm status`, which shows the state of the proxies",
@@ -170,7 +170,7 @@ class Trial:
             return None if reports else Pending("no proxy answers")
 
         problem = wait_until(
-            f"the proxies send the requests for {self._candidate.name} to its new version",
+            f"the proxies have judged the new routes of {self._candidate.name}",
             probe,
             deadline=self._ctx.run.deadline(2 * SHORT_PATIENCE),
             next_step="run `metalswarm status`, which shows the state of the proxies",
