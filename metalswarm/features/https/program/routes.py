@@ -146,7 +146,7 @@ class RoutedService:
         container = re.sub(r"[^a-zA-Z0-9]+", "[-_.]+", self.name)
         about = re.compile(rf"routerName\W+{re.escape(router)}(?![\w.-])|container\W+{container}[-.]\w+(?![\w-])", re.I)
         for line in reversed(log):
-            reason = re.search(r'(?:error|message)(?:=|":)"((?:[^"\\]|\\.)*)"| ERR (.+?) \w+=', line)
+            reason = re.search(r'(?:error|message)(?:=|":)"((?:[^"\\]|\\.)*)"| ERR (?!\w+=)(.+?) \w+=', line)
             if reason and about.search(line):
                 return (reason[1] or reason[2] or "").replace('\\"', '"')
         return "it has not loaded the labels, and logs no reason"

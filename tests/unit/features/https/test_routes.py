@@ -130,6 +130,7 @@ def test_a_rejected_router_is_reported_with_traefiks_reason(site, service, reaso
     fault = site.faults[service]
     assert fault.kind == REJECTED
     assert reason in fault.reason
+    assert "error=" not in fault.reason
     assert PASSWORD not in repr(site.report)
 
 
