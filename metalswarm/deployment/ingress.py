@@ -2,7 +2,7 @@
 
 A node ignores each task that starts while a task of its service with other ingress ports still runs. So a rolling
 change of ports ends with closed ports, or with only some of the tasks behind them. Source: moby, issue 41364.
-After a second change, a node may also lose rules that it only writes for the first task of a service.
+When an ignored task ends, the node also deletes rules that it only writes for the first task of a service.
 """
 
 from __future__ import annotations
@@ -113,6 +113,8 @@ def open_ports(
         with managers() as api:
             return _survey(ctx, cluster, api, services_named(api, services), _GOSSIP_SECONDS, settling)
 
+    if mixed := {name_of(entry) for entry in entries if ingress_ports(entry) and _had_other_ports(entry)}:
+        Restart(ctx, cluster, managers, mixed).await_old_tasks()
     survey = ask_nodes()
     failures: dict[str, ServiceState] = {}
     if replaced := kept | (survey.gaps.keys() & may_restart):
@@ -200,6 +202,11 @@ def _was_started(before: Entry | None, now: Entry) -> bool:
     if before is None or id_of(before) != id_of(now) or _has_other_ports(before, now):
         return True
     return update_status(now).get("StartedAt") not in (None, update_status(before).get("StartedAt"))
+
+
+def _had_other_ports(service: Entry) -> bool:
+    """Return True if Swarm's last update or rollback of a service has changed its ports."""
+    return "PreviousSpec" in service and _has_other_ports({"Spec": service["PreviousSpec"]}, service)
 
 
 def _has_other_ports(before: Entry, now: Entry) -> bool:

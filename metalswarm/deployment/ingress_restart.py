@@ -34,12 +34,18 @@ class Restart:
         longest = max((own_update_seconds(entry, nodes) for entry in entries), default=0)
         self._seconds = ctx.fleet.deadlines.swarm + longest
 
+    def await_old_tasks(self) -> None:
+        """Wait for the tasks that are stopping. A node changes its rules again when such a task has ended."""
+        self._await("the old tasks have stopped", _have_left)
+
     def in_turn(self) -> dict[str, ServiceState]:
         """Replace the tasks at the pace of each service's updates, so that ports which work stay open."""
-        self._await("the old tasks have stopped", _have_left)
+        self.await_old_tasks()
         self._announce("replacing the tasks")
         self._update(lambda spec: _with_template(spec, ForceUpdate=_counter(spec["TaskTemplate"]) + 1))
-        return self._await("the tasks are replaced", self._are_new)
+        failures = self._await("the tasks are replaced", self._are_new)
+        self.await_old_tasks()
+        return failures
 
     def all_at_once(self) -> dict[str, ServiceState]:
         """Stop all tasks before the first new one starts. Each node then writes all rules of the service again."""

@@ -7,10 +7,11 @@ from types import SimpleNamespace
 
 import pytest
 
+from metalswarm.commands.status.stacks import compare_stacks
 from metalswarm.deployment import ingress
 from metalswarm.deployment.drift import CLOSED_PORT, describe_drift
 from metalswarm.errors import MetalError
-from metalswarm.swarm.advice import SwarmServices, advise
+from metalswarm.swarm.advice import PortProblem, SwarmServices, advise
 from metalswarm.swarm.forwarding import Forwarding
 from tests.waiting import hurried
 
@@ -29,8 +30,12 @@ def service(*ports, update=None):
 def update(monkeypatch):
     """Return a function that runs the step for one service, whose task is on n1."""
 
-    def run(before, now, tables, *, cure="", named=(), placement=None):
-        """:param cure: the kind of restart after which all nodes forward the port."""
+    def run(before, now, tables, *, cure="", named=(), placement=None, afterwards=None):
+        """Run the step.
+
+        :param cure: the kind of restart after which all nodes forward the port.
+        :param afterwards: the tables when the old tasks have ended.
+        """
         result = SimpleNamespace(restarts=[], warnings=[])
         attachment = {"Network": {"Spec": {"Ingress": True}}, "Addresses": ["10.0.0.4/24"]}
         task = {"ServiceID": "web", "NodeID": "n1", "Status": {"State": "running"}, "DesiredState": "running"}
@@ -48,6 +53,7 @@ def update(monkeypatch):
             return {}
 
         ways = SimpleNamespace(in_turn=lambda: restart("in turn"), all_at_once=lambda: restart("at once"))
+        ways.await_old_tasks = lambda: tables.update(afterwards or {})
         for name, value in {
             "connect": lambda ctx, host: host,
             "read_forwarding": read,
@@ -99,6 +105,12 @@ def test_an_unchanged_service_gets_advice_instead_of_a_restart(update):
     assert str(line) == "service site_web restarts, because a node does not forward its published ports"
 
 
+def test_the_nodes_are_asked_when_the_tasks_with_other_ports_have_ended(update):
+    now = {**service(80, update="completed"), "PreviousSpec": service(80, 81)["Spec"]}
+    result = update(service(80, 81), now, everywhere(OPEN), afterwards=everywhere(CLOSED), cure="at once")
+    assert result.restarts == ["in turn", "at once"]
+
+
 def test_a_paused_update_gets_no_more_tasks_of_its_version(update):
     assert not update(service(81), service(80, update="paused"), everywhere(CLOSED)).restarts
 
@@ -131,3 +143,14 @@ def test_a_host_that_no_restart_can_help_is_named(update, tables, warning):
     result = update(service(81), service(80), {"n1": OPEN, "n2": tables})
     assert not result.restarts
     assert warning in result.warnings[0]
+
+
+@pytest.mark.parametrize("is_warning", [False, True])
+def test_status_fails_for_a_closed_port_and_shows_a_warning(is_warning):
+    entry = service(80)
+    entry["Spec"] |= {"Labels": {"com.docker.stack.namespace": "site"}, "Mode": {"Replicated": {"Replicas": 0}}}
+    seen = SwarmServices([entry], closed_ports={"site_web": PortProblem("closed", "cure", is_warning)})
+    (stack,) = compare_stacks("blue", ["site"], seen, {})
+    problems = [(problem.what, problem.next_step) for problem in stack.problems()]
+    assert problems == ([] if is_warning else [("service site_web in blue: closed", "cure")])
+    assert stack.warnings() == (["service site_web in blue: closed; cure"] if is_warning else [])
