@@ -1,4 +1,4 @@
-"""What a node really forwards through the ingress network, compared with the ports and tasks of a service.
+"""The rules with which a node forwards ingress ports, compared with the ports and tasks of a service.
 
 A node sends a published port into its ingress sandbox. A rule there marks the packets, and IPVS spreads each mark over
 the addresses of the tasks. Reading these tables needs no answer from the service, so it works for UDP too.

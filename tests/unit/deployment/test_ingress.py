@@ -147,7 +147,7 @@ def test_a_host_that_no_restart_can_help_is_named(update, tables, warning):
 
 @pytest.mark.parametrize("is_warning", [False, True])
 def test_status_fails_for_a_closed_port_and_shows_a_warning(is_warning):
-    entry = service(80)
+    entry = {**service(80), "CreatedAt": "2026-01-01T00:00:00Z"}
     entry["Spec"] |= {"Labels": {"com.docker.stack.namespace": "site"}, "Mode": {"Replicated": {"Replicas": 0}}}
     seen = SwarmServices([entry], closed_ports={"site_web": PortProblem("closed", "cure", is_warning)})
     (stack,) = compare_stacks("blue", ["site"], seen, {})
