@@ -72,7 +72,7 @@ def test_the_quick_start_keeps_its_ports(pulumi_bin: Path, tmp_path: Path) -> No
         code, said = status(stack)
         assert code == 1, said
         assert "service site_web in blue: ports 80/tcp, 81/tcp are closed on n1" in said, said
-        assert "next: run `pulumi up --refresh`" in said
+        assert "next: run `pulumi up --stack dev --refresh`" in said
         stack.up("--refresh").expect()
         assert_served(stack, 80, 81)
         code, said = status(stack)
