@@ -18,9 +18,10 @@ pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
 COVERS = ("metalswarm/features/backups", "metalswarm/volumes", "metalswarm/cli/volume_backups.py")
 
 PIN, DECLARING = "shop_wiki.pinned", "declares-volume:1"
-# A worker comes first, so this is n2 while it lives, and then n1.
+# This is n2 while it lives, and then n1.
 NOT_N3 = {"placement": {"constraints": ["node.hostname != n3"]}}
 ON_N1 = {"placement": {"constraints": ["node.hostname == n1"]}}
+ON_N2 = {"placement": {"constraints": ["node.hostname == n2"]}}
 # Without a pause, a backup of this directory fails.
 WRITES = ["/bin/busybox", "sh", "-c", "while :; do echo row >>/data/rows; busybox sleep 0.05; done"]
 SERVICES = {
@@ -50,9 +51,13 @@ def db():
     with database_stack() as db:
         push_image_with_volume(db.stack)
         db.stack.ssh("n2", "install -d -o 77 -m 750 '/srv/my wiki' /srv/media; touch /srv/wiki.conf")
-        db.write(SERVICES, VOLUMES)
+        # Without this constraint, all new volumes of the stack would join that of `pg` on n1.
+        db.write({**SERVICES, "db": {**SERVICES["db"], "deploy": ON_N2}}, VOLUMES)
         configure(db.stack, to=["n1", "n3"], schedule="weekly")
         db.stack.up(timeout=1200).expect()
+        db.write(SERVICES, VOLUMES)
+        db.stack.up().expect()
+        assert [db.host(f"shop_{service}") for service in ("db", "wiki", "pg")] == ["n2", "n2", "n1"]
         yield db
 
 
