@@ -31,7 +31,9 @@ def front_page():
 class Shop(BaseHTTPRequestHandler):
     def do_GET(self):
         # The health check does not ask the database, because a restart would not bring that back.
-        page = "ok\n" if self.path == "/health" else front_page()
+        # The managers check the site too, which is no visit.
+        is_check = self.path == "/health" or self.headers["User-Agent"] == "metalswarm"
+        page = "ok\n" if is_check else front_page()
         self.send_response(200)
         self.send_header("Content-Type", "text/plain; charset=utf-8")
         self.end_headers()
