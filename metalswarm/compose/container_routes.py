@@ -6,7 +6,8 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from metalswarm.compose.history import ROUTES_CONTAINERS, LastPlans
+from metalswarm.compose.history import ROUTES_CONTAINERS
+from metalswarm.compose.last_plans import LastPlans
 from metalswarm.compose.names import HTTPS
 from metalswarm.compose.routes import DOMAIN, is_routed, service_labels
 from metalswarm.compose.traefik_labels import definitions_in

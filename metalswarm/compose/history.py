@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from metalswarm.compose.builds.inheritance import BUILD_FACTS, build_facts
+from metalswarm.compose.last_plans import LastPlans
 from metalswarm.compose.names import WARNING
 from metalswarm.errors import SettingsError
 
 if TYPE_CHECKING:
     from metalswarm.compose.source import Source
-
-LastPlans = Callable[[], Mapping[str, Mapping[str, Any]]]
-"""Returns the stored plans of a cluster by Docker stack. It reads the state, so it is called only if they matter."""
 
 _ADAPTED, _DOTENV, _NO_DOTENV = "adapted", "dotenv", "no_dotenv"
 ROUTES_CONTAINERS = "routes_containers"

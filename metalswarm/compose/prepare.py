@@ -9,7 +9,8 @@ from typing import Any
 
 from metalswarm.compose.checks import check_stacks
 from metalswarm.compose.differences import find_differences
-from metalswarm.compose.history import LastPlans, remembered
+from metalswarm.compose.history import remembered
+from metalswarm.compose.last_plans import LastPlans
 from metalswarm.compose.late_defaults import LateDefaults, find_late_defaults, with_defaults
 from metalswarm.compose.notes import find_notes
 from metalswarm.compose.output_cache import OutputCache

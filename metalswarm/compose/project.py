@@ -20,7 +20,8 @@ from metalswarm.compose.builds.spec import Build
 from metalswarm.compose.built_images import tag_built_images
 from metalswarm.compose.container_routes import route_containers
 from metalswarm.compose.document import check_aliases, entries, read_document, texts, write_document
-from metalswarm.compose.history import LastPlans, runs_unadapted, unadapted_warning
+from metalswarm.compose.history import runs_unadapted, unadapted_warning
+from metalswarm.compose.last_plans import LastPlans
 from metalswarm.compose.output_cache import OutputCache
 from metalswarm.compose.program import FIXED_VARIABLES, Reading, find_compose, read_with_compose
 from metalswarm.compose.project_notes import build_commands, hidden_clients, undecodable_values, used_defaults

@@ -7,7 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from metalswarm.compose.builds.project_files import ProjectFiles
-from metalswarm.compose.history import LastPlans
+from metalswarm.compose.last_plans import LastPlans
 from metalswarm.compose.names import HTTPS, PORTAINER, WORKLOADS
 from metalswarm.compose.output_cache import OutputCache
 from metalswarm.compose.portainer import portainer_stack

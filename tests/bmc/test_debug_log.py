@@ -25,7 +25,7 @@ def test_a_command_logs_its_requests_without_the_password(project, call, tmp_pat
     monkeypatch.setenv("METALSWARM_LOG", "debug")
     monkeypatch.setattr(debug_log, "_logger", logging.Logger("test"))
     monkeypatch.setattr(debug_log, "_has_secret_settings", threading.Event())
-    monkeypatch.setattr("metalswarm.cli.main._prepare_output", lambda: None)
+    monkeypatch.setattr("metalswarm.cli.main.prepare_streams", lambda _: None)
     monkeypatch.setattr("sys.argv", ["metalswarm", "status"])
     with pytest.raises(SystemExit):
         main()

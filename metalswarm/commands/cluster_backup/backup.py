@@ -132,22 +132,7 @@ def check_snapshot(content: bytes, *, host: str) -> None:
 _SECONDS = 300.0
 
 _COPY = read_script(__package__, "copy_raft.sh")
-
-# The old state is replaced only after the new one is complete.
-_PUT = """
-folder=$1
-rm -rf "$folder.new"
-mkdir -m 0700 "$folder.new"
-tar -C "$folder.new" --strip-components=1 -xzf -
-[ -s "$folder.new/docker-state.json" ]
-# Without it, the engine starts in no swarm. `swarm init` then accepts certificates that have expired since the backup.
-rm "$folder.new/docker-state.json"
-sync -f "$folder.new"
-rm -rf "$folder.old"
-[ ! -e "$folder" ] || mv "$folder" "$folder.old"
-mv "$folder.new" "$folder"
-sync "$(dirname "$folder")"
-"""
+_PUT = read_script(__package__, "put_raft.sh")
 
 # Prints the time of the last write to the raft log, or nothing if the host is no manager.
 _AGE = """

@@ -7,13 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from functools import cache
-from typing import TYPE_CHECKING
 
 from metalswarm.compose.builds.spec import Build
+from metalswarm.compose.last_plans import LastPlans
 from metalswarm.errors import SettingsError
-
-if TYPE_CHECKING:
-    from metalswarm.compose.history import LastPlans
 
 _BUILT, _INHERITED = "built", "builds_inherit"
 BUILD_FACTS = (_BUILT, _INHERITED)

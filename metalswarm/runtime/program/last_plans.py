@@ -12,7 +12,7 @@ from pulumi.runtime.proto.resource_pb2 import ResourceInvokeRequest
 from pulumi.runtime.proto.resource_pb2_grpc import ResourceMonitorStub
 from pulumi.runtime.settings import get_monitor
 
-from metalswarm.compose.history import LastPlans
+from metalswarm.compose.last_plans import LastPlans
 from metalswarm.errors import SettingsError
 from metalswarm.runtime.server import LAST_PLANS
 

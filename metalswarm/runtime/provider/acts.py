@@ -18,6 +18,7 @@ MODULES = (
     "metalswarm.docker.config",
     "metalswarm.docker.engine",
     "metalswarm.features.host",
+    "metalswarm.features.https.gate",
     "metalswarm.features.https.release",
     "metalswarm.features.service",
     "metalswarm.host.ready",

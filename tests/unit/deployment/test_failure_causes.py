@@ -14,6 +14,6 @@ from metalswarm.swarm.service_state import state_of
 @pytest.mark.parametrize("stage", ["started", "completed"])
 def test_the_cause_has_the_present_stage_of_the_rollback(stage):
     noted = state_of(Service("web", "web", 1), {"State": "rollback_started"}, [], [])
-    release = SimpleNamespace(refusal="", services={"web"}, failures={"web": noted})
+    release = SimpleNamespace(refusal="", services={"web"}, failures={"web": noted}, unreachable={})
     swarm = SimpleNamespace(entries=[{"Spec": {"Name": "web"}, "UpdateStatus": {"State": f"rollback_{stage}"}}])
     assert [*_Failure(None, release, swarm, []).causes()] == [f"service web: the update has failed (rollback {stage})"]
