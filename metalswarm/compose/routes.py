@@ -5,9 +5,11 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from metalswarm.compose.source import Source
+if TYPE_CHECKING:
+    from metalswarm.compose.source import Source
+
 
 DOMAIN = "metalswarm.domain"
 CERTIFICATES = "metalswarm.certificates"

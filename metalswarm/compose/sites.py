@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.compose.routes import CERTIFICATES, service_labels, split_list
-from metalswarm.compose.source import Source
 from metalswarm.compose.stages import Dependencies
 from metalswarm.compose.volumes import SHARED, consumers_in, exclusive_mounts, is_pin, mounts_in
+
+if TYPE_CHECKING:
+    from metalswarm.compose.source import Source
 
 _KEY = "sites"
 

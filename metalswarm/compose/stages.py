@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from metalswarm.compose.source import Source
+if TYPE_CHECKING:
+    from metalswarm.compose.source import Source
+
 
 __all__ = ["Dependencies", "Stage"]
 

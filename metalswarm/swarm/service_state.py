@@ -20,7 +20,6 @@ __all__ = [
     "ATTEMPTS",
     "FAILED_JOB_LABEL",
     "STOPPED",
-    "TIME_LIMIT",
     "Phase",
     "ServiceState",
     "changed_at",
@@ -41,8 +40,6 @@ FAILED_JOB_LABEL = "metalswarm.retired.failed"
 STOPPED = ("paused", "rollback_started", "rollback_paused", "rollback_completed")
 """States in which an update has failed. Source: API reference, Service.UpdateStatus."""
 
-TIME_LIMIT = "stopped at its time limit"
-"""Cause of the failure of such a job."""
 
 # Desired states of a task that was not replaced.
 _WANTED = ("running", "ready", "accepted", "complete")

@@ -24,7 +24,6 @@ from metalswarm.swarm.placement import MONITOR_SECONDS, NodeCandidate, Task, fit
 from metalswarm.swarm.returning import is_global
 from metalswarm.swarm.service_state import (
     ATTEMPTS,
-    TIME_LIMIT,
     Phase,
     ServiceState,
     changed_at,
@@ -35,6 +34,7 @@ from metalswarm.swarm.service_state import (
 )
 from metalswarm.swarm.spec import DRAINED_LABEL
 from metalswarm.swarm.task_errors import TaskErrors
+from metalswarm.swarm.time_limit import TIME_LIMIT
 from metalswarm.wait import Pending, wait_until
 
 __all__ = [
