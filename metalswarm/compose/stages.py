@@ -66,6 +66,10 @@ class Dependencies:
             left -= first | ready
         return [*stages, Stage(left)]
 
+    def self_sufficient(self, new: frozenset[str], others: frozenset[str]) -> frozenset[str]:
+        """Return the new services that are no jobs, and that can start before the other services of their stage."""
+        return frozenset(name for name in new - self.jobs if not self._needed_by([name]) & (others | new & self.jobs))
+
     def _needed_by(self, services: Collection[str]) -> frozenset[str]:
         """Return what these services depend on, directly or through others."""
         needed: set[str] = set()

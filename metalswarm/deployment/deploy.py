@@ -92,7 +92,7 @@ def deploy_stacks(
         supply_images(ctx, cluster, prepared, services, warn)
         plan, services = _plan(ctx, cluster, prepared, wanted, scope)  # a build can take long
     plan = replace(plan, stacks=tuple(with_versions(stack, seed) for stack in plan.stacks))
-    releases, turn = plan_releases(prepared, plan, scope, services), Turn(ctx, cluster, binding)
+    releases, turn = plan_releases(prepared, plan, scope, services, gate(ctx).watches), Turn(ctx, cluster, binding)
 
     # 2. Release the stacks side by side. Each one fetches its images, runs its jobs, then updates its services.
     steps = Steps(ctx, cluster, managers, releases, services, scope, turn, before, warn, gate)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from metalswarm.advice import Problem
@@ -112,17 +112,19 @@ class Release:
     def put_off(self, services: frozenset[str]) -> None:
         """Give some services of the next stage a stage of their own, after the others run."""
         stage = self.stages[0]
-        if others := stage.services - services:
-            self.stages[:1] = [Stage(others, awaited=others), Stage(services, awaited=stage.awaited & services)]
+        self.stages[:1] = _split(stage, stage.services - services)
 
     def note_failures(self, failures: Mapping[str, ServiceState]) -> None:
         self.failures.update({name: failures[name] for name in self.services if name in failures})
 
 
-def plan_releases(prepared: Prepared, plan: StackPlan, scope: Scope, services: Sequence[Entry]) -> list[Release]:
+def plan_releases(
+    prepared: Prepared, plan: StackPlan, scope: Scope, services: Sequence[Entry], watches: Callable[[Deployment], bool]
+) -> list[Release]:
     """Return a release for each Docker stack, in the order of the plan.
 
     :param services: of the swarm, as the API lists them.
+    :param watches: returns True if the gate judges some of these services, and so may refuse their stage.
     """
     sources = {source.name: source for source in prepared.sources}
     existing = {name_of(entry) for entry in services}
@@ -135,18 +137,46 @@ def plan_releases(prepared: Prepared, plan: StackPlan, scope: Scope, services: S
             chosen &= {*scope.repairs, *lost, *plan.services.values()}
         if is_named or chosen:
             dependencies = Dependencies.of(sources[release.name], prepared.normal[release.name])
-            release.stages = dependencies.stages(chosen, existing)
+            for stage in dependencies.stages(chosen, existing):
+                first = _needed_by_trials(release, stage, dependencies, existing, watches)
+                release.stages += _split(stage, first)
     for release in releases:
-        if len(release.stages) > 1:
+        if len(release.stages) > 1 or watches(release.part(release.waiting & existing)):
             release.removals = dict(_late_removals(release, releases, plan, services))
             release.ports = _late_ports(release, plan, services)
     return releases
 
 
+def _needed_by_trials(
+    release: Release,
+    stage: Stage,
+    dependencies: Dependencies,
+    existing: set[str],
+    watches: Callable[[Deployment], bool],
+) -> frozenset[str]:
+    """Return the new services that must run before the gate tries a new version, which may need them."""
+    watched = {name for name in stage.services if watches(release.part([name]))}
+    if not any(_starts_first(release.services[name]) for name in watched & existing):
+        return frozenset()
+    new = stage.services - existing - watched
+    return dependencies.self_sufficient(new, stage.services - new)
+
+
+def _starts_first(service: Entry) -> bool:
+    return ((service.get("deploy") or {}).get("update_config") or {}).get("order") == "start-first"
+
+
+def _split(stage: Stage, first: frozenset[str]) -> list[Stage]:
+    """Return stages in which the first services run before the others are deployed."""
+    if not first:
+        return [stage]
+    return [Stage(first, awaited=first), Stage(stage.services - first, awaited=stage.awaited - first)]
+
+
 def _late_removals(
     release: Release, releases: Sequence[Release], plan: StackPlan, services: Sequence[Entry]
 ) -> Iterator[tuple[str, str]]:
-    """Yield the services that can serve until the jobs have passed, because nothing needs their place before."""
+    """Yield the services that can serve until jobs and trials have passed, because nothing needs their place."""
     last_stage = release.stages[-1].services
     earlier = {
         name: service for other in releases for name, service in other.services.items() if name not in last_stage

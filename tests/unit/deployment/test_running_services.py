@@ -60,5 +60,5 @@ services:
     web["Spec"]["EndpointSpec"] = {"Ports": [{"PublishedPort": 80}]}
     wanted = [deployment_of(prepared.sources[0], prepared.normal["shop"], SEED)]
     plan = plan_stacks(wanted, Contents([web]), "metalswarm/dev", manager="n1")
-    (release,) = plan_releases(prepared, plan, Scope(frozenset(["shop"])), [web])
+    (release,) = plan_releases(prepared, plan, Scope(frozenset(["shop"])), [web], lambda stack: False)
     assert (plan.ports, release.ports) == ({"web": {(80, "tcp")}}, late)

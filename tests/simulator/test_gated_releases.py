@@ -1,0 +1,68 @@
+"""The steps around the gate. The simulator has no proxy, so the gate here only notes what it is asked."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+
+import pytest
+
+from metalswarm.advice import Problem
+from tests.simulator import test_guards
+from tests.simulator.test_guards import Start, User
+from tests.simulator.test_releases import running
+
+start = test_guards.start
+PROBLEM = Problem("the proxy cannot serve it", "correct it")
+
+
+@pytest.fixture
+def user(start: Start) -> User:
+    user = start("small")
+    user.simulation.stacks["blog"] = {"services": {"web": service("blog:1"), "memcached": service("memcached:1")}}
+    user.succeeds("safe-updates; up")
+    return user
+
+
+@pytest.fixture
+def services(user: User) -> dict:
+    return user.simulation.stacks["blog"]["services"]
+
+
+@pytest.fixture
+def gate(user: User, monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
+    gate = SimpleNamespace(close=lambda: None, admit=lambda *given: {}, confirm=lambda *given: {})
+    gate.watches = lambda stack: stack.name == "blog" and "web" in stack.document["services"]
+
+    def create(ctx, **given):
+        gate.ctx = ctx
+        return gate
+
+    monkeypatch.setattr("metalswarm.features.https.gate.RouteGate", create)
+    return gate
+
+
+def service(image: str, *needs: str) -> dict:
+    return {"image": image, "deploy": {"replicas": 1}, **({"depends_on": [*needs]} if needs else {})}
+
+
+def test_a_trial_finds_its_new_dependency_and_the_old_version_keeps_its_own(user, services, gate) -> None:
+    seen = []
+
+    def admit(stage, resolve):
+        seen.append([running(user, f"blog_{name}") for name in ("redis", "memcached", "crawler")])
+        return {}
+
+    gate.admit = admit
+    del services["memcached"]
+    services.update(web=service("blog:2"), redis=service("redis:1"), crawler=service("crawler:1", "web"))
+    user.succeeds("up")
+    assert seen == [[["redis:1"], ["memcached:1"], []]]
+    assert (running(user, "blog_web"), running(user, "blog_memcached")) == (["blog:2"], [])
+
+
+def test_a_refused_version_removes_no_service(user, services, gate) -> None:
+    gate.admit = lambda *given: {"blog_web": PROBLEM}
+    del services["memcached"]
+    services["web"] = service("blog:2")
+    assert PROBLEM.what in user.fails("up")
+    assert (running(user, "blog_web"), running(user, "blog_memcached")) == (["blog:1"], ["memcached:1"])
