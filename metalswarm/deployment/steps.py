@@ -251,7 +251,9 @@ class _StackSteps:
         stack = release.part(stage.services)
         if not self._gate.watches(stack):
             return
-        if self._bound is None and any(service.get("volumes") for service in stack.document["services"].values()):
+        running = stage.services & {name_of(entry) for entry in self._steps.before}
+        # A trial needs the bindings of its volumes, and the turn, so that no drain ends its task.
+        if self._bound is None and self._gate.watches(release.part(running)):
             self._steps.turn.deploy(self._ctx, release.name, self._note_bindings)
         release.unreachable = self._gate.admit(with_bindings(stack, self._bound or {}), self._resolve_rule())
 

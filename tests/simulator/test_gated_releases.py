@@ -66,3 +66,18 @@ def test_a_refused_version_removes_no_service(user, services, gate) -> None:
     services["web"] = service("blog:2")
     assert PROBLEM.what in user.fails("up")
     assert (running(user, "blog_web"), running(user, "blog_memcached")) == (["blog:1"], ["memcached:1"])
+
+
+def test_no_host_is_drained_during_a_trial(user, services, gate) -> None:
+    drains = []
+
+    def admit(stage, resolve):
+        host = user.world.containers("blog_web")[0][0].name
+        drains.append(gate.ctx.slots.begin_drain(host) is True)
+        gate.ctx.slots.end_drain(host)
+        return {}
+
+    gate.admit = admit
+    services["web"] = service("blog:2")
+    user.succeeds("up")
+    assert drains == [False]

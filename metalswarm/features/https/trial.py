@@ -14,6 +14,7 @@ from metalswarm.cluster.timer_records import ENDED
 from metalswarm.context import Context
 from metalswarm.deployment.manager import update_service
 from metalswarm.deployment.objects import Entry, id_of, labels_of, name_of
+from metalswarm.errors import ClusterError
 from metalswarm.features.https.containers import LONG_PATIENCE, SHORT_PATIENCE, Container, general_cure
 from metalswarm.features.https.managers import ask_proxies
 from metalswarm.features.https.probes import Probes
@@ -26,6 +27,8 @@ from metalswarm.wait import Pending, wait_until
 
 _INTERVAL = 0.5
 _OUTPUT_LINES = 5
+# States of a task that Swarm has ended, for example because its node was drained or is down.
+_TAKEN_AWAY = ("shutdown", "orphaned", "remove")
 
 
 @dataclass(frozen=True)
@@ -150,6 +153,12 @@ class Trial:
         is_left_to_swarm = self._running_since is None and (container is None or container.has_health_check)
         if is_left_to_swarm and not self._candidate.new_ports:
             return _Unproved(what)
+        if task["Status"]["State"] in _TAKEN_AWAY:
+            raise ClusterError(
+                f"service {self._candidate.name} was not updated, because Swarm has stopped its trial task",
+                seen=f"the task {what}",
+                next_step="run `pulumi up` again, which repeats the trial",
+            )
         with self._probes.managers() as api:
             nodes = read_candidates(api)
         lines = TaskErrors(self._ctx).last_output([task_of(task)], nodes)[-_OUTPUT_LINES:]
