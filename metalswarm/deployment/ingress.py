@@ -62,9 +62,12 @@ class _Survey:
 
     def problems(self) -> Iterator[tuple[str, PortProblem]]:
         for name in self.services:
-            if name in self.gaps:
+            if name in self.locally_wrong:
                 cure = f"{UP}: it replaces the tasks of {name}, which corrects its ports"
                 yield name, PortProblem(describe_gaps(self.gaps[name]), cure)
+            elif name in self.gaps:  # new tasks do not help a node that does not hear of them
+                cure = "run `metalswarm doctor`, which examines the network between the hosts"
+                yield name, PortProblem(describe_gaps(self.gaps[name]), cure, is_warning=True)
             elif self.without_ipvs:
                 what = f"its ingress ports are closed on {names_in_short(self.without_ipvs)}, whose kernel has no IPVS"
                 cure = "install a kernel with the module ip_vs, or publish the ports with `mode: host`"
@@ -82,7 +85,7 @@ def port_problems(ctx: Context, cluster: str, api: DockerApi, services: Sequence
 
 def closed_services(ctx: Context, cluster: str, api: DockerApi, services: Sequence[Entry]) -> set[str]:
     """Return the names of the services whose ports :func:`open_ports` can correct."""
-    return set(_survey(ctx, cluster, api, services, _QUICK_GOSSIP_SECONDS).gaps)
+    return _survey(ctx, cluster, api, services, _QUICK_GOSSIP_SECONDS).locally_wrong
 
 
 def open_ports(
@@ -117,7 +120,9 @@ def open_ports(
         Restart(ctx, cluster, managers, mixed).await_old_tasks()
     survey = ask_nodes()
     failures: dict[str, ServiceState] = {}
-    if replaced := kept | (survey.gaps.keys() & may_restart):
+    # After a change of ports, a node may also have lost its rules with its last old task.
+    curable = survey.locally_wrong | (survey.gaps.keys() & {*map(name_of, changed)})
+    if replaced := kept | (curable & may_restart):
         failures = Restart(ctx, cluster, managers, replaced).in_turn()
         survey = ask_nodes(replaced)
     # An interruption cannot help a node that only does not hear of the tasks of other nodes.

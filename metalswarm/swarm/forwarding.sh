@@ -7,7 +7,10 @@ fi
 pid=$(systemctl show --property=MainPID --value docker.service)
 # The engine's own mounts, because its directory for them is a setting.
 sandbox=$(sed -n 's|^[^ ]* [^ ]* [^ ]* [^ ]* \([^ ]*/netns/ingress_sbox\) .*|\1|p' "/proc/$pid/mountinfo")
-[ -n "$sandbox" ] || exit 0
+if [ -z "$sandbox" ]; then
+    echo "Docker's ingress sandbox was not found" >&2
+    exit 1
+fi
 iptables --wait 10 --table nat --list-rules
 nsenter --net="/proc/$pid/root${sandbox%%[[:space:]]*}" sh -ec '
     iptables --wait 10 --table mangle --list-rules PREROUTING

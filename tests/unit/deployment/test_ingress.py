@@ -126,9 +126,11 @@ def test_all_tasks_stop_only_if_their_own_node_stays_wrong(update):
     assert (result.restarts, result.failures) == (["in turn", "at once"], {})
 
     result = update(service(81), service(80), {"n1": OPEN, "n2": CLOSED})
-    assert result.restarts == ["in turn"]
-    failure = result.failures["site_web"]
-    assert str(failure) == "port 80/tcp is closed on n2: new tasks have not corrected that"
+    assert (result.restarts, result.failures) == (["in turn"], {})
+    assert "port 80/tcp is closed on n2" in result.warnings[0]
+
+    failure = update(service(81), service(80), everywhere(CLOSED)).failures["site_web"]
+    assert str(failure) == "port 80/tcp is closed on n1, n2: new tasks have not corrected that"
     assert "`metalswarm doctor`" in advise(SwarmServices(), "site_web", failure.cause)
 
 
@@ -154,3 +156,9 @@ def test_status_fails_for_a_closed_port_and_shows_a_warning(is_warning):
     problems = [(problem.what, problem.next_step) for problem in stack.problems()]
     assert problems == ([] if is_warning else [("service site_web in blue: closed", "cure")])
     assert stack.warnings() == (["service site_web in blue: closed; cure"] if is_warning else [])
+
+
+def test_a_node_that_does_not_hear_of_other_nodes_restarts_nothing(update):
+    result = update(service(80), service(80), {"n1": OPEN, "n2": CLOSED}, named=["site_web"])
+    assert (result.restarts, result.failures) == ([], {})
+    assert "port 80/tcp is closed on n2; run `metalswarm doctor`" in result.warnings[0]

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import os
+import subprocess
+
 import pytest
 
-from metalswarm.swarm.forwarding import describe_gaps, find_gaps, ingress_ports, parse_forwarding
+from metalswarm.swarm.forwarding import _SCRIPT, describe_gaps, find_gaps, ingress_ports, parse_forwarding
 
 TABLES = """\
 -N DOCKER-INGRESS
@@ -72,3 +75,9 @@ def test_only_ingress_ports_are_on_every_node():
     ]
     assert ingress_ports({"Endpoint": {"Ports": ports}}) == ["30000/udp"]
     assert ingress_ports({"Endpoint": {}}) == []
+
+
+def test_a_sandbox_that_is_not_found_is_an_error_instead_of_closed_ports():
+    programs = f"modprobe() {{ :; }}; sed() {{ :; }}; systemctl() {{ echo {os.getpid()}; }}\n"
+    done = subprocess.run(["sh", "-c", programs + _SCRIPT.text], capture_output=True, text=True)
+    assert (done.returncode, done.stderr) == (1, "Docker's ingress sandbox was not found\n")
