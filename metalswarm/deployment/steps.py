@@ -331,6 +331,8 @@ class _StackSteps:
             steps.turn.leave(release.name)  # the proxies may wait for a host that needs the turn
             self._await_stacks(lambda: "" if all(other.is_over for other in proxies) else f"stack {HTTPS}")
         release.unreachable = self._gate.confirm(release.stack, release.deployed, steps.before)
+        if release.unreachable:  # a rollback may have changed the ports again
+            self._open_ports()
 
     def _await(self, services: Collection[str], unchanged: Collection[str] = ()) -> None:
         self._release.note_failures(

@@ -10,7 +10,7 @@ from metalswarm.advice import Problem
 from metalswarm.context import Context
 from metalswarm.deployment.manager import update_service
 from metalswarm.deployment.objects import Entry, id_of, labels_of
-from metalswarm.deployment.verify import roll_back
+from metalswarm.deployment.restore import container_of, restore_service
 from metalswarm.features.https.containers import LONG_PATIENCE, SHORT_PATIENCE, Container
 from metalswarm.features.https.managers import ask_proxies
 from metalswarm.features.https.probes import Probes
@@ -40,7 +40,7 @@ class Confirmation:
         before: Mapping[str, Entry],
     ) -> None:
         self._ctx, self._cluster, self._probes = ctx, ctx.fleet.clusters[cluster], probes
-        self._labels, self._before = labels, before
+        self._cluster_id, self._labels, self._before = cluster, labels, before
         self._faulty_since: float | None = None
 
     def judge(self, foreign: Collection[str], warn: Callable[[str], None]) -> dict[str, Problem]:
@@ -110,10 +110,11 @@ class Confirmation:
             return problem
         former = _routing(labels_of(old))
         has_new_labels = former != _routing(labels_of(new))
-        has_new_version = _container_spec(old) != _container_spec(new)
+        has_new_version = container_of(old["Spec"]) != container_of(new["Spec"])
         if has_new_version and (new["Spec"].get("UpdateConfig") or {}).get("FailureAction") == "rollback":
-            roll_back(self._ctx, managers, name)
-            return replace(problem, what=f"{problem.what}. The service was rolled back")
+            is_back = restore_service(self._ctx, self._cluster_id, managers, old, new)
+            result = "The service was rolled back" if is_back else "Its former version has not started again"
+            return replace(problem, what=f"{problem.what}. {result}")
         if has_new_labels and former:
             update_service(self._ctx, managers, name, lambda entry: _with_routing(entry, former))
             return replace(problem, what=f"{problem.what}. The service has its former Traefik labels again")
@@ -137,7 +138,3 @@ def _routing(labels: Mapping[str, str]) -> dict[str, str]:
 def _with_routing(entry: Entry, routing: Mapping[str, str]) -> Entry:
     labels = labels_of(entry)
     return {**entry["Spec"], "Labels": {**{key: labels[key] for key in labels.keys() - _routing(labels)}, **routing}}
-
-
-def _container_spec(entry: Entry) -> Entry:
-    return dict(entry["Spec"]["TaskTemplate"]["ContainerSpec"])

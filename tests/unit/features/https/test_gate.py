@@ -7,8 +7,12 @@ from types import SimpleNamespace
 
 import pytest
 
+from metalswarm.advice import Problem
+from metalswarm.deployment import restore
 from metalswarm.errors import ClusterError
+from metalswarm.features.https.confirmation import Confirmation
 from metalswarm.features.https.trial import Candidate, Trial
+from metalswarm.wait import Run
 
 
 def entry(image, port=80, action="rollback"):
@@ -24,3 +28,43 @@ def test_a_drained_trial_task_is_no_verdict_on_its_version():
     candidate = Candidate(entry("shop:1"), {}, entry("shop:2")["Spec"]["Labels"], {80}, may_run_twice=True)
     with pytest.raises(ClusterError, match="Swarm has stopped its trial task"):
         Trial(None, "blue", probes, candidate, entry("shop:2"))._look()
+
+
+class Swarm:
+    """A manager with one service, and the context of a run. Like a real manager, it serves no cancelled run."""
+
+    def __init__(self, current, run=None):
+        self.current, self.removed, self.run = current, [], run or Run()
+        cluster = SimpleNamespace(name="blue")
+        self.fleet = SimpleNamespace(clusters={"blue": cluster}, deadlines=SimpleNamespace(swarm=5))
+
+    def with_run(self, run):
+        return SimpleNamespace(fleet=self.fleet, run=run)
+
+    def probes(self, ctx, cluster="blue"):
+        return SimpleNamespace(managers=lambda: ctx.run.pause(0) or nullcontext(self))
+
+    def service(self, name):
+        return self.current
+
+    def services(self):
+        return [self.current]
+
+    def service_update(self, id_, version, spec):
+        self.current = {**self.current, "Spec": spec, "PreviousSpec": self.current["Spec"]}
+
+    def request(self, *given, **options):
+        self.service_update("web", 1, self.current["PreviousSpec"])
+        return SimpleNamespace(is_error=False)
+
+    def service_remove(self, name):
+        self.removed.append((name, self.current["Spec"]))
+
+
+@pytest.mark.parametrize("previous", ["shop:1", "shop:2"])
+def test_a_rollback_returns_to_the_old_version_also_after_a_restart_of_the_new_one(previous, monkeypatch):
+    monkeypatch.setattr(restore, "await_services", lambda *given: {})
+    old, swarm = entry("shop:1"), Swarm({**entry("shop:2"), "PreviousSpec": entry(previous)["Spec"]})
+    confirmation = Confirmation(swarm, "blue", swarm.probes(swarm), {}, {"shop_web": old})
+    assert confirmation._undo("shop_web", Problem("closed", "open it")).what == "closed. The service was rolled back"
+    assert swarm.current["Spec"] == old["Spec"]
