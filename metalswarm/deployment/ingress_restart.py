@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
+from threading import Event
 
 from metalswarm.actions import Action, Verb
 from metalswarm.context import Context
@@ -11,7 +13,7 @@ from metalswarm.deployment.manager import update_service
 from metalswarm.deployment.objects import Entry, id_of, name_of
 from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
 from metalswarm.swarm.service_state import STOPPED, Phase, ServiceState
-from metalswarm.swarm.services import Managers, own_update_seconds
+from metalswarm.swarm.services import Managers, any_manager, own_update_seconds
 from metalswarm.wait import Pending, wait_until
 
 _NO_NODE = "node.id==none"
@@ -50,14 +52,20 @@ class Restart:
     def all_at_once(self) -> dict[str, ServiceState]:
         """Stop all tasks before the first new one starts. Each node then writes all rules of the service again."""
         self._announce("stopping and starting all tasks")
-        self._update(_without_tasks)
         try:
+            self._update(_without_tasks)
             self._await("all tasks have stopped", _have_ended)
         finally:
-            self._update(lambda spec: spec)
-        # Otherwise `docker service rollback` would go back to no tasks.
-        self._update(lambda spec: spec)
+            self._restore()
         return self._await("the tasks run again", self._are_new)
+
+    def _restore(self) -> None:
+        """Give the services their tasks back, also if the run is cancelled."""
+        ctx = self._ctx.with_run(replace(self._ctx.run, cancel=Event()))
+        managers = any_manager(ctx, self._cluster)
+        for _ in range(2):  # otherwise `docker service rollback` would go back to no tasks
+            for name, spec in self._specs.items():
+                update_service(ctx, managers, name, partial(lambda old, _entry: old, spec))
 
     def _announce(self, act: str) -> None:
         for name in sorted(self._specs):

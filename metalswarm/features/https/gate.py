@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import cached_property
 from pathlib import Path
+from threading import Event
 
 from metalswarm.advice import Problem
 from metalswarm.compose.deployment import Deployment
@@ -66,6 +67,11 @@ class RouteGate:
         return confirmation.judge(self._names_of_other_stacks(stack.name), self._warn)
 
     def close(self) -> None:
+        if not self._trials:
+            return
+        # A trial must not outlive a cancelled update.
+        self._ctx = self._ctx.with_run(replace(self._ctx.run, cancel=Event()))
+        self._probes = Probes(self._ctx, self._cluster)
         for name in sorted(self._trials):
             self._remove(name)
 

@@ -10,6 +10,7 @@ import pytest
 from metalswarm.advice import Problem
 from metalswarm.deployment import restore
 from metalswarm.errors import ClusterError
+from metalswarm.features.https import gate
 from metalswarm.features.https.confirmation import Confirmation
 from metalswarm.features.https.trial import Candidate, Trial
 from metalswarm.wait import Run
@@ -68,3 +69,13 @@ def test_a_rollback_returns_to_the_old_version_also_after_a_restart_of_the_new_o
     confirmation = Confirmation(swarm, "blue", swarm.probes(swarm), {}, {"shop_web": old})
     assert confirmation._undo("shop_web", Problem("closed", "open it")).what == "closed. The service was rolled back"
     assert swarm.current["Spec"] == old["Spec"]
+
+
+def test_a_cancelled_release_removes_its_trial(monkeypatch):
+    swarm = Swarm(entry("shop:1"))
+    monkeypatch.setattr(gate, "Probes", swarm.probes)
+    route_gate = gate.RouteGate(swarm, "blue", None, print)
+    route_gate._trials.add("shop_web--trial")
+    swarm.run.cancel.set()
+    route_gate.close()
+    assert [name for name, _ in swarm.removed] == ["shop_web--trial"]
