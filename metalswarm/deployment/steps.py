@@ -322,16 +322,21 @@ class _StackSteps:
         release.note_failures({name: state for name, state in closed.items() if name not in release.failures})
 
     def _confirm(self) -> None:
-        """Ask the proxies, after this update has started or restarted them."""
+        """Ask the proxies, after this update has started or restarted them. Also undo bad routes after a failure."""
         steps, release = self._steps, self._release
-        if release.has_failed or not self._gate.watches(release.part(release.deployed)):
+        sound = release.deployed - release.failures.keys()
+        watched = {name for name in sound if self._gate.watches(release.part([name]))}
+        if release.refusal or not watched:
             return
+        if release.has_failed:  # the wait for these services was skipped or cut short
+            self._await(watched)
         proxies = [other for other in steps.releases if other.name == HTTPS and (other.stages or other.deployed)]
         if any(not other.is_over for other in proxies):
             steps.turn.leave(release.name)  # the proxies may wait for a host that needs the turn
             self._await_stacks(lambda: "" if all(other.is_over for other in proxies) else f"stack {HTTPS}")
-        release.unreachable = self._gate.confirm(release.stack, release.deployed, steps.before)
-        if release.unreachable:  # a rollback may have changed the ports again
+        problems = self._gate.confirm(release.stack, sound - release.failures.keys(), steps.before)
+        release.unreachable |= problems
+        if problems:  # a rollback may have changed the ports again
             self._open_ports()
 
     def _await(self, services: Collection[str], unchanged: Collection[str] = ()) -> None:

@@ -81,3 +81,11 @@ def test_no_host_is_drained_during_a_trial(user, services, gate) -> None:
     services["web"] = service("blog:2")
     user.succeeds("up")
     assert drains == [False]
+
+
+def test_routes_are_judged_although_another_service_has_crashed(user, services, gate) -> None:
+    gate.confirm = lambda stack, deployed, before: dict.fromkeys(deployed, PROBLEM)
+    services.update(web=service("blog:2"), memcached=service("memcached:2-crashing"))
+    error = user.fails("up")
+    assert "service blog_memcached" in error
+    assert error.count(PROBLEM.what) == 1

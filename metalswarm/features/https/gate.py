@@ -15,6 +15,7 @@ from metalswarm.context import Context
 from metalswarm.deployment.deploy import read_stacks
 from metalswarm.deployment.manager import deploy_stack
 from metalswarm.deployment.objects import Entry, labels_of, name_of
+from metalswarm.deployment.restore import container_of, restore_service
 from metalswarm.features.https.confirmation import Confirmation
 from metalswarm.features.https.probes import Probes
 from metalswarm.features.https.program.routes import PROXY_SERVICE, declared_ports, is_enabled
@@ -40,6 +41,7 @@ class RouteGate:
     def __init__(self, ctx: Context, cluster: str, root: Path, warn: Callable[[str], None]) -> None:
         self._ctx, self._cluster, self._root, self._warn = ctx, cluster, root, warn
         self._trials: set[str] = set()
+        self._replaced: list[Entry] = []  # services whose visitors go to a trial, as they were before the release
 
     @cached_property
     def _probes(self) -> Probes:
@@ -54,7 +56,9 @@ class RouteGate:
         trials = self._create_trials(stage, candidates, resolve)
         verdicts = in_parallel(lambda name: trials[name].judge(self._warn), trials)
         for name in candidates:
-            if not (name in trials and trials[name].serves):
+            if name in trials and trials[name].serves:
+                self._replaced.append(candidates[name].current)
+            else:
                 self._remove(f"{stage.name}_{trial_name(stage.name, name)}")
         return {candidates[name].name: problem for name, problem in verdicts.items() if problem}
 
@@ -72,8 +76,22 @@ class RouteGate:
         # A trial must not outlive a cancelled update.
         self._ctx = self._ctx.with_run(replace(self._ctx.run, cancel=Event()))
         self._probes = Probes(self._ctx, self._cluster)
+        for old in self._replaced:
+            self._restore_if_paused(old)
         for name in sorted(self._trials):
             self._remove(name)
+
+    def _restore_if_paused(self, old: Entry) -> None:
+        """Undo a paused update, because its labels name a port that the remaining old tasks lack."""
+        with self._probes.managers() as api:
+            new = api.service(name_of(old))
+        if new is None or (new.get("UpdateStatus") or {}).get("State") != "paused":
+            return
+        if container_of(new["Spec"]) != container_of(old["Spec"]):
+            self._warn(
+                f"{name_of(old)} is rolled back, because its update has paused and its old tasks lack the new port"
+            )
+            restore_service(self._ctx, self._cluster, self._probes.managers, old, new)
 
     def _routed(self, stack: Deployment) -> dict[str, Entry]:
         if self._ctx.fleet.clusters[self._cluster].https is None:

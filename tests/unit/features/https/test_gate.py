@@ -79,3 +79,21 @@ def test_a_cancelled_release_removes_its_trial(monkeypatch):
     swarm.run.cancel.set()
     route_gate.close()
     assert [name for name, _ in swarm.removed] == ["shop_web--trial"]
+
+
+@pytest.mark.parametrize(("state", "port"), [("paused", 80), ("completed", 81)])
+def test_a_paused_change_of_the_port_is_undone_before_its_trial_stops_serving(state, port, monkeypatch):
+    old, new = entry("shop:1", 80, "pause"), entry("shop:2", 81, "pause")
+    swarm = Swarm({**new, "PreviousSpec": old["Spec"], "UpdateStatus": {"State": state}})
+    monkeypatch.setattr(gate, "Probes", swarm.probes)
+    route_gate = gate.RouteGate(swarm, "blue", None, print)
+
+    def create_trials(*given):
+        route_gate._trials.add("shop_web--trial")
+        return {"web": SimpleNamespace(judge=lambda warn: None, serves=True)}
+
+    route_gate._candidates = lambda stage: {"web": Candidate(old, {}, {}, {80}, may_run_twice=True)}
+    route_gate._create_trials = create_trials
+    assert route_gate.admit(SimpleNamespace(name="shop"), "never") == {}
+    route_gate.close()
+    assert swarm.removed == [("shop_web--trial", {80: old, 81: new}[port]["Spec"])]
