@@ -15,7 +15,7 @@ from metalswarm.deployment.release import Release
 from metalswarm.deployment.steps import Steps
 from metalswarm.deployment.verify import running_images
 from metalswarm.errors import ClusterError
-from metalswarm.masking import masked_output
+from metalswarm.masking import masked, masked_output
 from metalswarm.swarm.advice import SwarmServices, advise, read_swarm
 from metalswarm.swarm.listing import service_of, task_of
 from metalswarm.swarm.service_state import is_job
@@ -38,8 +38,8 @@ def explain_failures(steps: Steps, sources: Sequence[Source]) -> ClusterError:
     for release in steps.releases:
         if release.has_failed:
             failure = _Failure(ctx, release, swarm, tasks)
-            causes += map(masked_output, failure.causes())
-            details += (masked_output(line)[:_LONGEST_LINE] for line in (*failure.versions(), *failure.output()))
+            causes += map(masked, failure.causes())
+            details += (masked(line)[:_LONGEST_LINE] for line in (*failure.versions(), *failure.output()))
             if release.refusal:
                 (source,) = (source for source in sources if source.name == release.name)
                 cures.append(advise_on_refusal(release.refusal, source, swarm.files.get(release.name, "")))
@@ -71,12 +71,12 @@ class _Failure:
 
     def causes(self) -> Iterator[str]:
         if self._release.refusal:
-            yield f"stack {self._release.name}: {self._release.refusal}"
+            yield f"stack {self._release.name}: {masked_output(self._release.refusal)}"
         for name, state in self._release.failures.items():
             problem = state.problem
             if _is_rolled_back(self._entries.get(name, {})):  # the failure was noted before the rollback ended
                 problem = problem.replace("rollback started", "rollback completed")
-            yield f"service {name}: {replace(state, problem=problem)}"
+            yield f"service {name}: {replace(state, problem=problem, cause=masked_output(state.cause))}"
         yield from (problem.what for problem in self._release.unreachable.values())
 
     def cures(self) -> Iterator[str]:

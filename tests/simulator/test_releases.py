@@ -8,6 +8,7 @@ from dataclasses import replace
 import pytest
 
 from metalswarm.deployment import drift, steps
+from metalswarm.masking import keep_secrets
 from tests.simulator import docker, test_guards
 from tests.simulator.site import MIGRATE, WEB, image_in, site
 from tests.simulator.test_guards import Start, User
@@ -257,3 +258,10 @@ def test_other_stacks_with_volumes_add_no_requests_to_a_release(user: User, monk
     stacks |= {f"shop{number}": copy.deepcopy(stacks["shop"]) for number in range(4)}
     user.succeeds("up")
     assert readings_of_the_swarm() == few > 0
+
+
+def test_a_password_like_the_name_of_a_stack_garbles_no_name(user: User) -> None:
+    keep_secrets({"postgres://site:site@db": "DATABASE_URL"})
+    error = user.fails("version crashing; up")
+    assert "service site_web: " in error
+    assert "site_web now serves app:1" in error

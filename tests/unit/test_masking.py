@@ -109,3 +109,18 @@ def test_a_failed_build_hides_a_secret_with_several_lines(tmp_path, compose_bin,
     with pytest.raises(DockerFailed) as failure:
         Builder(Run().deadline(30), masked_output).build(source.builds[0], "amd64")
     assert failure.value.seen.endswith("#7 0.21 ${npmrc}\n    #7 0.21 ${npmrc}")
+
+
+def test_the_names_of_services_and_volumes_are_no_secrets_of_another_stack(tmp_path):
+    files = {
+        "shop.yml": "services: {db: {image: db}}\nvolumes: {db_data: }\n",
+        "blog.yml": "services: {web: {image: web, env_file: blog.env}}\n",
+        "blog.env": "DB_HOST=shop_db\nVOLUME=shop_db_data\nPASSWORD=p_db_d\n",
+    }
+    for name, content in files.items():
+        (tmp_path / name).write_text(content)
+    wanted = document()
+    wanted["clusters"]["blue"]["stacks"] = {name: {"files": f"{name}.yml"} for name in ("shop", "blog")}
+    read_sources(small_fleet(tmp_path, wanted), "blue", tmp_path, {})
+    assert masked_output("shop_db has p_db_d") == "shop_db has ${PASSWORD}"
+    assert "${VOLUME}" not in masked_output("shop_db_data")

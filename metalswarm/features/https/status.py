@@ -15,6 +15,7 @@ from metalswarm.features.https.program.plan import DomainReport
 from metalswarm.features.https.program.routes import CLOSED, PARTLY_CLOSED, REJECTED, RouteFault, RouteReport
 from metalswarm.features.https.spec import NAME
 from metalswarm.features.status import ClusterView, FeatureStatus
+from metalswarm.masking import masked_output
 
 # Traefik notices a new or stopped task within a second or two.
 _RECHECK_SECONDS = 3.0
@@ -106,7 +107,7 @@ def route_problem(fault: RouteFault, service: str) -> Problem:
         PARTLY_CLOSED: _CHECK_NETWORK,
     }
     cure = cures.get(fault.kind, f"make {service} speak plain HTTP on the port in its labels, or correct that port")
-    return Problem(f"{fault.text}: {fault.reason}" if fault.reason else fault.text, cure)
+    return Problem(f"{fault.text}: {masked_output(fault.reason)}" if fault.reason else fault.text, cure)
 
 
 @dataclass(frozen=True)

@@ -21,6 +21,7 @@ from metalswarm.features.https.probes import Probes
 from metalswarm.features.https.program.routes import RouteReport, declared_ports
 from metalswarm.features.https.status import route_problem
 from metalswarm.features.https.trial_service import is_same_version, with_one_task, with_routes
+from metalswarm.masking import masked_output
 from metalswarm.swarm.listing import read_candidates, task_of
 from metalswarm.swarm.task_errors import TaskErrors
 from metalswarm.wait import Pending, wait_until
@@ -128,7 +129,7 @@ class Trial:
         if task and state in ENDED:
             return self._ended(task)
         if task is None or state not in ("starting", "running"):
-            return Pending((task and task["Status"].get("Err")) or f"its task is {state}")
+            return Pending((task and _error_of(task)) or f"its task is {state}")
         if state == "running" and self._running_since is None:
             self._running_since = self._ctx.run.clock()
         if (open_ports := self._probes.open_ports([task], candidate.needed_ports)) is None:
@@ -148,7 +149,7 @@ class Trial:
         return Pending(f"port {port} is closed")
 
     def _ended(self, task: Entry) -> Problem | _Unproved:
-        what = f"has ended: {task['Status'].get('Err') or task['Status']['State']}"
+        what = f"has ended: {_error_of(task) or task['Status']['State']}"
         container = self._probes.container(task)
         is_left_to_swarm = self._running_since is None and (container is None or container.has_health_check)
         if is_left_to_swarm and not self._candidate.new_ports:
@@ -198,3 +199,7 @@ class Trial:
 
     def _refusal(self, what: str, cure: str) -> Problem:
         return Problem(f"service {self._candidate.name} was not updated, because {what}", cure)
+
+
+def _error_of(task: Entry) -> str:
+    return masked_output(task["Status"].get("Err") or "")
