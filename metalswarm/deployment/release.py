@@ -14,6 +14,7 @@ from metalswarm.deployment.objects import Entry, id_of, labels_of, name_of, netw
 from metalswarm.deployment.plan import StackPlan
 from metalswarm.deployment.record import Scope
 from metalswarm.errors import MetalError
+from metalswarm.masking import masked_output
 from metalswarm.swarm.service_state import ServiceState
 from metalswarm.swarm.services import Company
 from metalswarm.swarm.spec import NAMESPACE
@@ -86,9 +87,14 @@ class Release:
     @property
     def reason(self) -> str:
         """The cause of its failure, in one line."""
-        failures = [f"service {name}: {state}" for name, state in self.failures.items()]
+        failures = [
+            f"service {name}: {replace(state, cause=masked_output(state.cause))}"
+            for name, state in self.failures.items()
+        ]
         failures += (problem.what.partition("\n")[0] for problem in self.unreachable.values())
-        return "; ".join(filter(None, (self.refusal, *failures))) or (self.error.brief if self.error else "")
+        return "; ".join(filter(None, (masked_output(self.refusal), *failures))) or (
+            self.error.brief if self.error else ""
+        )
 
     @property
     def continues(self) -> bool:

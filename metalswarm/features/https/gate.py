@@ -27,6 +27,7 @@ from metalswarm.features.https.trial_service import (
     trial_name,
     trial_settings,
 )
+from metalswarm.masking import masked_output
 from metalswarm.parallel import in_parallel
 from metalswarm.wait import Pending, wait_until
 
@@ -141,9 +142,8 @@ class RouteGate:
             resolve = "never"
         stack = replace(stage, document={**stage.document, "services": copies})
         if refusal := deploy_stack(ctx, self._cluster, self._probes.managers, stack, resolve):
-            self._warn(
-                f"stack {stage.name} is deployed without a trial, which Docker refuses: {refusal.splitlines()[-1]}"
-            )
+            reason = masked_output(refusal).splitlines()[-1]
+            self._warn(f"stack {stage.name} is deployed without a trial, which Docker refuses: {reason}")
             return {}
         with self._probes.managers() as api:
             entries = {name_of(entry): entry for entry in api.services()}

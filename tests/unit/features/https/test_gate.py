@@ -9,10 +9,12 @@ import pytest
 
 from metalswarm.advice import Problem
 from metalswarm.deployment import restore
+from metalswarm.deployment.release import Release
 from metalswarm.errors import ClusterError
 from metalswarm.features.https import gate
 from metalswarm.features.https.confirmation import Confirmation
 from metalswarm.features.https.trial import Candidate, Trial
+from metalswarm.masking import keep_secrets
 from metalswarm.wait import Run
 
 
@@ -97,3 +99,15 @@ def test_a_paused_change_of_the_port_is_undone_before_its_trial_stops_serving(st
     assert route_gate.admit(SimpleNamespace(name="shop"), "never") == {}
     route_gate.close()
     assert swarm.removed == [("shop_web--trial", {80: old, 81: new}[port]["Spec"])]
+
+
+def test_an_ordinary_word_that_is_a_secret_is_hidden_in_dockers_refusal(monkeypatch):
+    keep_secrets({"horse": "PASSWORD"})
+    swarm, warnings = Swarm(entry("shop:1")), []
+    monkeypatch.setattr(gate, "Probes", swarm.probes)
+    monkeypatch.setattr(gate, "deploy_stack", lambda *given: "invalid value horse")
+    monkeypatch.setattr(gate, "replace", lambda stage, document: stage)
+    stage = SimpleNamespace(name="shop", document={"services": {}})
+    gate.RouteGate(swarm, "blue", None, warnings.append)._create_trials(stage, {}, "never")
+    assert warnings[0].endswith("which Docker refuses: invalid value ${PASSWORD}")
+    assert Release(stage, [], refusal="invalid value horse").reason == "invalid value ${PASSWORD}"
