@@ -52,6 +52,8 @@ DIFFERENTLY = "Docker Compose reads this differently"
 """Words that mark a note as such a warning, which a preview shows also for an unchanged stack."""
 WARNING = "warning: "
 """Beginning of a note that a preview shows also for an unchanged stack."""
+PROXY_DIRECTORY = "/var/lib/metalswarm-proxy"
+"""Directory of a manager with Traefik's copy of the certificates."""
 
 
 def secret_name(name: str, content: bytes, seed: bytes) -> str:

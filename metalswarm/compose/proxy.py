@@ -8,16 +8,13 @@ from pathlib import Path
 from typing import Any
 
 from metalswarm.compose.document import write_document
-from metalswarm.compose.names import HTTPS
+from metalswarm.compose.names import HTTPS, PROXY_DIRECTORY
 from metalswarm.compose.routes import NETWORK
 from metalswarm.compose.source import Source
 from metalswarm.compose.variables import escape
 from metalswarm.settings.https import HttpsSpec
 from metalswarm.settings.problems import Problems
 from metalswarm.settings.spec import ClusterSpec
-
-PROXY_DIRECTORY = "/var/lib/metalswarm-proxy"
-"""Directory of a manager with Traefik's copy of the certificates."""
 
 _SOCKET = "/var/run/docker.sock"
 _OPTIONS = (

@@ -5,8 +5,7 @@ from __future__ import annotations
 import json
 from dataclasses import asdict
 
-from metalswarm.compose.names import HTTPS
-from metalswarm.compose.proxy import PROXY_DIRECTORY
+from metalswarm.compose.names import HTTPS, PROXY_DIRECTORY
 from metalswarm.consul import spec as consul
 from metalswarm.errors import HostError
 from metalswarm.features.contract import OnHost
