@@ -18,13 +18,15 @@ _OVER_SSH = "lab/over_ssh (long)"
 """Job whose emulated server boots seven times, each time from the system before."""
 _ENVIRONMENTS = "lab/environments (long)"
 """Job in which one client stays served through all steps of a guide."""
+_APPLICATIONS = "lab/applications (long)"
+"""Job in which the same clients stay served through all releases of two applications."""
 _TUTORIAL = "lab/tutorial (long)"
 """Job whose idle cluster needs up to one processor. Beside another job, it has too little left for its updates."""
 _EMULATED = ("boot_host", "boot_parts", "console", "first_rack", "media", "netboot", "over_ssh", "production")
 
 
 def is_too_long(job: str, seconds: float) -> bool:
-    return seconds > _LONGEST and job not in (_PRODUCTION, _OVER_SSH, _ENVIRONMENTS)
+    return seconds > _LONGEST and job not in (_PRODUCTION, _OVER_SSH, _ENVIRONMENTS, _APPLICATIONS)
 
 
 @dataclass(frozen=True)
