@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from functools import cache
-from importlib.metadata import version
+from importlib.metadata import PackageNotFoundError, version
 from typing import Any
 
 RELEASE = "release"
@@ -17,7 +17,11 @@ _VERSION = re.compile(r"(?P<release>\d+(?:\.\d+)*)(?:\.post(?P<commits>\d+))?[^+
 
 @cache
 def this_release() -> str:
-    return version("metalswarm")
+    """Return the version of the package. A checkout that is only on Python's path has none, and is never compared."""
+    try:
+        return version("metalswarm")
+    except PackageNotFoundError:
+        return ""
 
 
 def newer_release_warning(plan: Mapping[str, Any]) -> str:
