@@ -14,16 +14,9 @@ from metalswarm.advice import UP
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.consul.connect import reachable_hosts
 from metalswarm.context import Context
-from metalswarm.deployment.ingress_restart import (
-    Restart,
-    is_wanted,
-    ready_nodes,
-    running_tasks,
-    services_named,
-    tasks_of,
-    update_status,
-)
-from metalswarm.deployment.objects import Entry, id_of, name_of
+from metalswarm.deployment.ingress_restart import Restart, is_wanted, ready_nodes, running_tasks, tasks_of
+from metalswarm.deployment.manager import services_named
+from metalswarm.deployment.objects import Entry, id_of, name_of, update_status
 from metalswarm.deployment.verify import await_rollbacks
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import Cancelled, MetalError

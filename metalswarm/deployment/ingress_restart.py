@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from functools import partial
 from threading import Event
 
 from metalswarm.actions import Action, Verb
 from metalswarm.context import Context
-from metalswarm.deployment.manager import update_service
-from metalswarm.deployment.objects import Entry, id_of, name_of
+from metalswarm.deployment.manager import services_named, update_service
+from metalswarm.deployment.objects import Entry, id_of, name_of, update_status
 from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
 from metalswarm.swarm.service_state import STOPPED, Phase, ServiceState
 from metalswarm.swarm.services import Managers, any_manager, own_update_seconds
@@ -127,10 +127,6 @@ def _counter(template: Entry) -> int:
     return int(template.get("ForceUpdate") or 0)
 
 
-def services_named(api: DockerApi, names: Collection[str]) -> list[Entry]:
-    return [entry for entry in api.services() if name_of(entry) in names]
-
-
 def ready_nodes(api: DockerApi) -> set[str]:
     return {node["ID"] for node in api.nodes() if node["Status"]["State"] == "ready"}
 
@@ -147,7 +143,3 @@ def tasks_of(service: Entry, tasks: Sequence[Entry]) -> list[Entry]:
 
 def is_wanted(task: Entry) -> bool:
     return bool(task["DesiredState"] == "running")
-
-
-def update_status(service: Entry) -> Mapping[str, str]:
-    return service.get("UpdateStatus") or {}

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from itertools import count
 
@@ -15,14 +15,14 @@ from metalswarm.deployment.plan import (
     newest_managers,
 )
 from metalswarm.deployment.verify import await_rollbacks
-from metalswarm.docker.api import EngineRefused, EngineSilent, EngineUnready
+from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent, EngineUnready
 from metalswarm.errors import HostError
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.service_state import is_job
 from metalswarm.swarm.services import Managers
 from metalswarm.wait import Pending, wait_until
 
-__all__ = ["deploy_stack", "forget_hand_image", "newest_manager", "update_service"]
+__all__ = ["deploy_stack", "forget_hand_image", "newest_manager", "services_named", "update_service"]
 
 _PASSING = (EngineSilent, EngineUnready)
 _CONNECT_SECONDS = 8.0
@@ -129,3 +129,7 @@ def forget_hand_image(ctx: Context, managers: Managers, entry: Entry, wanted: st
         return {**current["Spec"], "Labels": {**labels_of(current), IMAGE_LABEL: image_of(current)}}
 
     update_service(ctx, managers, name_of(entry), relabelled)
+
+
+def services_named(api: DockerApi, names: Collection[str]) -> list[Entry]:
+    return [entry for entry in api.services() if name_of(entry) in names]

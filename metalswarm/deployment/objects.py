@@ -25,6 +25,7 @@ __all__ = [
     "ports_of",
     "subnet_configs",
     "subnets_in",
+    "update_status",
     "with_labels",
     "written_by",
 ]
@@ -133,3 +134,7 @@ def is_defined_by(network: Entry, entry: Entry) -> bool:
         and options == (entry.get("driver_opts") or {})
         and {*subnets_in(entry)} <= subnets
     )
+
+
+def update_status(service: Entry) -> Mapping[str, str]:
+    return service.get("UpdateStatus") or {}

@@ -17,7 +17,7 @@ from metalswarm.deployment.drift import describe_left_alone, digest_service, is_
 from metalswarm.deployment.gate import Gate
 from metalswarm.deployment.images import resolve_rule
 from metalswarm.deployment.ingress import open_ports
-from metalswarm.deployment.manager import deploy_stack, forget_hand_image, update_service
+from metalswarm.deployment.manager import deploy_stack, forget_hand_image, services_named, update_service
 from metalswarm.deployment.objects import Entry, id_of, name_of
 from metalswarm.deployment.paused import await_recovery, find_paused
 from metalswarm.deployment.plan import StackPlan, external_objects
@@ -381,4 +381,4 @@ def _any_starts(releases: Collection[Release]) -> bool:
 
 def _entries(managers: Managers, services: Collection[str]) -> list[Entry]:
     with managers() as api:
-        return [entry for entry in api.services() if name_of(entry) in services]
+        return services_named(api, services)

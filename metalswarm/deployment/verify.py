@@ -11,7 +11,7 @@ from metalswarm.advice import on_host
 from metalswarm.cluster.scheduled_job import time_limit_of
 from metalswarm.context import Context
 from metalswarm.deployment.images import image_of, is_image
-from metalswarm.deployment.objects import Entry, id_of, name_of
+from metalswarm.deployment.objects import Entry, id_of, name_of, update_status
 from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
 from metalswarm.errors import ClusterError
 from metalswarm.swarm.listing import read_candidates
@@ -193,4 +193,4 @@ def _may_roll_back(entry: Entry) -> bool:
 
 
 def _update_state(entry: Entry) -> str:
-    return str((entry.get("UpdateStatus") or {}).get("State", ""))
+    return update_status(entry).get("State", "")
