@@ -12,6 +12,7 @@ from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
 from metalswarm.compose.first_start import warn_of_ignored_passwords
 from metalswarm.compose.names import WORKLOADS
+from metalswarm.compose.routes import NETWORK
 from metalswarm.compose.safe_updates import UNGUARDED
 from metalswarm.compose.schedules import describe_schedule
 from metalswarm.compose.sites import Site, describe_outage, sites_in
@@ -29,6 +30,7 @@ _Objects = Mapping[str, Mapping[str, Mapping[str, Any]]]
 # Source: swarmkit, manager/orchestrator/task.go (IsTaskDirty). Changes of these settings restart no task.
 _OUTSIDE_TASKS = ("deploy.labels", "deploy.replicas", "deploy.update_config", "deploy.rollback_config")
 _CONSTRAINTS = frozenset(("deploy.placement.constraints", STAYS_WITH))
+_OUTSIDE_CONTAINERS = ("deploy.", "networks", "ports", STAYS_WITH)
 
 
 @dataclass(frozen=True)
@@ -116,6 +118,7 @@ class StacksUpdate:
         stacks = [name for name in self.now if self.logins or name in self.changed or name in self.unfinished]
         deployed = {name for stack in stacks for name in self.now[stack].get("services", ())}
         yield from self._builds()
+        yield from self._trials()
         for service in self._kept_services:
             deploys = service.name in deployed
             if not service.ends and not service.interrupted and (line := service.describe(deploys=deploys)):
@@ -137,6 +140,17 @@ class StacksUpdate:
         for stack in self.changed:
             earlier = self.last.get(stack, {}).get("built", ())
             yield from (Line(text) for text in self.now[stack].get("built", ()) if text not in earlier)
+
+    def _trials(self) -> Iterator[Line]:
+        """Describe the tasks that try new containers. After a failure or a change by hand, the old ones are unknown."""
+        unknown = {*self.drifted, *(name for stack in self.unfinished for name in self._services_of(stack))}
+        candidates = unknown | self.restarted
+        for service in self._kept_services:
+            if service.name in candidates and service.allows_trial:
+                yield Line(service.describe_trial(is_known=service.name not in unknown))
+
+    def _services_of(self, stack: str) -> Collection[str]:
+        return self.now.get(stack, {}).get("services") or ()
 
     def _new_services(self) -> Iterator[Line]:
         services = self._new["services"]
@@ -333,6 +347,18 @@ class _Service:
             for side in (self.was, self.will)
         )
         return bool(was) and bool(will) and was != will and not (self._idle or self._is_job)
+
+    @property
+    def allows_trial(self) -> bool:
+        """True if the proxy reaches its tasks, and two versions may run at once."""
+        is_routed = all(NETWORK in side["networks"] for side in (self.was, self.will))
+        return is_routed and not (self._stops_first or self._idle)
+
+    def describe_trial(self, *, is_known: bool) -> str:
+        has_new_container = any(not key.startswith(_OUTSIDE_CONTAINERS) for key in self.keys)
+        runs = "runs" if is_known and has_new_container and not self.is_recreated else "may run"
+        requests = ", and gets all requests if the port in the labels changes" if "deploy.labels" in self.keys else ""
+        return f"a trial task of service {self.name} {runs} first, with its volumes and secrets{requests}"
 
     def describe_interruption(self, sites: Mapping[str, Site]) -> str:
         if self._is_job:

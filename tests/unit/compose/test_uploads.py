@@ -22,6 +22,7 @@ ADVICE = (
     "If two versions may use volume shop_media at once, as with uploads but not with a database, give it the label "
     '`metalswarm.shared: "true"`'
 )
+TRIAL = "a trial task of service shop_web {} first, with its volumes and secrets"
 APPLICATION = """
 services:
   web:
@@ -47,6 +48,11 @@ _DATABASE = {"database": "postgres:17", "variable": "POSTGRES_PASSWORD", "passwo
 
 def application(root: Path, **values: Any) -> Prepared:
     return prepare(root, APPLICATION.format_map(_USUAL | _DATABASE | values), cluster=CLUSTER, compose=True)
+
+
+@pytest.fixture(scope="module")
+def plan(tmp_path_factory: pytest.TempPathFactory, compose_bin: Path) -> dict[str, Any]:
+    return application(tmp_path_factory.mktemp("shop"), media=SHARED).plan(SEED)["shop"]
 
 
 def preview(before: Prepared, after: Prepared) -> list[str]:
@@ -93,11 +99,41 @@ def test_a_bound_service_keeps_safe_updates_if_all_its_data_is_shared(tmp_path, 
 )
 def test_the_preview_names_the_interrupted_domain_and_the_label_if_it_helps(tmp_path, values, line):
     shown = preview(application(tmp_path, **values), application(tmp_path, **values, version=2))
-    assert shown == [line.format("image cms:1 to cms:2")]
+    trials = [TRIAL.format("runs")] if values.get("media") == SHARED else []
+    assert shown == [*trials, line.format("image cms:1 to cms:2")]
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "update", "trials"),
+    [
+        ({}, {}, {}, []),
+        ({}, {"deploy.replicas": "3"}, {}, []),
+        ({}, {"deploy.labels": "new"}, {}, []),
+        ({"deploy.replicas": "0"}, {"image": "cms:2"}, {}, []),
+        ({"networks": ["shop_default"]}, {"image": "cms:2"}, {}, []),
+        ({}, {"environment.BIND": "new"}, {}, [TRIAL.format("runs")]),
+        (
+            {},
+            {"image": "cms:2", "deploy.labels": "new"},
+            {},
+            [TRIAL.format("runs") + ", and gets all requests if the port in the labels changes"],
+        ),
+        ({}, {"deploy.resources": "new"}, {}, [TRIAL.format("may run")]),
+        ({}, {}, {"drifted": ("shop_web",)}, [TRIAL.format("may run")]),
+        ({}, {}, {"unfinished": {"shop": {}, "gone": {}}}, [TRIAL.format("may run")]),
+    ],
+)
+def test_the_preview_names_a_trial_if_the_container_of_a_routed_service_can_change(plan, before, after, update, trials):
+    def edited(settings: dict[str, Any]) -> dict[str, Any]:
+        return {"shop": plan | {"services": {"shop_web": plan["services"]["shop_web"] | settings}}}
+
+    lines = StacksUpdate(edited(before), edited(after), **update).additions()
+    assert [line for line in lines if "trial" in line] == trials
 
 
 def test_the_label_itself_replaces_the_tasks_without_an_interruption(tmp_path):
-    (line,) = preview(application(tmp_path), application(tmp_path, media=SHARED))
+    trial, line = preview(application(tmp_path), application(tmp_path, media=SHARED))
+    assert trial == TRIAL.format("runs")
     assert line.startswith("tasks of service shop_web are replaced, 1 at a time")
     assert (
         "shop_web" in StacksUpdate(*(application(tmp_path, media=media).plan(SEED) for media in ("", SHARED))).restarted
