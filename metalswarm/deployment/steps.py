@@ -324,9 +324,9 @@ class _StackSteps:
     def _confirm(self) -> None:
         """Ask the proxies, after this update has started or restarted them. Also undo bad routes after a failure."""
         steps, release = self._steps, self._release
-        sound = release.deployed - release.failures.keys()
+        sound = self._accepted() - release.failures.keys()
         watched = {name for name in sound if self._gate.watches(release.part([name]))}
-        if release.refusal or not watched:
+        if not watched:
             return
         if release.has_failed:  # the wait for these services was skipped or cut short
             self._await(watched)
@@ -338,6 +338,15 @@ class _StackSteps:
         release.unreachable |= problems
         if problems:  # a rollback may have changed the ports again
             self._open_ports()
+
+    def _accepted(self) -> frozenset[str]:
+        """Return the deployed services. Docker stops at the service that it refuses, and keeps its earlier changes."""
+        release = self._release
+        if not release.refusal:
+            return release.deployed
+        before = {name_of(entry): entry["Spec"] for entry in self._steps.before}
+        entries = _entries(self._managers, release.deployed)
+        return frozenset(name_of(entry) for entry in entries if entry["Spec"] != before.get(name_of(entry)))
 
     def _await(self, services: Collection[str], unchanged: Collection[str] = ()) -> None:
         self._release.note_failures(

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
 
 from metalswarm.advice import Problem
+from metalswarm.deployment import manager
 from tests.simulator import test_guards
 from tests.simulator.test_guards import Start, User
 from tests.simulator.test_releases import running
@@ -89,3 +91,21 @@ def test_routes_are_judged_although_another_service_has_crashed(user, services, 
     error = user.fails("up")
     assert "service blog_memcached" in error
     assert error.count(PROBLEM.what) == 1
+
+
+@pytest.mark.parametrize(("accepted", "is_judged"), [("web", True), ("memcached", False)])
+def test_the_routes_that_docker_has_changed_before_a_refusal_are_judged(
+    user, services, gate, monkeypatch, accepted, is_judged
+) -> None:
+    deploy_on = manager.deploy_on
+
+    def refuse_the_other_service(ssh, stack, **options):
+        document = {**stack.document, "services": {accepted: stack.document["services"][accepted]}}
+        return replace(deploy_on(ssh, replace(stack, document=document), **options), status=1, errors="invalid mount")
+
+    monkeypatch.setattr(manager, "deploy_on", refuse_the_other_service)
+    gate.confirm = lambda stack, deployed, before: dict.fromkeys(deployed, PROBLEM)
+    services.update(web=service("blog:2"), memcached=service("memcached:2"))
+    error = user.fails("up")
+    assert "stack blog: invalid mount" in error
+    assert error.count(PROBLEM.what) == is_judged
