@@ -73,7 +73,7 @@ def test_a_preview_refuses_in_words_and_names_its_overrides(stack) -> None:
 
 
 def test_only_an_update_with_changes_points_to_its_progress(stack) -> None:
-    watch = "To follow each host, run `metalswarm status --watch"
+    watch = "To see what each host and stack waits for, run `metalswarm status --watch"
     assert watch not in ask(stack, three_managers()).expect().output
     preview, _, _ = stack.run("up", "--yes", "--stack", "dev").expect().output.partition("Updating (dev)")
     assert watch in preview

@@ -33,7 +33,7 @@ _DIED = (
     "  next: run the same command again; it continues"
 )
 # Pulumi cuts progress messages to the width that its other columns leave, but shows the preview's summary in full.
-_WATCH = "To follow each host, run `metalswarm status --watch` in a second terminal."
+_WATCH = "To see what each host and stack waits for, run `metalswarm status --watch` in a second terminal."
 
 
 async def settle(owner: str) -> None:
