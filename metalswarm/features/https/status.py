@@ -176,7 +176,15 @@ class HttpsStatus(FeatureStatus):
                 for url, status in errors
             ),
             *self.routes.warnings(),
+            *self._shared_address(),
         ]
+
+    def _shared_address(self) -> Iterator[str]:
+        if domains := [domain.report.domain for domain in self.domains() if domain.report.has_ipv6]:
+            yield (
+                f"{self.cluster}: the last certificate order found an AAAA record for {', '.join(domains)}. Visitors "
+                "who reach a manager by IPv6 all have the address of Docker's gateway, so they share one rate limit"
+            )
 
     def to_dict(self) -> dict[str, Any]:
         domains = {

@@ -73,7 +73,8 @@ def report(store: Store) -> None:
         if certificates := records.certificates(domain):
             expires = day(min(certificate.ends for certificate in certificates))
             is_stale = serves_another(store.settings.address, domain, certificates)
-            reports.append(DomainReport(domain, expires, bool(records.own(domain)), is_stale, fault))
+            has_ipv6 = records.attempt(domain).has_ipv6
+            reports.append(DomainReport(domain, expires, bool(records.own(domain)), is_stale, fault, has_ipv6))
         else:
             reports.append(DomainReport(domain, fault=fault))
     sys.stdout.write(json.dumps([*map(asdict, reports)], indent=2) + "\n")

@@ -55,6 +55,10 @@ class Attempt:
     addresses: str = ""
     error: str = ""
 
+    @property
+    def has_ipv6(self) -> bool:
+        return ":" in self.addresses
+
     def next_time(self, addresses: str) -> float:
         """Return the earliest time of the next order, for the addresses that the domain has now."""
         minutes = _PAUSE_MINUTES[min(self.failures, len(_PAUSE_MINUTES) - 1)]
@@ -135,6 +139,7 @@ class DomainReport:
 
     :ivar expires: the last day of its certificate; empty without one.
     :ivar is_stale: the host's proxy serves another certificate.
+    :ivar has_ipv6: DNS gave an IPv6 address at its last order.
     """
 
     domain: str
@@ -142,6 +147,7 @@ class DomainReport:
     is_own: bool = False
     is_stale: bool = False
     fault: str = ""
+    has_ipv6: bool = False
 
 
 def is_refused_by(server: str, domain: str) -> bool:

@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import ast
+import json
 from dataclasses import asdict
+from types import SimpleNamespace
 
 import pytest
 
 from metalswarm.features.https.files import PROGRAM
-from metalswarm.features.https.program.plan import OWN, Attempt, Certificate, Records, is_refused_by
+from metalswarm.features.https.program import main
+from metalswarm.features.https.program.plan import OWN, Attempt, Certificate, DomainReport, Records, is_refused_by
+from metalswarm.features.https.status import HttpsStatus
 from metalswarm.settings.https import LETS_ENCRYPT
 
 HOUR, DAY = 3600, 86400
@@ -62,6 +66,18 @@ def test_a_new_seed_replaces_each_private_key_once():
     assert new.account("ops@shop.test") != old.account("ops@shop.test")
     entries[name("seed", "shop.test")] = {"number": 2}
     assert not new.needs_order("shop.test", DAY)
+
+
+@pytest.mark.parametrize(("addresses", "is_named"), [("192.0.2.1 2001:db8::1", True), ("192.0.2.1", False)])
+def test_status_warns_of_a_domain_whose_order_found_an_aaaa_record(monkeypatch, capsys, addresses, is_named):
+    name = Records({}, "ca").name
+    entries = {name("certificate", "shop.test"): CERTIFICATE, name("attempt", "shop.test"): {"addresses": addresses}}
+    monkeypatch.setattr(main, "wanted_domains", lambda settings: ["shop.test"])
+    monkeypatch.setattr(main, "serves_another", lambda *given: False)
+    monkeypatch.setattr(main, "_read_obstacle", lambda store: "")
+    main.report(SimpleNamespace(records=lambda: Records(entries, "ca"), settings=SimpleNamespace(address="")))
+    status = HttpsStatus("blue", {"n1": [DomainReport(**row) for row in json.loads(capsys.readouterr().out)]})
+    assert any("AAAA record for shop.test" in line for line in status.lines()) == is_named
 
 
 def test_lets_encrypt_is_never_asked_for_the_domains_of_examples_and_tests():
