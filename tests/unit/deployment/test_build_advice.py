@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
+from types import SimpleNamespace
+
 import pytest
 
 from metalswarm.deployment.builds.advice import build_advice
+from metalswarm.deployment.builds.builder import Builder
+from metalswarm.wait import Run
 
 METADATA = "ERROR: failed to solve: shop:1: failed to resolve source metadata for docker.io/library/shop:1: "
 
@@ -27,3 +32,10 @@ METADATA = "ERROR: failed to solve: shop:1: failed to resolve source metadata fo
 )
 def test_the_advice_fits_the_cause(output: str, advice: str) -> None:
     assert advice in build_advice(output, "n1")
+
+
+def test_the_advised_api_version_reaches_the_engine_of_a_host(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("DOCKER_API_VERSION", "1.41")
+    ssh = SimpleNamespace(access=SimpleNamespace(host="n1"), tunnel_socket=lambda *_: nullcontext("tunnel"))
+    with Builder(Run().deadline(1), str).on(ssh) as remote:
+        assert remote.environment["DOCKER_API_VERSION"] == "1.41"

@@ -17,13 +17,17 @@ import pytest
 from metalswarm.errors import HostError, HostFault
 from metalswarm.features.backups import status
 from metalswarm.features.notify.faults import backup_fault
+from metalswarm.features.status import ClusterView
 from metalswarm.parallel import in_background
+from metalswarm.ssh.process import Completed
 from metalswarm.volumes import repositories, repository_faults
 from metalswarm.volumes.repository_faults import cure_at_url, showing_lock_waits
+from metalswarm.volumes.status import VolumeStatus
 from metalswarm.wait import Run
 from tests.unit.features.test_backup_scripts import PLACE, VOLUME, Host, password
 from tests.unit.features.test_backup_scripts import empty_repository as empty_repository
 from tests.unit.features.test_backup_scripts import host as host
+from tests.unit.small_fleet import document, small_fleet
 from tests.waiting import wait_for
 
 pytestmark = pytest.mark.integration
@@ -77,6 +81,30 @@ def test_a_repository_that_is_gone_is_drift_and_its_replacement_warns(host: Host
     assert f"the repository on {PLACE} is gone" in host.run("observe")
     assert "was gone, WITH ALL EARLIER BACKUPS" in host.run("open", stdin="\n")
     assert "gone" not in host.run("observe")
+
+
+def test_status_and_a_backup_name_the_cure_for_an_emptied_repository(host: Host, tmp_path, monkeypatch) -> None:
+    def on_host(argv: list[str], **_: object) -> Completed:
+        words = argv[5:] if argv[2] == "job" else argv[2:]  # without the unit of a job
+        done = subprocess.run(["bash", host.root / "backup.sh", *words], capture_output=True, text=True, timeout=120)
+        return Completed(done.returncode, done.stdout, done.stderr)
+
+    ssh = SimpleNamespace(access=SimpleNamespace(host="n1"), run=on_host, read=lambda _: None)
+    monkeypatch.setattr(repositories, "connect", lambda *_: ssh)
+    monkeypatch.setattr(status, "_gaps", lambda *_: [])
+    wanted = document()
+    wanted["clusters"]["blue"]["backup"] = {"volumes": {"to": f"rest:https://{PLACE}/"}}
+    ctx = SimpleNamespace(fleet=small_fleet(tmp_path, wanted), run=Run())
+    volume = VolumeStatus(VOLUME, "blue", ("n1",), home="n1", copy="first", services=("shop_db",))
+    shutil.rmtree(host.root / "repository")
+
+    backups = status.observe(ctx, ClusterView(ctx.fleet.clusters["blue"], ctx.fleet, (volume,)))
+    (problem,) = backups.problems()
+    with pytest.raises(HostError, match="the repository is gone") as failure:
+        repositories.back_up(ctx, "n1", [VOLUME])
+    assert "the repository is gone" in problem.what
+    for advice in (problem.next_step, backups.backups[VOLUME].next_step, failure.value.next_step):
+        assert advice.startswith("run `pulumi up --refresh`, which creates an empty repository")
 
 
 @contextmanager

@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import time
+from contextlib import nullcontext
+from functools import partial
+from types import SimpleNamespace
 
 import httpx
 import pytest
@@ -12,6 +15,7 @@ from metalswarm.deployment.drift import digest_service
 from metalswarm.features.schedules.plan import PROGRAM
 from metalswarm.features.schedules.tick import tick
 from metalswarm.features.timers.engine import Engine
+from metalswarm.swarm import scheduled
 from metalswarm.swarm.listing import service_of, task_of
 from metalswarm.swarm.scheduled import _pause
 from metalswarm.swarm.service_state import Phase, examine_service
@@ -241,3 +245,30 @@ def test_the_pause_of_an_update_excludes_a_start_and_ends_by_itself(world):
         at(world, 10.5)
         assert world.runs == 1
         assert "out of sequence" in _pause(api, idle, world.now)
+
+
+@pytest.fixture
+def deploying(world, monkeypatch):
+    """Return the block in which a release deploys the job `report`."""
+    world.deploy("report", "*/10 * * * *")
+    with httpx.Client(transport=httpx.HTTPTransport(uds=f"{world.root}/run/docker.sock"), base_url="http://d") as api:
+        paths = {"configs": "/configs", "services": "/services", "all_tasks": "/tasks", "nodes": "/nodes"}
+        lists = {name: partial(world.engine.get, path) for name, path in paths.items()}
+        manager = SimpleNamespace(**lists, request=api.request, info=lambda: {"SystemTime": world.stamp})
+        monkeypatch.setattr(scheduled, "any_manager", lambda *_: lambda: nullcontext(manager))
+        yield partial(scheduled.holding_runs, None, "blue", [world.job.service])
+
+
+def test_no_run_starts_during_a_slow_deployment_and_the_missed_run_follows_it(world, deploying):
+    at(world, 0, 9.9)
+    with deploying() as is_idle:
+        at(world, 10, 12, 15)
+        assert (is_idle, world.runs) == (True, 0)
+    at(world, 15.1)
+    assert world.runs == 1
+
+
+def test_a_deployment_learns_of_a_run_that_has_just_begun(world, deploying):
+    at(world, 0, 10)
+    with deploying() as is_idle:
+        assert not is_idle

@@ -1,0 +1,40 @@
+"""A renewal that fails before its order reaches the file that `notify` reads."""
+
+from __future__ import annotations
+
+import json
+import time
+from dataclasses import asdict
+
+import pytest
+
+from metalswarm.features.https.program import main
+from metalswarm.features.https.program.plan import Certificate
+from metalswarm.features.https.program.settings import HttpsError, Settings
+from metalswarm.features.https.program.store import Store
+from metalswarm.features.notify import tick
+
+DAY, DOMAIN = 86400, "shop.test"
+
+
+@pytest.mark.parametrize(
+    ("error", "reason"),
+    [
+        (HttpsError("Consul answers 500: No cluster leader"), "Consul answers 500: No cluster leader"),
+    ],
+)
+def test_a_due_renewal_that_fails_before_its_order_is_a_fault_for_notify(tmp_path, monkeypatch, error, reason):
+    def fail():
+        raise error
+
+    places = (str(tmp_path), str(tmp_path / "proxy"), "prefix/", "consul", 0, "ca", "token")
+    store = Store(Settings("ops@shop.test", "https://ca.test", "", "n1", [], 1, *places))
+    begins = time.time() - 61 * DAY
+    certificate = asdict(Certificate("chain", "key", [DOMAIN], begins, begins + 90 * DAY))
+    (tmp_path / "entries.json").write_text(json.dumps({store.records().name("certificate", DOMAIN): [1, certificate]}))
+    monkeypatch.setattr(store.consul, "read", fail)
+    monkeypatch.setattr(main, "wanted_domains", lambda settings: [DOMAIN])
+    monkeypatch.setattr(tick, "CERTIFICATE_FAULTS", str(tmp_path / "faults"))
+    with pytest.raises(type(error)):
+        main.renew(store)
+    assert tick._certificate_faults()[f"certificate {DOMAIN}"].text.endswith(f"was not renewed: {reason}")
