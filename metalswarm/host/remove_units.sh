@@ -11,6 +11,7 @@ for unit; do
   removed="$removed $unit"
 done
 [ -n "$removed" ] || exit 0
+find "$folder" -maxdepth 1 -type d -exec sync -- {} +
 systemctl daemon-reload
 # shellcheck disable=SC2086 # one word for each unit
 systemctl reset-failed -- $removed 2>/dev/null || true

@@ -98,11 +98,22 @@ def parse_show(text: str) -> UnitState:
     )
 
 
+# systemctl does not sync the links that enable a unit.
+_SYNC_LINKS = f"find {UNIT_FOLDER} -maxdepth 1 -type d -exec sync -- {{}} +"
+# Arguments: "enable" or "disable", unit.
+_SET_ENABLED = f"""
+systemctl "$1" -- "$2"
+{_SYNC_LINKS}
+"""
+
 # Arguments: "yes" if a file has changed, units to enable, and each unit whose file may have changed.
-_RELOAD = """
+_RELOAD = f"""
 changed=$1 enabled=$2
 shift 2
-[ -z "$enabled" ] || systemctl enable --quiet --no-reload -- $enabled
+if [ -n "$enabled" ]; then
+  systemctl enable --quiet --no-reload -- $enabled
+  {_SYNC_LINKS}
+fi
 if [ "$changed" = yes ] || systemctl show --property=NeedDaemonReload -- "$@" | grep -q yes; then
   systemctl daemon-reload
 fi
@@ -162,7 +173,7 @@ def ensure_active(ssh: Ssh, name: str, *, deadline: Deadline, restarted: bool = 
     """
     seen = observe_unit(ssh, name)
     if not seen.enabled:
-        ssh.run(["systemctl", "enable", "--", name])
+        ssh.script(_SET_ENABLED, "enable", name)
     if restarted and seen.active not in ("inactive", "failed"):
         restart(ssh, name, deadline=deadline, data=data)
         return True
@@ -203,7 +214,7 @@ def stop(ssh: Ssh, name: str, *, deadline: Deadline, disable: bool = True) -> bo
     if seen.load == "not-found":
         return False
     if disable and seen.enabled:
-        ssh.run(["systemctl", "disable", "--", name])
+        ssh.script(_SET_ENABLED, "disable", name)
     if seen.active in ("inactive", "failed"):
         return False
     _job(ssh, "stop", name)

@@ -45,7 +45,7 @@ SETTINGS: Mapping[str, HostSetting] = {
         kind=Annotated[str, Rules(_time_zone)],
         allowed=_TIME_ZONES,
         read="timedatectl show --property=Timezone --value",
-        change='timedatectl set-timezone "$1"',
+        change='timedatectl set-timezone "$1" && sync /etc/',
     ),
 }
 

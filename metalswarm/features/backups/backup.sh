@@ -63,6 +63,7 @@ do_start() {
     systemctl -q enable --now $(units)
     [ -z "$listen" ] || await_server
     cp -p "$here/settings" "$here/applied"
+    sync -- "$here/applied" "$here" /etc/systemd/system/*.wants
 }
 
 # discard ROOT: deletes the copies that are uploaded. ROOT is Docker's directory, in case the engine has stopped.

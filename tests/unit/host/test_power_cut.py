@@ -6,6 +6,7 @@ import fcntl
 import hashlib
 import io
 import os
+import shutil
 import struct
 import subprocess
 import tarfile
@@ -16,8 +17,9 @@ from types import SimpleNamespace
 import pytest
 
 from metalswarm.commands.cluster_backup.backup import _PUT
+from metalswarm.features.backups.scripts import SCRIPTS
 from metalswarm.features.ssh_keys.files import _DELETE
-from metalswarm.host import job
+from metalswarm.host import job, service
 from metalswarm.rollout import hooks
 from metalswarm.script_files import read_script
 from metalswarm.settings.access import Access
@@ -104,6 +106,51 @@ def test_the_files_of_a_hook_that_counts_as_done(host, monkeypatch):
     host.cut_power()
     assert (host.disk / "records/agent").read_text()
     assert (host.disk / "agent.conf").read_text() == "setting=1\n"
+
+
+def test_an_enabled_a_disabled_and_a_removed_unit(host, tmp_path, monkeypatch):
+    """The real systemctl edits the links below another root directory, without systemd."""
+    folder = host.disk / "etc/systemd/system"
+    link = folder / "multi-user.target.wants/agent.service"
+    offline = f'case $1 in *able) exec {shutil.which("systemctl")} --root={host.disk} "$@" ;; esac'
+    (tmp_path / "systemctl").write_text(f"#!/bin/sh\n{offline}\n")
+    (tmp_path / "systemctl").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    for name in ("UNIT_FOLDER", "_RELOAD", "_SET_ENABLED"):
+        monkeypatch.setattr(service, name, getattr(service, name).replace("/etc/systemd/system", str(folder)))
+
+    def report(active: str) -> None:
+        state = service.UnitState("loaded", active, "", link.is_symlink(), 0, False, False)
+        monkeypatch.setattr(service, "observe_units", lambda ssh, name: {name: state})
+
+    deadline = Run().deadline(10)
+    service.ensure_units(host, {link.name: "[Install]\nWantedBy=multi-user.target\n"}, enabled=[link.name])
+    host.cut_power()
+    assert link.is_symlink()
+
+    report("inactive")
+    service.stop(host, link.name, deadline=deadline)
+    host.cut_power()
+    assert not link.is_symlink()
+
+    report("active")
+    service.ensure_active(host, link.name, deadline=deadline)
+    host.cut_power()
+    assert link.is_symlink()
+
+    report("inactive")
+    service.remove_unit(host, link.name, deadline=deadline)
+    host.cut_power()
+    assert not link.is_symlink()
+    assert not (folder / link.name).exists()
+
+
+def test_the_record_that_the_backups_are_set_up(host):
+    for name, text in {**SCRIPTS, "settings": "member=yes maintains='' listen=''\nsystemctl() { :; }\n"}.items():
+        host.write(str(host.disk / name), text, mode=0o600)
+    host.run(["bash", str(host.disk / "backup.sh"), "start"])
+    host.cut_power()
+    assert (host.disk / "applied").read_text() == (host.disk / "settings").read_text()
 
 
 def test_an_unpacked_program_and_its_stamp(host, tmp_path):
