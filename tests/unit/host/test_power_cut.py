@@ -54,6 +54,8 @@ class Host(Ssh):
         fcntl.ioctl(descriptor, SHUTDOWN, struct.pack("I", WITHOUT_FLUSH))
         os.close(descriptor)
         subprocess.run(["umount", self.disk], check=True)
+        # A mount namespace of another test may keep the dead file system, which the same image would get again.
+        shutil.copy(self._image, self._image.with_suffix(".new")).replace(self._image)
         self._mount()
 
     def _execute(
