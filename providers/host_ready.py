@@ -39,6 +39,7 @@ class HostReadyProvider(FeatureResource):
 
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
 
+        from metalswarm.host.ready import port_warnings
         from metalswarm.machine.lifecycle import begin_incarnation
         from metalswarm.rollout.system import change_system, passed_moments
         from metalswarm.runtime.provider.partial import left_out_layers
@@ -62,6 +63,8 @@ class HostReadyProvider(FeatureResource):
         changes = self.features(before if "machine_id" in before else {}, props)
         skipped = left_out_layers(owner, spec.host)
         left = change_system(ctx, known, changes, process.warn, passed_moments(before, props), skipped)
+        for line in port_warnings(ctx, known) if report.retest_ports else ():
+            process.warn(line)
         outputs = _outputs(report)
         for change in changes:
             outputs |= change.feature.outputs(change.old, change.new)

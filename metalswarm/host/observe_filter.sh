@@ -9,12 +9,14 @@ ss -Hlntu | awk '{port = $5; sub(".*:", "", port); sub(":[^:]*$", "", $5); print
 name=$(ip -o addr show | awk -v a="$address" '{sub("/.*", "", $4)} $4 == a {print $2; exit}')
 ip -o addr show scope global | awk '{sub("/.*", "", $4); print "has", $4}'
 if nft list chain inet metalswarm admit >/dev/null 2>&1; then echo managed yes; fi
-# The first chain for incoming packets whose line has the word $1.
+# The first chain for incoming packets whose line has the word $1. The floating address's chain only counts packets.
 chain() {
   nft list chains 2>/dev/null | awk -v word="$1" '
     $1 == "table" {table = $2 " " $3}
     $1 == "chain" {chain = $2}
-    /hook input/ && index($0, word) && table !~ /^ip6? filter$/ && table !~ / firewalld$/ {print table, chain; exit}'
+    /hook input/ && index($0, word) && table !~ /^ip6? filter$/ && table !~ / (firewalld|metalswarm_floating)$/ {
+      print table, chain; exit
+    }'
 }
 if firewall-cmd --state >/dev/null 2>&1; then
   zone=$(firewall-cmd --get-zone-of-interface="$name" 2>/dev/null) || zone=$(firewall-cmd --get-default-zone) || zone=

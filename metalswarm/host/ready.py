@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import TypeVar
 
@@ -19,6 +19,7 @@ from metalswarm.host.packages import first_boot_ended
 from metalswarm.host.plan import BootState, Claim, boot_state, hardware, prove_new_incarnation, requirements
 from metalswarm.host.spec import ReadyResult, ReadySpec, ReadyStatus
 from metalswarm.settings.access import Access
+from metalswarm.settings.spec import HostSpec
 from metalswarm.ssh.pool import ProbablyRunning
 from metalswarm.ssh.session import Ssh
 from metalswarm.wait import LOOK_SECONDS, Deadline, Pending, wait_until
@@ -32,6 +33,7 @@ __all__ = [
     "check_enough",
     "make_ready",
     "observe_ready",
+    "port_warnings",
     "prove_new_incarnation",
     "release_host",
     "write_claim",
@@ -199,8 +201,27 @@ def make_ready(
     if write_claim(ctx, ssh, marker):
         ctx.run.progress(f"{access.host}: claimed ({kind.value}), generation {marker.generation}")
     # No error: a hook may open the ports before the cluster needs them.
-    blocked = (*check_ports(ctx, ssh, both_ways=True), *plan.degraded(spec.host, facts))
-    return replace(report, warnings=tuple(f"{found}\n  next: {found.next_step}" for found in blocked))
+    blocked, degraded = check_ports(ctx, ssh, both_ways=True), plan.degraded(spec.host, facts)
+    return _with_warnings(report, ctx.fleet.hosts.get(spec.host), blocked, degraded)
+
+
+def _with_warnings(
+    report: ReadyResult, host: HostSpec | None, blocked: Sequence[plan.Shortfall], degraded: Sequence[plan.Shortfall]
+) -> ReadyResult:
+    # The firewall of a host that was away does not know the members that have joined since.
+    if blocked and host and "firewall" in host.features:
+        return replace(report, warnings=_as_warnings(degraded), retest_ports=True)
+    return replace(report, warnings=_as_warnings((*blocked, *degraded)))
+
+
+def port_warnings(ctx: Context, access: Access) -> tuple[str, ...]:
+    """Test the ports between a host and its cluster again; see :attr:`ReadyResult.retest_ports`."""
+    ssh = ctx.ssh.connect(access, deadline=ctx.run.deadline(ctx.fleet.deadlines.ssh))
+    return _as_warnings(check_ports(ctx, ssh, both_ways=True))
+
+
+def _as_warnings(shortfalls: Sequence[plan.Shortfall]) -> tuple[str, ...]:
+    return tuple(f"{shortfall}\n  next: {shortfall.next_step}" for shortfall in shortfalls)
 
 
 def write_claim(ctx: Context, ssh: Ssh, marker: Marker) -> bool:

@@ -11,7 +11,15 @@ from types import SimpleNamespace
 import pytest
 
 from metalswarm.context import Context
-from metalswarm.host.firewall import Filter, blocked_by_peer, check_ports, needed_ports, open_advice, open_command
+from metalswarm.host.firewall import (
+    Filter,
+    blocked_by_peer,
+    check_ports,
+    needed_ports,
+    observe_filter,
+    open_advice,
+    open_command,
+)
 from metalswarm.settings.credentials import Credentials
 from metalswarm.wait import Run
 from tests.unit.host.namespaces import Host, two_hosts
@@ -155,3 +163,18 @@ def test_each_firewall_has_advice_for_vrrp(kind: str, rule: str) -> None:
     advice = open_advice(Filter(kind), ["vrrp"], ["10.0.0.1"], host="n2", peer="n1")
     assert rule in advice
     assert "esp" not in advice
+
+
+@pytest.mark.parametrize("kind", ["nft", "iptables", "ufw", "firewalld"])
+def test_a_host_with_the_firewall_of_the_configuration_gets_no_rules_by_hand(kind: str) -> None:
+    advice = open_advice(Filter(kind, managed=True), PORTS, ["10.0.0.1"], host="n2", peer="n1")
+    assert advice.startswith("run `pulumi up --refresh`")
+
+
+@pytest.mark.root
+def test_the_packet_counter_of_the_floating_address_is_no_firewall(hosts: tuple[Host, Host]) -> None:
+    chain = "{ chain heard { type filter hook input priority 1000; }; }"
+    hosts[1].run("nft", f"table ip metalswarm_floating {chain}")
+    assert observe_filter(hosts[1]).kind == ""
+    hosts[1].run("nft", f"table ip site {chain}")
+    assert observe_filter(hosts[1]).where == "ip site heard"

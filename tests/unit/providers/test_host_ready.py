@@ -6,10 +6,13 @@ import pytest
 from pulumi.output import Unknown
 
 from metalswarm.components.internal.inputs import host_inputs
+from metalswarm.host.plan import Shortfall
+from metalswarm.host.ready import _with_warnings
 from metalswarm.host.spec import ReadyResult, ReadySpec, ReadyStatus
 from metalswarm.providers.host_ready import HostReadyProvider
+from metalswarm.rollout import system
 from tests.unit.providers.wire import arriving
-from tests.unit.small_fleet import document
+from tests.unit.small_fleet import document, small_fleet
 
 PROVIDER = HostReadyProvider()
 KEY = "ssh-ed25519 AAAA"
@@ -192,3 +195,21 @@ def test_what_is_not_as_it_must_be_any_more_is_drift(act, inputs, born, conditio
     seen = arriving(PROVIDER.read("x", born).outs)
     found = PROVIDER.diff("x", seen, inputs)
     assert (found.changes, found.replaces) == (True, [])
+
+
+@pytest.mark.parametrize("remaining", [(), ("a firewall blocks 2376/tcp from n5 to n1",)])
+def test_a_returning_host_warns_only_of_ports_that_its_updated_firewall_blocks(act, told, inputs, remaining) -> None:
+    act("metalswarm.machine.lifecycle.begin_incarnation", replace(REPORT, retest_ports=True))
+    change = system.change_system  # replaced in all tests of providers
+    act("metalswarm.host.ready.port_warnings").side_effect = lambda *_: remaining if change.called else ("too early",)
+    PROVIDER.create(inputs)
+    assert told.warnings == [*remaining]
+
+
+@pytest.mark.parametrize("has_firewall", [True, False])
+def test_blocked_ports_wait_for_the_firewall_of_the_configuration(tmp_path, has_firewall) -> None:
+    wanted = document() | ({"firewall": {"admins": ["10.0.9.0/24"]}} if has_firewall else {})
+    host = small_fleet(tmp_path, wanted).hosts["n1"]
+    report = _with_warnings(REPORT, host, [Shortfall("blocked", "open it")], ())
+    assert (report.retest_ports, len(report.warnings)) == ((True, 0) if has_firewall else (False, 1))
+    assert not _with_warnings(REPORT, host, (), ()).retest_ports
