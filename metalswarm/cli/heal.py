@@ -13,7 +13,7 @@ from typing import Annotated
 import typer
 
 from metalswarm.cli.status import observe_stack
-from metalswarm.commands.proposals.heal import Finding, heal
+from metalswarm.commands.proposals.heal import Finding, heal, next_step_after
 from metalswarm.commands.review.markdown import plain
 from metalswarm.commands.review.pull_request import Repository
 from metalswarm.errors import InputError
@@ -80,7 +80,7 @@ def heal_command(
         if repository:
             _propose(repository, settings, changed, findings, branch, title)
         else:
-            typer.echo("next: review the diff. Then run `pulumi preview` and `pulumi up`")
+            typer.echo(f"next: {next_step_after(findings)}")
     elif not findings:
         typer.echo("no edit heals it" if has_fault else "nothing to heal")
         if found.next_step:

@@ -19,7 +19,7 @@ import typer
 
 from metalswarm.cli import status, volume
 from metalswarm.commands.proposals.draft import Draft
-from metalswarm.commands.proposals.heal import heal
+from metalswarm.commands.proposals.heal import heal, next_step_after
 from metalswarm.commands.status.report import FleetStatus
 from metalswarm.errors import MetalError
 from metalswarm.runtime.provider.process import process
@@ -229,8 +229,11 @@ class Simulation:
         """Run `metalswarm heal`."""
         with suppress(MetalError):
             draft = Draft(self.open_stack()[0], read_intent(self.fleet, Problems()), {})
-            for finding in heal(draft, self.status(), hosts, restores=True, powered_off=powered_off):
+            findings = heal(draft, self.status(), hosts, restores=True, powered_off=powered_off)
+            for finding in findings:
                 self.world.log("; ".join((finding.what, *finding.edits)))
+            if draft.changes:
+                self.world.log(f"after heal: {next_step_after(findings)}")
             for (*path, key), value in draft.changes.items():
                 reduce(lambda place, name: place.setdefault(name, {}), path, self.fleet)[key] = value
 

@@ -60,6 +60,13 @@ def test_no_restore_starts_until_the_host_is_known_to_be_off(steps, cure):
     assert_order(cured, cure, RESTORED, GREEN)
 
 
+def test_the_last_line_of_heal_begins_with_the_power_if_the_bmc_is_silent():
+    trace = trace_of("die n2; heal n2 unseen; heal n2; up; status")
+    first = "after heal: disconnect the power of n2, and run `metalswarm heal n2 --powered-off`, then review the diff"
+    assert_order(trace, first, "after heal: review the diff", RESTORED, GREEN)
+    assert "error:" not in trace
+
+
 def test_an_eviction_without_fence_restores_if_the_bmc_reports_power_off():
     assert_order(trace_of("die n2; heal n2 unseen; repair; off n2; up; status"), RESTORED, GREEN)
 
@@ -86,6 +93,7 @@ def test_the_return_takes_one_update_and_no_reinstall_erases_the_later_writes():
 def test_heal_names_the_constraint_that_ties_a_service_to_the_dead_host():
     trace = trace_of("place a n3; up; timers; die n3; heal n3; up; status; place a web; up; status")
     edit = "remove the constraint `node.hostname == n3` of the service `db` in shop.yml"
+    assert_order(trace, f"Before `pulumi up`, {edit}", f"after heal: {edit}, then review the diff")
     assert_order(trace, f"Before `pulumi up`, {edit}", f"its backup, {edit}", f"next: {edit}", RESTORED, GREEN)
     assert "abandon" not in trace.partition("\nplace a web\n")[0]
 

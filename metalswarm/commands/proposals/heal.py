@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from math import ceil
 
@@ -15,14 +15,14 @@ from metalswarm.commands.proposals.backups import (
     without_backup,
 )
 from metalswarm.commands.proposals.draft import Draft
-from metalswarm.commands.proposals.takeover import name_constraints, propose_fence
+from metalswarm.commands.proposals.takeover import Precondition, name_constraints, propose_fence
 from metalswarm.commands.status.report import NO_JUMP, FleetStatus, HostStatus
 from metalswarm.errors import InputError, PlanRefused
 from metalswarm.settings.spec import ClusterSpec, HostSpec, Purpose
 from metalswarm.settings.validate import natural
 from metalswarm.volumes.status import VolumeStatus
 
-__all__ = ["Finding", "heal"]
+__all__ = ["Finding", "heal", "next_step_after"]
 
 _SILENT = "does not answer"
 # The states of a host that is slow, or that keeps this workstation out.
@@ -35,10 +35,18 @@ class Finding:
 
     :ivar what: the fault.
     :ivar edits: what the draft changes, a line each; empty if nothing can be done.
+    :ivar manual_steps: what the operator must do before the update.
     """
 
     what: str
     edits: tuple[str, ...] = ()
+    manual_steps: tuple[str, ...] = ()
+
+
+def next_step_after(findings: Iterable[Finding]) -> str:
+    """Return the advice that follows the written edits."""
+    steps = [step for finding in findings for step in finding.manual_steps]
+    return f"{', then '.join([*steps, 'review the diff'])}. Then run `pulumi preview` and `pulumi up`"
 
 
 def heal(
@@ -134,7 +142,8 @@ def _fenced(draft: Draft, status: FleetStatus, name: str, finding: Finding, powe
     if not finding.edits:
         return finding
     steps = (*propose_fence(draft, status, name, powered_off=powered_off), *name_constraints(draft, status, name))
-    return Finding(finding.what, (*finding.edits, *steps))
+    manual = tuple(step.step for step in steps if isinstance(step, Precondition))
+    return Finding(finding.what, (*finding.edits, *map(str, steps)), manual)
 
 
 def _check_named(draft: Draft, found: FleetStatus, named: Collection[str], obstacle: str) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from metalswarm.commands.proposals.backups import volumes_on
 from metalswarm.commands.proposals.draft import Draft
@@ -15,7 +15,18 @@ from metalswarm.volumes.pinning import placement_edit
 from metalswarm.volumes.spec import Host
 
 
-def propose_fence(draft: Draft, status: FleetStatus, name: str, *, powered_off: bool) -> Iterator[str]:
+@dataclass(frozen=True)
+class Precondition:
+    """A step that the operator must take before the update can succeed."""
+
+    reason: str
+    step: str
+
+    def __str__(self) -> str:
+        return f"{self.reason}. Before `pulumi up`, {self.step}"
+
+
+def propose_fence(draft: Draft, status: FleetStatus, name: str, *, powered_off: bool) -> Iterator[str | Precondition]:
     """Set `fence` for a host that the draft evicts.
 
     :param powered_off: the operator's word, which counts only without an answer from the BMC.
@@ -33,13 +44,13 @@ def propose_fence(draft: Draft, status: FleetStatus, name: str, *, powered_off: 
         draft.more["hosts", name, "fence"] = Fence.BMC.value
         yield f"{name}: WILL BE POWERED OFF through its BMC before it is replaced"
     elif _is_restored(draft, name) and not host.fence:
-        yield (
-            f"{name}: MAY STILL RUN, and no BMC can tell. Before `pulumi up`, disconnect its power, and run "
-            f"`metalswarm heal {name} --powered-off`"
+        yield Precondition(
+            f"{name}: MAY STILL RUN, and no BMC can tell",
+            f"disconnect the power of {name}, and run `metalswarm heal {name} --powered-off`",
         )
 
 
-def name_constraints(draft: Draft, status: FleetStatus, name: str) -> Iterator[str]:
+def name_constraints(draft: Draft, status: FleetStatus, name: str) -> Iterator[Precondition]:
     """Name the placement constraints that would keep the restored services from all other hosts."""
     dead = draft.fleet.hosts.get(name)
     if dead is None or dead.cluster is None or not _is_restored(draft, name):
@@ -48,7 +59,7 @@ def name_constraints(draft: Draft, status: FleetStatus, name: str) -> Iterator[s
     hosts = [Host(host.name, facts=facts_of(host)) for host in (*members, *_successors(draft, dead))]
     consumers = [consumer for volume in volumes_on(status, name) for consumer in volume.consumers]
     if edit := placement_edit(draft.fleet.clusters[dead.cluster], consumers, hosts):
-        yield f"no other host fits the services of {name}. Before `pulumi up`, {edit}"
+        yield Precondition(f"no other host fits the services of {name}", edit)
 
 
 def _is_restored(draft: Draft, name: str) -> bool:
