@@ -365,7 +365,9 @@ def observe_engine(ctx: Context, access: Access) -> EngineStatus:
             info = api.info()
     except EngineSilent:
         return seen
-    return replace(seen, version=str(info["ServerVersion"]), swarm=swarm_state(info))
+    state = swarm_state(info)
+    error = str(info["Swarm"]["Error"]) if state == "error" else ""
+    return replace(seen, version=str(info["ServerVersion"]), swarm=state, swarm_error=error)
 
 
 def _has_key(ssh: Ssh) -> bool:

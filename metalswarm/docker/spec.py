@@ -146,6 +146,7 @@ class EngineStatus:
     :ivar runtime_exposed: unattended-upgrades may replace containerd and runc.
     :ivar reconfigured: changed in the drain for features, and not checked by its resource since.
     :ivar lost_certificates: a TLS file that Metalswarm wrote is gone, so the engine could not start again.
+    :ivar swarm_error: the engine's message for the swarm state `error`; empty in other states.
     """
 
     installed: bool
@@ -162,6 +163,7 @@ class EngineStatus:
     runtime_exposed: bool = False
     reconfigured: bool = False
     lost_certificates: bool = False
+    swarm_error: str = ""
 
     def renewal_due(self, now: datetime) -> bool:
         """Return True if the certificate is lost, or ends within :data:`RENEW_BEFORE_DAYS`."""

@@ -34,6 +34,7 @@ from metalswarm.commands.status.report import (
     power_check,
     ready_check,
     swarm_check,
+    with_swarm_error,
 )
 from metalswarm.commands.status.stacks import Problem, StackStatus, compare_stacks
 from metalswarm.commands.status.strangers import fixed_settings, unknown_members, unknown_nodes
@@ -330,7 +331,8 @@ def _observe_host(
     member, node = (members.value or {}).get(host.name), _incarnation_of(host.name, nodes.value or ())
     held = Check("on hold", None, host.hold) if host.hold else None
     engine = _advised(engine_check(host, own.engine.value, own.engine.why), own.engine) if own.engine else NOT_ASKED
-    engine_end = own.engine.value.not_after if own.engine and own.engine.value else None
+    engine_status = own.engine.value if own.engine else None
+    engine_end = engine_status.not_after if engine_status else None
     expiries = expiries_of(host, datetime.now(UTC), engine=engine_end, consul=own.consul_end)
     expired = {one.layer: expired_check(one) for one in expiries if one.expired}
     if engine.good:
@@ -339,10 +341,11 @@ def _observe_host(
     if own.lost_rules and engine.good:
         lost = own.lost_rules
         engine = Check(f"{engine.state}, firewall rules lost", False, lost.seen, lost.next_step)
-    if engine.good and own.engine and own.engine.value and own.engine.value.accepts_hosts:
+    if engine.good and engine_status and engine_status.accepts_hosts:
         engine = accepting_check(host, engine.state, must_refuse=must_refuse)
     swarm = _advised(swarm_check(host, node, nodes.why, own.moved), nodes)
-    if host.cluster and own.engine and own.engine.value and own.engine.value.swarm == LocalState.LOCKED:
+    swarm = with_swarm_error(swarm, engine_status)
+    if host.cluster and engine_status and engine_status.swarm == LocalState.LOCKED:
         swarm = locked_check(host.name, has_leader=nodes.value is not None)
     manager = cluster.portainer.agents.get(host.name) or _advised(_container_manager_check(host, managed), managed)
     return HostStatus(

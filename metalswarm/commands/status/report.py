@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from metalswarm.advice import naming_stack, on_host, refresh_docker
@@ -17,6 +17,7 @@ from metalswarm.docker.spec import EngineStatus
 from metalswarm.errors import BmcError, BmcFault, MetalError, SettingsError
 from metalswarm.host.service import UnitState
 from metalswarm.host.spec import ReadyStatus
+from metalswarm.masking import masked_output
 from metalswarm.settings.spec import EngineRule, HostSpec, PowerState, Purpose
 from metalswarm.swarm.plan import Role
 from metalswarm.swarm.state import Node
@@ -37,6 +38,7 @@ __all__ = [
     "ready_check",
     "swarm_check",
     "unknown_health",
+    "with_swarm_error",
 ]
 
 
@@ -196,6 +198,14 @@ def locked_check(host: str, *, has_leader: bool) -> Check:
     typed = f"run `metalswarm ssh --tty {host} docker swarm unlock`, and type the swarm's unlock key"
     step = f"{UP}: it unlocks {host} with the key from another manager" if has_leader else typed
     return Check("locked", False, "the manager has restarted and is locked (autolock)", step)
+
+
+def with_swarm_error(check: Check, engine: EngineStatus | None) -> Check:
+    """Add the cause that only the host's own engine knows to the fault of a swarm node, such as a broken Raft log."""
+    if check.good is not False or engine is None or not engine.swarm_error:
+        return check
+    cause = " ".join(masked_output(engine.swarm_error).split())
+    return replace(check, detail=f"{check.detail}; Docker Engine reports: {cause}")
 
 
 _JOIN_AGAIN = {

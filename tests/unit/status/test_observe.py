@@ -302,3 +302,14 @@ def test_a_host_that_was_not_examined_in_time_is_not_called_dead(tmp_path) -> No
     status = FleetStatus({"n2": observe._with_doubts(fleet, unasked, None, ())})
     assert status.hosts["n2"].faults == {"ready": "its examination did not finish within 60 s"}
     assert status.next_step.startswith("run `metalswarm status n2`")
+
+
+def test_a_node_that_is_down_has_the_error_of_its_engine(tmp_path) -> None:
+    host, error = (
+        small_fleet(tmp_path).hosts["n1"],
+        "manager stopped: can't initialize raft node: irreparable WAL error",
+    )
+    engine = Answer(EngineStatus(True, True, "26.1.5", "error", swarm_error=error))
+    cluster = _ClusterAnswers(swarm=Answer((node("n1", "id", "down"),)))
+    status = _observe_host(host, HostAnswers(engine=engine), cluster)
+    assert status.faults["swarm"] == f"its node is down, wanted ready; Docker Engine reports: {error}"
