@@ -14,6 +14,7 @@ from metalswarm.cluster.verdict import Refuse, Wait
 from metalswarm.consul import spec as paths
 from metalswarm.consul.api import ConsulApi, ConsulRefused, ConsulSilent
 from metalswarm.consul.connect import dialable_servers, find_leader, leader_api, member_api
+from metalswarm.consul.full_disks import refuse_full_disks, refuse_restart_with_full_disks
 from metalswarm.consul.install import Installed, install, write_config
 from metalswarm.consul.leave import step_down
 from metalswarm.consul.node_list import replace_old_entry
@@ -384,6 +385,7 @@ class _Ensuring:
         def probe() -> bool | Pending:
             voters = read_voters(api, self.ctx.run)
             start_stopped_on(self.ctx, voters.ill & wanted)
+            refuse_full_disks(self.ctx, self.spec, voters.ill - {self.spec.host})
             verdict = decide_join(self.spec.host, voters, wanted=wanted)
             return Pending(verdict.reason) if isinstance(verdict, Wait) else True
 
@@ -395,6 +397,7 @@ class _Ensuring:
         def probe() -> bool | Pending:
             voters = read_voters(api, self.ctx.run)
             start_stopped_on(self.ctx, voters.ill & wanted)
+            refuse_restart_with_full_disks(self.ctx, self.spec, voters)
             verdict = decide_restart(self.spec.host, voters)
             return Pending(verdict.reason) if isinstance(verdict, Wait) else True
 

@@ -14,6 +14,7 @@ from metalswarm.advice import continue_or_read_log
 from metalswarm.consul import spec as paths
 from metalswarm.consul.api import ConsulApi, ConsulRefused, ConsulSilent
 from metalswarm.consul.connect import find_leader, leader_api, reachable_hosts
+from metalswarm.consul.full_disks import refuse_full_disks
 from metalswarm.consul.plan import CaMember, CaPhase, ca_step, candidates
 from metalswarm.consul.secrets import (
     ensure_management,
@@ -152,7 +153,7 @@ def rotate_authority(ctx: Context, spec: MemberSpec, api: ConsulApi, *, deadline
             rotation.sign(step.hosts)
         else:
             rotation.drop(step.hosts)
-        _await_health(api, spec, ctx.run.deadline(ctx.fleet.deadlines.consul))
+        _await_health(ctx, api, spec, ctx.run.deadline(ctx.fleet.deadlines.consul))
     return f"the old CA stays in use: {rotation.failures or 'the members did not load the new certificates'}"
 
 
@@ -240,11 +241,14 @@ def _alive(api: ConsulApi) -> set[str]:
     return {str(member["Name"]) for member in api.get("agent/members") or [] if member["Status"] in _RUNNING}
 
 
-def _await_health(api: ConsulApi, spec: MemberSpec, deadline: Deadline) -> None:
+def _await_health(ctx: Context, api: ConsulApi, spec: MemberSpec, deadline: Deadline) -> None:
     def probe() -> bool | Pending:
         health = api.autopilot()
         ill = sorted(server["Name"] for server in health.get("Servers") or [] if not server["Healthy"])
-        return True if health.get("Healthy") else Pending(f"not healthy: {', '.join(ill) or 'no leader'}")
+        if health.get("Healthy"):
+            return True
+        refuse_full_disks(ctx, spec, ill)
+        return Pending(f"not healthy: {', '.join(ill) or 'no leader'}")
 
     wait_until(
         f"the Consul servers of {spec.cluster} are healthy with the new certificates",

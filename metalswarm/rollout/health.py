@@ -12,6 +12,7 @@ from metalswarm.cluster.quorum import abandons_data, may_restart
 from metalswarm.cluster.verdict import Wait
 from metalswarm.consul.api import ConsulRefused, ConsulSilent
 from metalswarm.consul.connect import find_leader, leader_api
+from metalswarm.consul.full_disks import refuse_restart_with_full_disks
 from metalswarm.consul.plan import Voters, decide_restart
 from metalswarm.consul.register import SERF_CHECK, SWARM_CHECK
 from metalswarm.consul.secrets import has_agent_token
@@ -138,7 +139,10 @@ class NodeHealth:
         return self.blocks_consul()
 
     def blocks_consul(self) -> Pending | None:
-        """Return the reason why this Consul server must stay in service, or None if it may stop for a moment."""
+        """Return the reason why this Consul server must stay in service, or None if it may stop for a moment.
+
+        :raises ClusterError: full disks of other servers are the reason.
+        """
         spec = self._consul()
         if spec is None or not self._is_server:
             return None
@@ -148,7 +152,10 @@ class NodeHealth:
         if isinstance(asked, Pending):
             return Pending(f"Consul's voters are unknown: {asked.seen}") if len(spec.servers) > 1 else None
         verdict = decide_restart(self._host, asked[1])
-        return Pending(f"Consul: {verdict.reason}") if isinstance(verdict, Wait) else None
+        if not isinstance(verdict, Wait):
+            return None
+        refuse_restart_with_full_disks(self._ctx, spec, asked[1])
+        return Pending(f"Consul: {verdict.reason}")
 
     def await_back(self) -> None:
         """Wait until the host is ready in the swarm, reachable as a manager, and alive in Consul.

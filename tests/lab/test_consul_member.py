@@ -28,7 +28,7 @@ from metalswarm.stackengine.ring import wait_formed as ring_formed
 from metalswarm.swarm.plan import BirthRecord
 from metalswarm.swarm.record import open_record
 from metalswarm.swarm.state import View
-from metalswarm.wait import Pending, Run
+from metalswarm.wait import Run
 from tests.lab.fleets import KEY, Members, advised, reinstall_all, within
 
 pytestmark = pytest.mark.lab
@@ -191,8 +191,8 @@ def test_a_server_with_a_full_disk_is_unhealthy_and_no_other_one_may_stop(formed
         with formed.catalog("n1") as catalog:
             assert [name for name, member in catalog().items() if not member.healthy] == ["n2"]
         gate = NodeHealth(formed.ctx, "n3", formed.ctx.access("n3"))
-        waits = Pending("Consul: without it 1 of 3 servers would be healthy, 2 are needed")
-        assert gate.blocks_quorum(View("", ())) == waits
+        with pytest.raises(ClusterError, match="n2: no free space on /var/lib/consul"):
+            gate.blocks_quorum(View("", ()))
     finally:
         host.clear_faults()
     assert wait_formed(formed.ctx, "blue").voters == ("n1", "n2", "n3")

@@ -59,6 +59,7 @@ def _connect(ctx: Context, access: Any, seconds: float | None = None) -> Ssh:
 for _path, _result in {
     "commands.cluster_backup.backup.back_up_at_risk": (),
     "compose.normal_form.has_docker": True,
+    "consul.full_disks._full_mount": "",
     "consul.state.keep_quorum": False,
     "consul.stopped.start_stopped": False,
     "docker.config.ensure_swarm_port": None,
