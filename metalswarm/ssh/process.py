@@ -114,7 +114,7 @@ async def execute(
                 return await _drain(shell, line, stdin, longest)
             except (asyncio.CancelledError, Overflow):
                 # A time-out and a cancelled run both arrive as a cancellation. End the remote process too.
-                await asyncio.shield(asyncio.wait_for(end(connection, tag, sudo), timeout=_KILL_SECONDS))
+                await asyncio.shield(end(connection, tag, sudo, seconds=_KILL_SECONDS))
                 raise
     except TimeoutError:
         if shell and shell.waiting:
@@ -166,11 +166,14 @@ async def _drain(shell: Shell, line: str, stdin: bytes | None, longest: int) -> 
     return Completed(rc, raw.decode("utf-8", "replace"), err.result().decode("utf-8", "replace"), raw)
 
 
-async def end(connection: Connection, tag: str, sudo: bool) -> None:
-    """End the processes with this tag; see :func:`command_line`. Does nothing if the host does not answer."""
+async def end(connection: Connection, tag: str, sudo: bool, *, seconds: float | None = None) -> None:
+    """End the processes with this tag; see :func:`command_line`. Does nothing if the host does not answer.
+
+    :param seconds: time limit. Reaching it raises nothing, because a cancelled caller would not read the exception.
+    """
     with contextlib.suppress(Exception):
         line = command_line(["sh", "-c", _KILL, "TERM"], sudo=sudo, seconds=_KILL_SECONDS)
-        async with connection.shell(urgent=True) as shell:
+        async with asyncio.timeout(seconds), connection.shell(urgent=True) as shell:
             process = await shell.start(line)
             process.stdin.write(f"{_TAG}={tag}\n".encode())
             process.stdin.write_eof()
