@@ -18,6 +18,7 @@ from metalswarm.local_files import create_files, refuse_existing
 from metalswarm.manual import settings_page
 from metalswarm.project import server_list
 from metalswarm.project.ci_files import ci_files, repository_steps
+from metalswarm.project.encrypted_settings import decrypt_settings
 from metalswarm.project.new_project import PROGRAM_SECRETS, missing_parts, program_edits
 from metalswarm.project.pulumi_cli import find_project, project_name, pulumi_path
 from metalswarm.settings.checks import CONSUL
@@ -354,7 +355,8 @@ def _load(stack_file: Path) -> tuple[list[str], Fleet | None]:
     root = stack_file.parent
     if not (files := server_list.inventories_of(stack_file, root)):
         return [], None
-    return files, load_stack_file(stack_file, root=root, owner=f"{project_name(root)}/{_stack_of(stack_file)}")
+    owner = f"{project_name(root)}/{_stack_of(stack_file)}"
+    return files, load_stack_file(stack_file, root=root, owner=owner, decrypt=decrypt_settings)
 
 
 def _check_same(request: _Request) -> None:

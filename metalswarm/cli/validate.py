@@ -17,6 +17,8 @@ from metalswarm.compose.normal_form import has_docker, normalise_here
 from metalswarm.compose.output_cache import OutputCache
 from metalswarm.compose.prepare import Prepared, prepare_stacks
 from metalswarm.errors import SettingsError
+from metalswarm.masking import masked
+from metalswarm.project.encrypted_settings import decrypt_settings
 from metalswarm.project.pulumi_cli import find_project
 from metalswarm.settings.spec import Fleet
 from metalswarm.settings.validate import Checked, validate_files
@@ -32,7 +34,7 @@ _NO_DOCKER = (
 @app.command(
     help="Check stack files (Pulumi.<stack>.yaml) with their Compose files, included files and inventory files, and "
     "list all problems. With several stack files, also find servers, backup repositories and seeds that two of "
-    "them use. Only the seeds need Pulumi's backend and the passphrase."
+    "them use. Only the seeds and encrypted settings need Pulumi's backend and the passphrase."
 )
 def validate(
     files: Annotated[
@@ -49,29 +51,33 @@ def validate(
 ) -> None:
     if show and not has_docker():
         raise typer.BadParameter("needs the docker command here, version 23 or newer", param_hint="--show")
-    checked, claims = validate_files(files or _stack_files(root), root=root)
+    checked, claims = validate_files(files or _stack_files(root), root=root, decrypt=decrypt_settings)
     failed = bool(claims)
     for file in checked:
         error, prepared = (file.error, {}) if file.fleet is None else _check_compose_files(file.fleet, file.root)
         failed = failed or error is not None
-        typer.echo(f"{file.path}: {error or file.says}", err=show or error is not None)
+        _echo(f"{file.path}: {error or file.says}", err=show or error is not None)
         for note in (note for stacks in prepared.values() for note in (*stacks.notes, *stacks.unguarded)):
-            typer.echo(f"  {note}", err=show)
+            _echo(f"  {note}", err=show)
         for cluster, stacks in prepared.items() if show else ():
             for source in stacks.sources:
                 text = yaml.safe_dump(
                     shown_document(source, stacks.as_new(source.name)), sort_keys=False, allow_unicode=True
                 )
-                typer.echo(f"---\n# Docker stack {source.name} of cluster {cluster}\n{text}", nl=False)
+                _echo(f"---\n# Docker stack {source.name} of cluster {cluster}\n{text}", nl=False)
     for claim in claims:
-        typer.echo(claim, err=True)
+        _echo(claim, err=True)
     for warning in _compare_stacks(checked):
-        typer.echo(f"warning: {warning}", err=True)
+        _echo(f"warning: {warning}", err=True)
     clusters = [cluster for file in checked if file.fleet for cluster in file.fleet.clusters.values()]
     if any(cluster.stacks or cluster.workloads for cluster in clusters) and not has_docker():
-        typer.echo(_NO_DOCKER)
+        _echo(_NO_DOCKER)
     if failed:
         raise typer.Exit(1)
+
+
+def _echo(text: str, *, err: bool = False, nl: bool = True) -> None:
+    typer.echo(masked(text), err=err, nl=nl)
 
 
 def _compare_stacks(checked: Sequence[Checked]) -> Iterator[str]:

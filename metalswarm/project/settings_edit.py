@@ -20,6 +20,7 @@ from metalswarm.commands.status.last_update import fleet_of_program
 from metalswarm.errors import HostError, InputError, SettingsError
 from metalswarm.local_files import write_file
 from metalswarm.machine.records import HostRecords
+from metalswarm.project.encrypted_settings import decrypt_settings
 from metalswarm.project.stack import Stack
 from metalswarm.settings.edit import change_values, has_value
 from metalswarm.settings.in_code import gives_hosts
@@ -65,7 +66,7 @@ class StackSettings:
                 [f"{path.name}: does not exist; allowed: a stack with a configuration, here {files or 'none'}"]
             )
         problems = Problems()
-        data = read_yaml(path, path.name, problems, StackLoader) or {}
+        data = decrypt_settings(read_yaml(path, path.name, problems, StackLoader) or {}, path, folder)
         document = fleet_of(data.get("config"))
         problems.raise_if_any()
         if not gives_hosts(document, folder):
@@ -99,7 +100,8 @@ class StackSettings:
         try:
             for path, (_, after) in changed.items():
                 write_file(path.resolve(), after)
-            load_stack_file(self.path, root=self.path.parent, owner=Stack(self.stack, self.path.parent).owner)
+            folder = self.path.parent
+            load_stack_file(self.path, root=folder, owner=Stack(self.stack, folder).owner, decrypt=decrypt_settings)
         except BaseException:
             restore_files(changed)
             raise

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -44,7 +44,16 @@ from metalswarm.settings.stack_model import (
 from metalswarm.settings.tuning import PROFILES
 from metalswarm.settings.yaml_files import StackLoader, read_yaml
 
-__all__ = ["FLEET_KEY", "fleet_of", "load_fleet", "load_stack", "load_stack_file", "resolve", "warn_of_ignored"]
+__all__ = [
+    "FLEET_KEY",
+    "Decrypt",
+    "fleet_of",
+    "load_fleet",
+    "load_stack",
+    "load_stack_file",
+    "resolve",
+    "warn_of_ignored",
+]
 
 
 # Source: Portainer's releases: the latest one with long-term support, in December 2026.
@@ -267,15 +276,19 @@ def _check_new_name(renamed: Renamed | None, stack: str, problems: Problems) -> 
         problems.add(("renamed", "new"), "is not the name of this stack", stack, value=renamed.new, edit=edit)
 
 
-def load_stack_file(path: Path, *, root: Path, owner: str) -> Fleet:
+Decrypt = Callable[[Mapping[str, Any], Path, Path], Mapping[str, Any]]
+"""Takes the content of a stack file, its path and the project's folder. Returns the content with plain settings."""
+
+
+def load_stack_file(path: Path, *, root: Path, owner: str, decrypt: Decrypt | None = None) -> Fleet:
     """Read a `Pulumi.<stack>.yaml` as :func:`load_fleet` does, without the Pulumi engine.
 
     :raises SettingsError: with every problem found.
     """
     problems = Problems()
-    data = read_yaml(path, path.name, problems, StackLoader)
+    data = read_yaml(path, path.name, problems, StackLoader) or {}
     problems.raise_if_any()
-    return load_stack(data or {}, path.name, root=root, owner=owner)
+    return load_stack(decrypt(data, path, root) if decrypt else data, path.name, root=root, owner=owner)
 
 
 def load_stack(

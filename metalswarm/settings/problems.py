@@ -13,6 +13,7 @@ from pydantic import TypeAdapter, ValidationError
 from pydantic_core import ErrorDetails
 
 from metalswarm.errors import SettingsError
+from metalswarm.masking import masked
 from metalswarm.settings.inventory_model import InventoryModel
 from metalswarm.settings.keys import Path, contradictions, destinations, keys_at, nested
 from metalswarm.settings.rules import Rewritten
@@ -264,6 +265,7 @@ def _show(path: str | Path, value: Any) -> str:
     if _is_secret(path):
         return "(not shown)"
     text = value if isinstance(value, str) and value.strip() else json.dumps(value, default=str)
+    text = masked(text)  # the mask would not recognise a shortened secret
     return text if len(text) <= _SHOWN else text[: _SHOWN - 3] + "..."
 
 

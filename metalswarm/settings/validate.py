@@ -17,7 +17,7 @@ from metalswarm.settings.identifiers import serial_key, uuid_key
 from metalswarm.settings.in_code import gives_hosts
 from metalswarm.settings.inventory import read_inventory
 from metalswarm.settings.inventory_model import InventoryModel
-from metalswarm.settings.load import FLEET_KEY, load_stack
+from metalswarm.settings.load import FLEET_KEY, Decrypt, load_stack
 from metalswarm.settings.networks import network_conflicts
 from metalswarm.settings.parse import read_intent, with_includes
 from metalswarm.settings.problems import Problems
@@ -120,14 +120,16 @@ class Checked:
     fleet: Fleet | None = None
 
 
-def validate_files(paths: Iterable[Path], *, root: Path | None = None) -> tuple[tuple[Checked, ...], tuple[str, ...]]:
+def validate_files(
+    paths: Iterable[Path], *, root: Path | None = None, decrypt: Decrypt | None = None
+) -> tuple[tuple[Checked, ...], tuple[str, ...]]:
     """Check stack files, included files and inventory files.
 
     :param root: the project's folder; None takes the folder of a stack file, and for other files the nearest folder
         above with a `Pulumi.yaml`.
     :returns: the result for each file, and a line for every host that two stacks use.
     """
-    checked = tuple(_check(path, root or _project_of(path)) for path in dict.fromkeys(paths))
+    checked = tuple(_check(path, root or _project_of(path), decrypt) for path in dict.fromkeys(paths))
     stacks = {str(each.path): each.fleet for each in checked if each.fleet is not None}
     return checked, claimed_twice(stacks)
 
@@ -147,16 +149,19 @@ def kind_of(data: Mapping[str, Any]) -> FileKind:
     return FileKind.INCLUDE if keys and keys <= set(HostIntent.model_fields) else FileKind.INVENTORY
 
 
-def _check(path: Path, root: Path) -> Checked:
+def _check(path: Path, root: Path, decrypt: Decrypt | None) -> Checked:
     problems = Problems()
     try:
         is_stack = _STACK_NAME.fullmatch(path.name)
-        data = read_yaml(path, path.name, problems, StackLoader if is_stack else SettingsLoader) or {}
+        loader = StackLoader if is_stack else SettingsLoader
+        data: Mapping[str, Any] = read_yaml(path, path.name, problems, loader) or {}
         problems.raise_if_any()
         kind = FileKind.STACK if is_stack else kind_of(data)
         if not data and kind is not FileKind.STACK:
             problems.add("", "is empty", _KINDS, file=path.name)
             problems.raise_if_any()
+        if kind is FileKind.STACK and decrypt:
+            data = decrypt(data, path, root)
         if kind is FileKind.STACK and _leaves_hosts_to_program(data, root):
             return Checked(path, root, "valid, without hosts: the program has them, and `pulumi preview` checks it")
         if kind is FileKind.STACK:
