@@ -122,6 +122,8 @@ def refusal(doubts: Sequence[Doubt], usage: Mapping[Copy, Usage], limits: Limits
     """Return one error for all doubts, so that one edit answers them all."""
     cures = "; ".join(dict.fromkeys(one.cure for one in doubts))
     choices = describe_choices((choice for one in doubts for choice in one.choices), limits)
+    if choices and any(doubt.missing for doubt in doubts):  # a consent alone gives a plain update nothing to do
+        choices += ". After that edit, run `pulumi up --refresh`"
     return PlanRefused(
         "\n  ".join(f"{one.what} {one.reason(usage)}" for one in doubts),
         next_step=". ".join(filter(None, (cures, choices))),

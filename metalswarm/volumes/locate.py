@@ -2,6 +2,7 @@
 
 A candidate is a host that has the current copy, or may have it. With one candidate, the volume is there. With several,
 it has diverged, until `limits.abandon` gives up all but one. With none, it is new or missing.
+It is missing too if Docker has created it anew after a deletion, whatever a service has written since.
 """
 
 from __future__ import annotations
@@ -197,6 +198,8 @@ class _BoundVolume(_Volume):
         candidates = self._candidates()
         if self._is_missing() and not self._is_given_up(self._home):
             return _lost(self.name, self.census, [self._home], sorted(candidates))
+        if self._home_has_other_data and not self._is_given_up(self._home):
+            return _recreated(self.known, self.census, self._home, sorted(candidates))
         if unasked := self._not_given_up(self._other_silent_homes() - candidates):
             return _silent(self.name, self.census, unasked)
         if not candidates:
@@ -221,6 +224,12 @@ class _BoundVolume(_Volume):
 
     def _is_missing(self) -> bool:
         return not (self._home_may_have_data or self._heirs)
+
+    @cached_property
+    def _home_has_other_data(self) -> bool:
+        """True if the bound copy was deleted, and the volume has been filled again. The marker went with the copy."""
+        copy = self._home_copy
+        return bool(self.binding.copy and copy and copy.filled and not copy.marker and not self._heirs)
 
     def _rivals(self) -> set[str]:
         """Return the other hosts with a copy that the services of this volume may have written."""
@@ -297,6 +306,8 @@ class _BoundVolume(_Volume):
         return self._silent_members().intersection(self.known.history) - self._dismissed
 
     def _choose(self, candidates: set[str]) -> Found | Doubt:
+        if self._home_has_other_data and not self._not_given_up(candidates):
+            return self._after_deletion(candidates | self._dismissed)
         host = self._sole_candidate(candidates)
         if host is None:
             return _diverged(self.known, self.census, sorted(candidates))
@@ -307,6 +318,13 @@ class _BoundVolume(_Volume):
         if host in self.census.silent and not self._is_given_up(host):
             return _chosen_but_silent(self.known, self.census, host, sorted(candidates))
         return _found_on(host, _candidate_copy(self.known, self.census, host), candidates | self._dismissed)
+
+    def _after_deletion(self, holders: set[str]) -> Found | Doubt:
+        """Continue with an older copy, or with the home's present data: the settings give up the deleted data."""
+        fall_back = _fall_back(self.known, self.census, self.limits)
+        if isinstance(fall_back, Found):
+            return _found_on(fall_back.host, fall_back.copy, holders)
+        return fall_back or _found_on(self._home, self._home_copy, holders)
 
     def _without_candidate(self) -> Found | Doubt:
         """Continue with an older copy, or start empty: the data is missing, and the settings give it up."""
@@ -415,3 +433,17 @@ def _lost(name: str, census: Census, hosts: Collection[str], rivals: Collection[
         cure = f"bring back {', '.join(silent)}, to which it may have moved; or {cure}"
     why = f"is no longer on {', '.join(hosts)}"
     return Doubt(why, cure, (*hosts, *rivals, *silent), tuple(choices), copies, missing=True)
+
+
+def _recreated(known: Evidence, census: Census, home: str, candidates: Collection[str]) -> Doubt:
+    """Return the doubt about a volume that was deleted on its host, and has other data there now."""
+    name, rivals = known.volume, [host for host in candidates if host != home]
+    older = [] if rivals else older_copies(census, name)
+    choices = (
+        *_keep_choices(name, _eligible(known, census, rivals), candidates),
+        *fall_back_choices(name, older, [home]),
+        Choice(f"continue with the present data on {home}, also after a restore by hand", entries(candidates, [name])),
+    )
+    copies = (*(_candidate_copy(known, census, host) or Copy(host, name) for host in candidates), *older)
+    why = f"was deleted on {home}, and has other data now"
+    return Doubt(why, restore_by_hand(home), tuple(candidates), choices, copies, missing=True)

@@ -70,7 +70,7 @@ def _unreachable(record: Record, now: Review, group: Group, volumes: Sequence[st
         if not (ctx.fleet.limits.restore_time(host, name) or is_abandoned(ctx.fleet.limits.abandon, host, [name]))
     }
     backups = find_backups(ctx, record.cluster, undecided)
-    saved = backups.volumes
+    saved = tuple(backups.newest)
     unsaved = [name for name in undecided if name not in saved]
     why = f"the host is {census.silent[host]}"
     doubts = _cannot_move(ctx, census, group, unsaved, host, why + backups.caveat(host), _bring_back(host))

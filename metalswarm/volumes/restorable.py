@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from metalswarm.context import Context
 from metalswarm.volumes.doubts import Doubt, give_up, restore_by_hand
@@ -15,11 +15,11 @@ from metalswarm.volumes.spec import Binding
 class Backups:
     """The answers of the repositories.
 
-    :ivar volumes: those with a backup of the bound copy.
+    :ivar newest: time of the last backup of each bound copy that has one, by volume.
     :ivar silent: places that may have a backup of the others.
     """
 
-    volumes: tuple[str, ...] = ()
+    newest: Mapping[str, str] = field(default_factory=dict)
     silent: frozenset[str] = frozenset()
 
     def caveat(self, host: str) -> str:
@@ -33,8 +33,9 @@ def find_backups(ctx: Context, cluster: str, bindings: Mapping[str, Binding]) ->
     if not (bindings and spec and spec.backup.volumes):
         return Backups()
     catalog = read_catalog(ctx, cluster)
-    saved = tuple(name for name, binding in bindings.items() if catalog.current(name, binding.copy))
-    return Backups(saved, frozenset(catalog.silent))
+    saved = {name: catalog.current(name, binding.copy) for name, binding in bindings.items()}
+    newest = {name: snapshots[-1].time for name, snapshots in saved.items() if snapshots}
+    return Backups(newest, frozenset(catalog.silent))
 
 
 def offer_backups(
@@ -44,12 +45,13 @@ def offer_backups(
     missing = {name: bindings[name] for name, doubt in doubts.items() if doubt.missing and name in bindings}
     advised = dict(doubts)
     backups = find_backups(ctx, cluster, missing)
-    for name in missing.keys() - backups.volumes:
+    for name in missing.keys() - backups.newest.keys():
         advised[name] = replace(doubts[name], why=doubts[name].why + backups.caveat(bindings[name].host))
-    for name in backups.volumes:
+    for name, time in backups.newest.items():
         doubt, host = doubts[name], bindings[name].host
         advised[name] = replace(
             doubt,
+            why=f"{doubt.why}; its newest backup is from {time}",
             cure=doubt.cure.replace(restore_by_hand(host), f"run `metalswarm volume restore {name} --time latest`"),
             choices=tuple(choice for choice in doubt.choices if choice != give_up([host], [name])),
         )

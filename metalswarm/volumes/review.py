@@ -52,6 +52,13 @@ class Review:
         is_used = any(volume in one.volumes for one in self.seen.consumers)
         return not (is_used or any(one.filled or one.marker for one in self.census.copies(volume)))
 
+    def has_other_data(self, volume: str) -> bool:
+        """Return True if the copy that was found on the host of the binding has not come from the bound one."""
+        found, binding = self.found[volume], self.seen.bindings.get(volume)
+        if binding is None or found.lost or found.host != binding.host:
+            return False
+        return bool(found.copy and binding.copy and not found.copy.comes_from(binding.copy))
+
     def unsettled(self, volume: str) -> str:
         """Return why the swarm does not keep the services of a volume on its current copy; empty if it does."""
         found, binding = self.found.get(volume), self.seen.bindings.get(volume)
@@ -61,7 +68,7 @@ class Review:
             return "is not bound"
         if found.lost or found.host != binding.host:
             return f"is no longer on {binding.host}"
-        if found.copy and binding.copy and not found.copy.comes_from(binding.copy):
+        if self.has_other_data(volume):
             return f"was deleted on {found.host}, and has other data now"
         if given_up := [host for host in found.given_up if self.census.usable(volume, host)]:
             return f"has a copy on {', '.join(given_up)} that was given up, and can still be mounted"

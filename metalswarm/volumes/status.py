@@ -85,7 +85,8 @@ class VolumeStatus:
     def problems(self) -> Iterator[Problem]:
         if self.fault:
             yield Problem(f"volume {self.name} in {self.cluster}: {self.fault}", self.next_step)
-        if self.backup and self.backup.fault:
+        # Only a restore or a consent lets the backups of a missing volume go on.
+        if self.backup and self.backup.fault and not (self.fault and self.state is VolumeState.MISSING):
             what = ": ".join(filter(None, (self.backup.fault, self.backup.error)))
             step = f"run `metalswarm volume backup {self.name}`, which names the cause if it fails"
             if self.state is VolumeState.UNKNOWN:

@@ -9,7 +9,7 @@ import subprocess
 import pytest
 import yaml
 
-from tests.lab.backups import HOME, PAUSED, REPOSITORY, backup_stack, configure, says
+from tests.lab.backups import HOME, PAUSED, REPOSITORY, backup_stack, configure, latest, says
 from tests.lab.database import DB, VOLUME, Database
 from tests.lab.fleets import reinstall
 from tests.lab.labs import small_lab
@@ -81,6 +81,29 @@ class TestKeeper:
 
     def test_a_restore_keeps_what_it_replaces(self, db):
         round_trip(db)
+
+    def test_a_pruned_volume_is_a_fault_until_it_is_restored(self, db):
+        stack = db.stack
+        says(stack, "volume backup")
+        saved, newest, task = db.rows()[:1], latest(stack), db.task()
+        prune = "docker stop $(docker ps -q); docker container prune -f; docker volume rm shop_data"
+        wait_for("the volume is deleted", lambda: VOLUME in stack.ssh("n1", prune, check=False), seconds=60)
+        wait_for(
+            "the database runs on a new volume", lambda: any(new["ID"] != task for new in db.running()), seconds=60
+        )
+        assert db.rows()[:1] != saved
+        fault = f"was deleted on n1, and has other data now; its newest backup is from {newest}"
+        restore = f"volume restore {VOLUME} --time latest"
+        shown = " ".join(says(stack, "status", 1).split())
+        assert (fault in shown, restore in shown) == (True, True), shown
+        said = " ".join(stack.up("--refresh").expect(ok=False).output.split())
+        assert (fault in said, restore in said) == (True, True), said
+        stack.ssh("n1", "systemctl start metalswarm-backup.service")
+        assert says(stack, f"volume snapshots {VOLUME}").splitlines()[-1].split()[1:3] == [newest, "current"]
+        says(stack, restore)
+        assert db.rows()[:1] == saved
+        stack.up().expect()
+        says(stack, "status")
 
     def test_plain_restic_opens_one_snapshot_for_the_volumes_of_a_container(self, db):
         says(db.stack, f"volume backup {VOLUME}")

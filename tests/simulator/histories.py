@@ -45,6 +45,8 @@ _MOVES = (
     (4, "by-hand S"),
     (3, "lose-state"),
     (2, "replicas S 0, up, delete-volume S, replicas S 1"),
+    (3, "prune-volume S, status, follow C"),
+    (1, "prune-volume S"),
     (1, "fill H"),
     (1, "fill others"),
     (1, "back-up"),
@@ -98,6 +100,7 @@ _WITH_BACKUPS = (
     (10, "cut H, heal H, up, reconnect, status"),
     (4, "cut H, heal H, up!, reconnect, follow C"),
     (4, "lose H, up, heal H, up"),
+    (8, "prune-volume S, timers, up"),
     (10, "volume-restore S"),
     (8, "volume-restore S K"),
 )

@@ -229,3 +229,7 @@ def check_status(simulation: Simulation, status: FleetStatus, tried: dict[str, d
             report("status is green, but a service does not run", name)
     for line in _hidden(simulation, names):
         report("status is green, but a service has the wrong copy", line)
+    for host in _answering(simulation):
+        mounted = {volume for container in host.containers.values() for volume in container.mounts}
+        for volume in sorted(filter(world.ledger.series, mounted & world.ledger.deleted)):
+            report("status is green, but a volume was deleted", f"{volume} on {host.name}")

@@ -14,6 +14,8 @@ from metalswarm.actions import Action, Verb
 from metalswarm.cluster.rollout_state.disrupt import DRAINED_NOTE
 from metalswarm.compose.volumes import VOLUME_LABEL
 from metalswarm.deployment.objects import mounts_of
+from metalswarm.volumes.census_spec import series_of
+from metalswarm.volumes.snapshots import restored_from
 from tests.simulator.hosts import DATA, Container, Directory, Host
 from tests.simulator.swarm import Node, replicas_of
 
@@ -98,6 +100,7 @@ class Ledger:
     :ivar owed: by volume, the rows that a service with one replica has acknowledged, and that nobody has given up.
     :ivar had_data: volumes whose service had data that is deleted or has another name. They may not start empty
         unannounced.
+    :ivar deleted: bound volumes whose only copy somebody has deleted, until the user restores them or gives them up.
     :ivar erased: by host and volume, the rows of the last copy that was deleted there.
     :ivar may_leave: by host and volume, the rows of a copy that `limits.restore` has given up for a backup, or that
         the host took out of the swarm with consent. A later update may finish the removal of that host.
@@ -110,6 +113,7 @@ class Ledger:
     def __init__(self, world: World) -> None:
         self.owed: dict[str, int] = defaultdict(int)
         self.had_data: set[str] = set()
+        self.deleted: set[str] = set()
         self.erased: dict[tuple[str, str], int] = {}
         self.may_leave: dict[tuple[str, str], int] = {}
         self.roamed: set[str] = set()
@@ -164,13 +168,39 @@ class Ledger:
             copies = self._world.hosts[binding["host"]].volumes.get(volume, {})
             # The host may have died between the switch to a restored copy and its renaming.
             data = ("source" in binding and copies.get("incoming-restore")) or copies.get(DATA)
-            if data and directory.rows & ~data.rows:
+            # A volume without a marker was deleted, and the backup has its data from before.
+            if data and data.marker and directory.rows & ~data.rows:
                 self.report("the backup of other data is restored", f"{volume} of {time}")
             self.may_leave[binding["host"], volume] = directory.rows
         self._restored.append((volume, directory))
 
     def _binding(self, volume: str) -> dict:
         return json.loads(self._world.swarm.spec["Labels"].get(f"{VOLUME_LABEL}{volume}", "{}"))
+
+    def note_deletion(self, host: Host, volume: str, rows: int) -> None:
+        """Note that somebody has deleted a volume. No service can have its rows, but the loss still needs consent."""
+        lost, binding = rows & self.owed[volume] & ~self.stored(volume), self._binding(volume)
+        if rows & self.owed[volume]:
+            self.had_data.add(volume)
+        if lost and binding.get("copy") and binding["host"] == host.name:
+            self.deleted.add(volume)
+        self.give_up(volume, lost)
+        self.erased[host.name, volume] = rows
+
+    def series(self, volume: str) -> str:
+        """Return the name of the data that the swarm expects in a volume; empty if it has none."""
+        return series_of(self._binding(volume).get("copy", ""))
+
+    def _check_deleted(self, command: Command) -> None:
+        """Only a restore or a consent replaces the data of a deleted volume."""
+        for volume, before in self._deleted_series.items():
+            now = self.series(volume)
+            if now and now == before:
+                continue
+            self.deleted.discard(volume)
+            is_given_up = any(entry.endswith(f"/{volume}") for entry in command.abandon)
+            if before and now and not (is_given_up or restored_from(now) or volume in command.restores):
+                self.report("a deleted volume gets other data without consent", volume)
 
     def check_destroyed(self, host: Host, volume: str, rows: int, cause: str) -> None:
         """Judge the deletion of a copy by the product."""
@@ -274,6 +304,7 @@ class Ledger:
 
     def begin(self, command: Command) -> None:
         self.command, self.roamed = command, set()
+        self._deleted_series = {volume: self.series(volume) for volume in sorted(self.deleted)}
         self._members = [host for host in self._world.hosts.values() if host.swarm]
         self._noted = {name for name, host in self._world.hosts.items() if DRAINED_NOTE in host.files}
         self.watch()
@@ -306,6 +337,7 @@ class Ledger:
         :param bound: the host of each bound volume.
         """
         command, self.command = self.command, None
+        self._check_deleted(command)
         for host in (host for host in self._members if not host.swarm):
             agreed = (volume for volume in host.volumes if command.leaves(host.name, volume))
             self.may_leave.update({(host.name, volume): host.rows(volume) for volume in agreed})

@@ -165,14 +165,20 @@ class Operator(EditSteps, SiteSteps):
 
     def delete_volume(self, stack: str) -> None:
         """Run `docker volume rm`, which refuses a volume in use."""
-        host, volume, ledger = self._host(f"@{stack}"), self._volumes(stack)[0], self.world.ledger
+        host, volume = self._host(f"@{stack}"), self._volumes(stack)[0]
         rows = host.rows(volume)
         if host.running and not docker.answer(self.world, host, "DELETE", f"/volumes/{volume}", {}, None).is_error:
-            if rows & ledger.owed[volume]:
-                ledger.had_data.add(volume)
-            ledger.give_up(volume, rows & ~ledger.stored(volume))
-            ledger.erased[host.name, volume] = rows
+            self.world.ledger.note_deletion(host, volume, rows)
             self.drifted = True
+
+    def prune_volume(self, stack: str) -> None:
+        """Stop the containers of a volume, and delete it before Swarm has replaced them."""
+        host, volume = self._host(f"@{stack}"), self._volumes(stack)[0]
+        for container in [*host.containers.values()]:
+            if volume in container.mounts:
+                self.world.stop(host, container)
+        self.delete_volume(stack)
+        self._disturb()
 
     def remove_node(self, node: str) -> None:
         """Run `docker node rm --force`."""
@@ -329,6 +335,7 @@ class Operator(EditSteps, SiteSteps):
         parts = parts_of(advice)
         if choices and int(choice):
             parts = [("set", edit, "the stack file") for edit in choices[(int(choice) - 1) % len(choices)]]
+            parts += parts_of(advice.partition(". After that edit, ")[2])
         for part in parts:
             if len(part) == 3:
                 self._edit(*part)

@@ -25,12 +25,12 @@ def test_a_restored_service_does_not_start_beside_its_renamed_successor(update):
 
 
 @pytest.mark.parametrize(
-    ("choice", "result"), [(1, "is bound with its present data"), (2, "continues with the older copy on n3")]
+    ("choice", "result"), [(2, "is bound with its present data"), (1, "continues with the older copy on n3")]
 )
 def test_new_data_does_not_hide_the_complete_copy_of_a_deleted_volume(choice, result):
     deleted = "start small 2378; reinstall @a; up off=27:n1; delete-volume a; repair; revert; up refresh"
     trace = trace_after_deployment(f"{deleted}; by-hand a; up refresh; follow {choice}; forget; up; status")
-    assert "error: volume shop_data of service shop_db has different copies on n2, n3" in trace
+    assert "error: volume shop_data of service shop_db was deleted on n2, and has other data now" in trace
     assert "n3, directory incoming" in trace
     assert result in trace
     assert trace.endswith("status: good"), trace

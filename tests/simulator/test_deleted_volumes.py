@@ -1,0 +1,83 @@
+"""A prune deletes the database's volume on n2, and Swarm starts the database on a new one."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from tests.simulator.invariants import backed_up
+from tests.simulator.test_guards import VOLUME
+from tests.simulator.test_guards import start as start  # the fixture
+from tests.simulator.test_restores import rows
+
+DELETED = "was deleted on n2, and has other data now"
+RESTORE = f"run `metalswarm volume restore {VOLUME} --time latest`"
+
+
+@pytest.fixture
+def user(start):
+    user = start("small")
+    user.succeeds("backups n1 n4; up; timers")
+    return user
+
+
+def problems(user):
+    return [problem.what for volume in user.simulation.status().volumes for problem in volume.problems()]
+
+
+def test_status_names_the_newest_backup_and_its_restore(user):
+    saved = rows(user)
+    user.play("timers; prune-volume a; status")
+    (problem,) = problems(user)
+    assert re.search(rf"{DELETED}; its newest backup is from \d{{4}}-\S+Z", problem)
+    assert user.advice.startswith(RESTORE)
+    assert not rows(user) & saved
+    user.play("volume-restore a; status")
+    assert (rows(user) & saved, user.advice) == (saved, "")
+
+
+@pytest.mark.parametrize("update", ["up refresh", "image a; up", "remove n2; up", "reinstall n2; up"])
+def test_an_update_refuses(user, update):
+    errors = user.is_refused(f"prune-volume a; {update}")
+    assert DELETED in errors
+    assert RESTORE in errors
+    assert user.db()[0].name == "n2"
+
+
+def test_the_new_data_gets_no_backup_and_no_other_advice_until_the_user_decides(user):
+    saved = rows(user)
+    user.play("timers; prune-volume a")
+    repositories = {name: dict(user.world.hosts[name].files) for name in ("n1", "n4")}
+    user.world.clock.spend(3 * 86400)
+    user.play("timers; timers")
+    assert {name: user.world.hosts[name].files for name in repositories} == repositories
+    assert len(problems(user)) == 1
+    user.play("volume-restore a")
+    assert rows(user) & saved == saved
+
+
+def test_the_consent_keeps_the_present_data_and_the_earlier_backups(user):
+    user.play("prune-volume a; status")
+    present, container = rows(user), user.db()[1]
+    assert "To continue with the present data on n2" in user.advice
+    assert "ITS DELETED DATA IS GIVEN UP" in "\n".join(user.succeeds("follow 1").report.lines)
+    assert (rows(user) & present, user.db()[1]) == (present, container)
+    user.succeeds("forget; up; timers; status")
+    assert (user.advice, backed_up(user.simulation, ["n1", "n4"])) == ("", {VOLUME: {"n1", "n4"}})
+
+
+def test_without_backups_the_update_refuses_too(start):
+    user = start("small")
+    assert "`limits.abandon: [n2/shop_data]`" in user.is_refused("prune-volume a; up refresh")
+    user.succeeds("follow 1; forget; up; status")
+    assert user.advice == ""
+
+
+def test_the_older_copy_of_a_move_can_replace_the_new_data(start):
+    user = start("small")
+    before_move = rows(user)
+    user.succeeds("avoid a; up; place a any; up")
+    assert "To continue with the older copy on n2" in user.is_refused("prune-volume a; up refresh")
+    user.succeeds("follow 1; forget; up; status")
+    assert (user.db()[0].name, rows(user) & before_move, user.advice) == ("n2", before_move, "")
