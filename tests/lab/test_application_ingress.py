@@ -56,6 +56,7 @@ def add_port(sites: Sites) -> None:
 def add_https(sites: Sites) -> None:
     sites.add_https()
     sites.edit(NEWS, '    ports: ["80:8080", "81:8080"]', f'      {DOMAIN}\n    ports: ["81:8080"]')
+    assert "ports of service news_web close briefly" in "\n".join(report_of(sites.stack.preview()).lines)
     sites.up().expect()
     assert "Miniflux" in sites.visit("news").text
     assert not request(sites.stack.address("n1"), 81, PATH)

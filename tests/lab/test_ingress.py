@@ -24,6 +24,7 @@ COVERS = (
     "metalswarm/swarm/forwarding.py",
     "metalswarm/swarm/forwarding.sh",
 )
+HOSTS = ("n1", "n2", "n3")
 
 
 def status(stack: LabStack) -> tuple[int, str]:
@@ -80,37 +81,7 @@ def test_the_quick_start_keeps_its_ports(pulumi_bin: Path, tmp_path: Path) -> No
 
 
 @pytest.mark.full
-@pytest.mark.job("ports")
-def test_three_hosts_forward_changed_ports_and_virtual_addresses(pulumi_bin: Path, tmp_path: Path) -> None:
-    with small_lab(hosts=3, own_kernel=True) as lab:
-        stack = first_stack(lab, tmp_path / "project", pulumi_bin)
-        services = add_site(stack)
-        deploy(stack, services)
-        assert_served(stack, 80)
-
-        services["web"] |= {"ports": ["80:80", "81:80"], "deploy": {"replicas": 2}}
-        services["client"] = {"image": services["web"]["image"], "ports": ["90:80"], "deploy": {"mode": "global"}}
-        deploy(stack, services)
-        assert_served(stack, 80, 81, replicas=2)
-        for host in ("n1", "n2", "n3"):
-            inside = "docker exec $(docker ps -qf name=site_client) sh -c"
-            answers = stack.ssh(host, f"{inside} 'for _ in 1 2 3 4; do wget -qO- web; done'")
-            assert set(answers.split()) == running_tasks(stack), f"virtual address on {host}"
-
-        services["web"]["ports"] = ["81:80"]
-        services["client"]["ports"] = ["91:80"]
-        deploy(stack, services)
-        assert_served(stack, 81, replicas=2)
-        for host in ("n1", "n2", "n3"):
-            assert answering_tasks(stack, host, 80) == answering_tasks(stack, host, 90) == {"closed"}
-            assert answering_tasks(stack, host, 91) == running_tasks(stack, "site_client")
-        code, said = status(stack)
-        assert code == 0, said
-
-
-@pytest.mark.full
-@pytest.mark.job("https")
-def test_the_quick_start_gets_https_in_one_update(pulumi_bin: Path, tmp_path: Path) -> None:
+def test_three_hosts_follow_changed_ports_and_get_https_in_one_update(pulumi_bin: Path, tmp_path: Path) -> None:
     with (
         small_lab(hosts=3, own_kernel=True) as lab,
         Pebble(tmp_path / "pebble", str(lab.spec.mirror_address)) as pebble,
@@ -119,14 +90,33 @@ def test_the_quick_start_gets_https_in_one_update(pulumi_bin: Path, tmp_path: Pa
         services = add_site(stack)
         deploy(stack, services)
         assert_served(stack, 80)
-
-        offer_images(lab.spec, "traefik")
-        stack.fleet["clusters"]["blue"]["https"] = {"email": "ops@example.net", **pebble.start().settings}
-        pebble.point("site.test", stack.address("n1"))
-        services["web"] |= {"ports": ["8080:80"], "deploy": {"labels": {"metalswarm.domain": "site.test:80"}}}
-        deploy(stack, services)
-        assert_served(stack, 8080)
-        for host in ("n1", "n2", "n3"):
-            assert {visit(stack.address(host), "site.test", pebble.root).text.strip()} == running_tasks(stack)
+        add_port_and_client(stack, services)
+        give_port_80_to_the_proxy(stack, services, pebble.start())
         code, said = status(stack)
         assert code == 0, said
+
+
+def add_port_and_client(stack: LabStack, services: dict[str, Any]) -> None:
+    services["web"] |= {"ports": ["80:80", "81:80"], "deploy": {"replicas": 2}}
+    services["client"] = {"image": services["web"]["image"], "ports": ["90:80"], "deploy": {"mode": "global"}}
+    deploy(stack, services)
+    assert_served(stack, 80, 81, replicas=2)
+    for host in HOSTS:
+        inside = "docker exec $(docker ps -qf name=site_client) sh -c"
+        answers = stack.ssh(host, f"{inside} 'for _ in 1 2 3 4; do wget -qO- web; done'")
+        assert set(answers.split()) == running_tasks(stack), f"virtual address on {host}"
+
+
+def give_port_80_to_the_proxy(stack: LabStack, services: dict[str, Any], pebble: Pebble) -> None:
+    offer_images(stack.lab.spec, "traefik")
+    stack.fleet["clusters"]["blue"]["https"] = {"email": "ops@example.net", **pebble.settings}
+    pebble.point("site.test", stack.address("n1"))
+    services["web"]["ports"] = ["81:80"]
+    services["web"]["deploy"]["labels"] = {"metalswarm.domain": "site.test:80"}
+    services["client"]["ports"] = ["91:80"]
+    deploy(stack, services)
+    assert_served(stack, 81, replicas=2)
+    for host in HOSTS:
+        assert visit(stack.address(host), "site.test", pebble.root).text.strip() in running_tasks(stack)
+        assert answering_tasks(stack, host, 90) == {"closed"}
+        assert answering_tasks(stack, host, 91) == running_tasks(stack, "site_client")
