@@ -47,6 +47,9 @@ def renew(store: Store, *forced: str) -> None:
     except HttpsError as error:
         obstacle = str(error)
         raise
+    except Exception as error:  # its text may have a secret, and the journal gets it
+        obstacle = f"metalswarm-https has failed with {type(error).__name__}"
+        raise
     finally:
         write_file(Path(store.settings.home, _OBSTACLE), obstacle)
         _write_faults(store, domains)

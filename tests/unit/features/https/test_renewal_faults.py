@@ -21,6 +21,7 @@ DAY, DOMAIN = 86400, "shop.test"
     ("error", "reason"),
     [
         (HttpsError("Consul answers 500: No cluster leader"), "Consul answers 500: No cluster leader"),
+        (FileNotFoundError("consul"), "metalswarm-https has failed with FileNotFoundError"),
     ],
 )
 def test_a_due_renewal_that_fails_before_its_order_is_a_fault_for_notify(tmp_path, monkeypatch, error, reason):
