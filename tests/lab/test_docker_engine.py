@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 from dataclasses import replace
+from datetime import UTC, datetime
 
 import httpx
 import pytest
@@ -133,6 +134,16 @@ def test_a_stopped_engine_is_started(rack: Rack, first: EngineResult) -> None:
     assert not observe_engine(rack.ctx, rack.access("n1")).active
     rack.engine("n1", daemon={"labels": ["rack=r1"]})
     assert observe_engine(rack.ctx, rack.access("n1")).active
+
+
+def test_lost_tls_files_are_noticed_and_replaced_before_the_next_start(rack: Rack, first: EngineResult) -> None:
+    ssh = rack.ssh("n1")
+    ssh.run(["rm", "-r", TLS_DIRECTORY])
+    assert observe_engine(rack.ctx, rack.access("n1")).renewal_due(datetime.now(UTC))
+    rack.engine("n1", daemon={"labels": ["rack=r1"]})
+    assert not observe_engine(rack.ctx, rack.access("n1")).renewal_due(datetime.now(UTC))
+    ssh.run(["systemctl", "restart", UNIT])
+    assert ping(rack, TLS_PORT, Authority.of(SEED, "blue"), certificate=True) == 200
 
 
 def test_api_tells_a_refusal_from_silence(rack: Rack, first: EngineResult) -> None:
