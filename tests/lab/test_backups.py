@@ -94,9 +94,9 @@ class TestKeeper:
         assert db.rows()[:1] != saved
         fault = f"was deleted on n1, and has other data now; its newest backup is from {newest}"
         restore = f"volume restore {VOLUME} --time latest"
-        shown = " ".join(says(stack, "status", 1).split())
+        shown = " ".join(says(stack, "status", 1).split()).replace(" --stack dev", "")
         assert (fault in shown, restore in shown) == (True, True), shown
-        said = " ".join(stack.up("--refresh").expect(ok=False).output.split())
+        said = " ".join(stack.up("--refresh").expect(ok=False).output.split()).replace(" --stack dev", "")
         assert (fault in said, restore in said) == (True, True), said
         stack.ssh("n1", "systemctl start metalswarm-backup.service")
         assert says(stack, f"volume snapshots {VOLUME}").splitlines()[-1].split()[1:3] == [newest, "current"]

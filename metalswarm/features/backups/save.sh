@@ -111,7 +111,9 @@ do_due() {
 
 do_now() {
     begin
-    for volume; do [ -d "$volume/.backup" ] || fail "$volume is not bound to this host"; done
+    for volume; do
+        [ -d "$volume/.backup" ] || fail "$volume was deleted, or is not bound to this host; see \`metalswarm status\`"
+    done
     back_up now "$@"
     return $failed
 }
