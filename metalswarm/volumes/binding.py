@@ -144,6 +144,8 @@ def _identify_copy(record: Record, before: Review, found: Found, name: str) -> s
     recorded_id = _recorded_on(host, before.seen.bindings.get(name)).copy
     if not before.census.is_running(host) or before.census.is_remote(name, [host]):
         return recorded_id
+    if before.lacks_pin(name):  # the same ID continues its series of backups
+        return _mark(record.ctx, group, name, host, Marker((recorded_id,)))
     copy_id = copy.id if copy and copy.id else start_copy(record.ctx, group, name, host)
     if recorded_id and not (copy and copy.comes_from(recorded_id)):
         _warn(record, f"{host}: {group.describe([name])} was deleted, and is bound with its present data")
@@ -162,7 +164,11 @@ def _current_binding(before: Review, found: Found, name: str, copy_id: str) -> B
 
 def start_copy(ctx: Context, group: Group, name: str, host: str) -> str:
     """Mark what a host has of a volume as new data, and return its ID. A missing volume is created."""
-    volume, marker = Volume(ctx, host, name), Marker().successor()
+    return _mark(ctx, group, name, host, Marker().successor())
+
+
+def _mark(ctx: Context, group: Group, name: str, host: str, marker: Marker) -> str:
+    volume = Volume(ctx, host, name)
     volume.create(group.labels_of(name))
     volume.mark(DATA, marker)
     return marker.id

@@ -277,7 +277,12 @@ class _BoundVolume(_Volume):
             return True
         if copy and (copy.filled or copy.marker):
             return True
-        return self._was_never_written()
+        return self._was_never_written() or self._has_lost_only_its_pin()
+
+    def _has_lost_only_its_pin(self) -> bool:
+        """Return True if the service of a deleted pin still runs. No container mounts a pin, so a prune deletes it."""
+        is_in_use = self._home in self.known.running and not self.known.rejoined
+        return is_pin(self.name) and is_in_use and not self.census.copies(self.name)
 
     def _was_never_written(self) -> bool:
         """Return True if an empty home is no loss. Release 0.3 left the creation of a volume to its first container."""

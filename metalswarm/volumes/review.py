@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
-from metalswarm.compose.volumes import VOLUME_LABEL, Consumer
+from metalswarm.compose.volumes import VOLUME_LABEL, Consumer, is_pin
 from metalswarm.context import Context
 from metalswarm.errors import PlanRefused
 from metalswarm.volumes.census import measure_copies, take_census
@@ -59,6 +59,13 @@ class Review:
             return False
         return bool(found.copy and binding.copy and not found.copy.comes_from(binding.copy))
 
+    def lacks_pin(self, volume: str) -> bool:
+        """Return True if only the volume that stands for the directories of a pinned service was deleted."""
+        found, binding = self.found[volume], self.seen.bindings.get(volume)
+        if not (is_pin(volume) and binding and binding.copy) or found.lost or found.host != binding.host:
+            return False
+        return found.copy is None and self.census.is_running(found.host)
+
     def unsettled(self, volume: str) -> str:
         """Return why the swarm does not keep the services of a volume on its current copy; empty if it does."""
         found, binding = self.found.get(volume), self.seen.bindings.get(volume)
@@ -70,6 +77,8 @@ class Review:
             return f"is no longer on {binding.host}"
         if self.has_other_data(volume):
             return f"was deleted on {found.host}, and has other data now"
+        if self.lacks_pin(volume):
+            return f"was deleted on {found.host}, but it only stands for the pinned directories, which stay"
         if given_up := [host for host in found.given_up if self.census.usable(volume, host)]:
             return f"has a copy on {', '.join(given_up)} that was given up, and can still be mounted"
         node = self.seen.node_of(found.host)

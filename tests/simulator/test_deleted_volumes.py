@@ -6,9 +6,11 @@ import re
 
 import pytest
 
+from tests.simulator import docker
 from tests.simulator.invariants import backed_up
 from tests.simulator.test_guards import VOLUME
 from tests.simulator.test_guards import start as start  # the fixture
+from tests.simulator.test_mounts import pin_wiki
 from tests.simulator.test_restores import rows
 
 DELETED = "was deleted on n2, and has other data now"
@@ -81,3 +83,14 @@ def test_the_older_copy_of_a_move_can_replace_the_new_data(start):
     assert "To continue with the older copy on n2" in user.is_refused("prune-volume a; up refresh")
     user.succeeds("follow 1; forget; up; status")
     assert (user.db()[0].name, rows(user) & before_move, user.advice) == ("n2", before_move, "")
+
+
+def test_a_pruned_pin_is_marked_again_and_its_directories_are_not_restored(user):
+    pin, host = "docs_wiki.pinned", user.world.hosts[pin_wiki(user)]
+    user.play("timers")
+    series, container = user.world.ledger.series(pin), user.db("docs_wiki")[1]
+    assert not docker.answer(user.world, host, "DELETE", f"/volumes/{pin}", {}, None).is_error
+    user.play("status")
+    assert user.advice == "run `pulumi up --refresh`, which binds it"
+    assert "GIVEN UP" not in user.succeeds("follow; timers; status").output
+    assert (user.advice, user.world.ledger.series(pin), user.db("docs_wiki")[1]) == ("", series, container)
