@@ -148,7 +148,8 @@ def _identify_copy(record: Record, before: Review, found: Found, name: str) -> s
         return _mark(record.ctx, group, name, host, Marker((recorded_id,)))
     copy_id = copy.id if copy and copy.id else start_copy(record.ctx, group, name, host)
     if recorded_id and not (copy and copy.comes_from(recorded_id)):
-        _warn(record, f"{host}: {group.describe([name])} was deleted, and is bound with its present data")
+        why = "has a copy that the swarm did not know" if copy and copy.marker else "was deleted"
+        _warn(record, f"{host}: {group.describe([name])} {why}, and is bound with its present data")
     return copy_id
 
 

@@ -59,12 +59,28 @@ class Review:
             return False
         return bool(found.copy and binding.copy and not found.copy.comes_from(binding.copy))
 
+    def was_recreated(self, volume: str) -> bool:
+        """Return True if the other data is in a new volume. A marked copy is only unknown to a swarm from a backup."""
+        copy = self.found[volume].copy
+        return self.has_other_data(volume) and not (copy and copy.marker)
+
     def lacks_pin(self, volume: str) -> bool:
         """Return True if only the volume that stands for the directories of a pinned service was deleted."""
         found, binding = self.found[volume], self.seen.bindings.get(volume)
         if not (is_pin(volume) and binding and binding.copy) or found.lost or found.host != binding.host:
             return False
         return found.copy is None and self.census.is_running(found.host)
+
+    def _changed_copy(self, volume: str) -> str:
+        """Return how the copy on the host of the binding differs from the bound one; empty if it does not."""
+        host = self.found[volume].host
+        if self.was_recreated(volume):
+            return f"was deleted on {host}, and has other data now"
+        if self.has_other_data(volume):
+            return f"has a copy on {host} that the swarm does not know, as after a restore of the swarm"
+        if self.lacks_pin(volume):
+            return f"was deleted on {host}, but it only stands for the pinned directories, which stay"
+        return ""
 
     def unsettled(self, volume: str) -> str:
         """Return why the swarm does not keep the services of a volume on its current copy; empty if it does."""
@@ -75,10 +91,8 @@ class Review:
             return "is not bound"
         if found.lost or found.host != binding.host:
             return f"is no longer on {binding.host}"
-        if self.has_other_data(volume):
-            return f"was deleted on {found.host}, and has other data now"
-        if self.lacks_pin(volume):
-            return f"was deleted on {found.host}, but it only stands for the pinned directories, which stay"
+        if fault := self._changed_copy(volume):
+            return fault
         if given_up := [host for host in found.given_up if self.census.usable(volume, host)]:
             return f"has a copy on {', '.join(given_up)} that was given up, and can still be mounted"
         node = self.seen.node_of(found.host)

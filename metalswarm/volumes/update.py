@@ -220,7 +220,7 @@ class ClusterVolumes:
             for name in now.found
             if now.unsettled(name) and now.census.is_running(now.found[name].host)
         }
-        for name in filter(now.has_other_data, [*lines]):
+        for name in filter(now.was_recreated, [*lines]):
             lines[name] = f"volume {name} is bound with its present data, and ITS DELETED DATA IS GIVEN UP"
         for name, doubt in now.doubts.items():
             if not now.is_deleted(name):

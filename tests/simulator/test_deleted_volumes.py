@@ -94,3 +94,12 @@ def test_a_pruned_pin_is_marked_again_and_its_directories_are_not_restored(user)
     assert user.advice == "run `pulumi up --refresh`, which binds it"
     assert "GIVEN UP" not in user.succeeds("follow; timers; status").output
     assert (user.advice, user.world.ledger.series(pin), user.db("docs_wiki")[1]) == ("", series, container)
+
+
+def test_a_swarm_from_before_the_restore_of_a_volume_does_not_call_it_deleted(user):
+    user.play("back-up; volume-restore a; restore")
+    present, (problem, *_) = rows(user), problems(user)
+    assert "that the swarm does not know" in problem
+    outcome = user.succeeds("up refresh; status")
+    assert "deleted" not in "\n".join([*outcome.report.lines, outcome.output]).lower()
+    assert (rows(user) & present, user.advice) == (present, "")
