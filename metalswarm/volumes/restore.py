@@ -34,6 +34,9 @@ def check_replaceable(record: Record, now: Review, volumes: Collection[str]) -> 
     refuse(record.ctx, [doubt for name, doubt in now.doubts.items() if name in volumes and not doubt.missing])
     for name in volumes:
         _check_answers(now, name)
+        if consent := now.consent_to_loss(name):  # an update would give up the data that the user wants back
+            cure = f"remove `{consent}` from `limits.abandon` in the stack file, and run the same command again"
+            raise _refusal(name, f"{now.unsettled(name)}, and the settings give it up", cure)
         if now.seen.bindings[name].is_moving or now.unsettled(name) or now.seen.unconstrained(now.group_of(name), name):
             raise _refusal(name, now.unsettled(name) or "is being moved, or is not bound", "run `pulumi up --refresh`")
         _check_writers(record, now.seen, name, now.seen.bound_to(volumes))

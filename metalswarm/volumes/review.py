@@ -64,6 +64,13 @@ class Review:
         copy = self.found[volume].copy
         return self.has_other_data(volume) and not (copy and copy.marker)
 
+    def consent_to_loss(self, volume: str) -> str:
+        """Return the entry of `limits.abandon` by which the next update gives up missing data; empty without one."""
+        found, binding = self.found.get(volume), self.seen.bindings.get(volume)
+        if found and binding and binding.host in self.census.stocks and (found.lost or self.was_recreated(volume)):
+            return f"{binding.host}/{volume}"
+        return ""
+
     def lacks_pin(self, volume: str) -> bool:
         """Return True if only the volume that stands for the directories of a pinned service was deleted."""
         found, binding = self.found[volume], self.seen.bindings.get(volume)

@@ -199,12 +199,21 @@ def _as_located(status: VolumeStatus, now: Review, *, can_bind: bool) -> VolumeS
     found, binding = now.found[status.name], now.seen.bindings.get(status.name)
     if fault := now.unsettled(status.name):
         if can_bind:
-            status = replace(status, fault=fault, next_step=f"{UP}, which binds it")
+            status = replace(status, fault=fault, next_step=_bind_step(now.consent_to_loss(status.name)))
         is_gone = binding is not None and (found.lost or found.host != binding.host)
         return replace(status, state=VolumeState.MISSING if is_gone else VolumeState.NOT_YET)
     if found.host not in now.census.stocks:
         return replace(status, state=VolumeState.UNKNOWN)  # the row of its host has the fault, or the hold
     return replace(status, state=VolumeState.BOUND if status.services else VolumeState.UNUSED)
+
+
+def _bind_step(consent: str) -> str:
+    if not consent:
+        return f"{UP}, which binds it"
+    return (
+        f"{UP}, which GIVES UP THE MISSING DATA, because `limits.abandon` allows that. To restore it instead, "
+        f"remove `{consent}` from `limits.abandon` in the stack file, and run `metalswarm status` again"
+    )
 
 
 def _as_unbound(status: VolumeStatus, now: Review) -> VolumeStatus:
