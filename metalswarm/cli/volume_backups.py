@@ -158,7 +158,10 @@ def restore(
         else:
             sources = _backups(record, seen, names, moment, owner)
         _replace(record, now, sources, check, yes=yes)
-    way_back = "`--copy` puts it back" if undo else "`--undo` puts it back"
+    # `--undo` finds the replaced data by its marker, which a deleted volume has lost.
+    replaced = (now.census.usable(name, seen.bindings[name].host) for name in names)
+    is_unmarked = any(old and old.filled and not old.marker for old in replaced)
+    way_back = "`--copy` puts it back" if undo or is_unmarked else "`--undo` puts it back"
     typer.echo(f"`metalswarm volume ls` lists the replaced data as kept-*; {way_back}")
 
 

@@ -114,3 +114,9 @@ def test_a_forgotten_consent_is_named_by_status_and_by_a_restore(user, deletion)
     assert f"next: {cure}" in user.world.trace[-1]
     user.succeeds("forget; volume-restore a; replicas a 1; up")
     assert rows(user) & saved == saved
+
+
+@pytest.mark.parametrize(("before", "option"), [("timers", "--undo"), ("prune-volume a", "--copy")])
+def test_a_restore_names_the_option_that_finds_the_replaced_data(user, before, option):
+    user.play(f"{before}; volume-restore a")
+    assert f"`{option}` puts it back" in user.world.trace[-1]
