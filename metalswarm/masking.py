@@ -13,7 +13,7 @@ import re
 import threading
 from collections.abc import Iterable, Iterator, Mapping
 from functools import cache
-from urllib.parse import quote, quote_plus
+from urllib.parse import quote, quote_plus, unquote
 
 UNNAMED = "[secret]"
 
@@ -23,9 +23,11 @@ BY_CHANCE = 3
 # Messages end a long value with this.
 _CUT = "..."
 _SCHEME = re.compile(r"\w+:?/{0,2}(?<=[:/])")
-_PASSWORD_IN_LINE = re.compile(
-    r"://[^\s/:@]*:([^\s/]+)@|(?:pass|pwd|secret|token|key|auth)[\w-]*[\"']?\s*[=:]\s*[\"']?([^\s\"']+)", re.IGNORECASE
-)
+_PASSWORD_IN_URL = re.compile(r"://[^\s/:@]*:([^\s/]+|[^\s@]+)@")
+_ASSIGNED = r"(?:pass|pwd|secret|token|key|auth)[\w-]*[\"']?\s*[=:]\s*[\"']?"
+# `&` and `;` may belong to a password, or end it as in a query or a connection string.
+_ASSIGNMENTS = [re.compile(_ASSIGNED + value, re.IGNORECASE) for value in (r"([^\s\"']+)", r"([^\s\"'&;]+)")]
+_AS_IN_GO = str.maketrans({"&": r"\u0026", "<": r"\u003c", ">": r"\u003e"})
 # A word, a number, a rule, a host name, a version or a path.
 # If it were masked everywhere, LOG_LEVEL=error in `.env` would garble messages.
 _ORDINARY = re.compile(
@@ -71,8 +73,9 @@ def _forms(secret: str, spares_words: bool) -> list[str]:
 
 def _parts(secret: str) -> set[str]:
     """Return the parts that programs print alone. BuildKit and the journal put a prefix before each line."""
-    lines = {line.strip() for line in (secret, *secret.splitlines())}
-    passwords = {match[1] or match[2] for match in _PASSWORD_IN_LINE.finditer(secret)}
+    lines = {line.strip() for line in (secret, *secret.removeprefix("\ufeff").splitlines())}
+    passwords = {password for pattern in (_PASSWORD_IN_URL, *_ASSIGNMENTS) for password in pattern.findall(secret)}
+    passwords |= {unquote(password) for password in passwords}
     return {part for part in lines | passwords if len(part) > BY_CHANCE}
 
 
@@ -81,6 +84,7 @@ def _quotations(part: str) -> Iterator[str]:
     raw = part.encode(errors="replace")
     yield from (part, json.dumps(part)[1:-1], json.dumps(part, ensure_ascii=False)[1:-1], repr(part)[1:-1])
     yield from (part.replace("'", "'\"'\"'"), part.replace("$", "$$"), quote(raw, safe=""), quote_plus(raw))
+    yield from (json.dumps(part, ensure_ascii=False)[1:-1].translate(_AS_IN_GO), quote(raw), quote(raw, safe="!*'()"))
     yield base64.b64encode(raw).decode().rstrip("=")
 
 
