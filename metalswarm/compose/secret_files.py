@@ -21,7 +21,7 @@ from metalswarm.errors import SettingsError
 from metalswarm.settings.yaml_files import decode
 
 _PRIVATE_KEY = re.compile(rb"-----BEGIN [A-Z0-9 ]*PRIVATE KEY")
-_ASSIGNMENT = re.compile(r"""^\s*(?:export\s+)?(\w+)\s*=[ \t]*["']?(.*?)["']?(?:[ \t]+#.*)?\s*$""", re.MULTILINE)
+_ASSIGNMENT = re.compile(r"""^\s*(?:export\s+)?(\w+)\s*[=:][ \t]*["']?(.*?)["']?(?:[ \t]+#.*)?\s*$""", re.MULTILINE)
 
 
 def find_secret_files(files: Sequence[Path], environment: Mapping[str, str]) -> set[Path]:
@@ -43,10 +43,12 @@ class _Search:
         self._visited: set[tuple[Path, Path]] = set()
 
     def project(self, files: Sequence[Path], directory: Path, env_files: Sequence[Path]) -> None:
+        given = set(self._variables)
         for env_file in env_files or [directory / ".env"]:
             self.secret_files.add(env_file)
-            for name, value in _ASSIGNMENT.findall(_content(env_file).decode(errors="replace")):
-                self._variables.setdefault(name, substitute(value, self._variables))
+            for name, value in _ASSIGNMENT.findall(_content(env_file).decode("utf-8-sig", "replace")):
+                if name not in given:  # the last assignment wins
+                    self._variables[name] = substitute(value, self._variables)
         for file in files:
             self._compose_file(file, directory)
 

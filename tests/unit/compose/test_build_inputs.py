@@ -107,6 +107,13 @@ configs: {key: {file: c.key}, page: {file: mail.yaml}}""",
 
 
 @with_compose
+@pytest.mark.parametrize("dotenv", ["FILE=dev.env\nFILE=live.env\n", "\ufeffFILE=live.env\r\n", "FILE: live.env\n"])
+def test_a_build_does_not_get_the_env_file_that_compose_reads_from_a_variable(tmp_path, dotenv):
+    files = {"compose.yaml": "services: {web: {build: ., env_file: '${FILE}'}}", "live.env": "A=made-up-1", "app": ""}
+    assert context(built(tmp_path, DOCKERFILE | files | {".env": dotenv})) == {"app"}
+
+
+@with_compose
 def test_a_stack_of_release_0_5_keeps_its_tag_and_its_files_until_the_edit(tmp_path):
     released = "shop-web:f180be942b6d"  # from release 0.5 with these files
     (tmp_path / "shop/uploads").mkdir(parents=True)
