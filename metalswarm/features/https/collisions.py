@@ -83,19 +83,18 @@ def _is_used(middleware: Definition, services: Sequence[CheckedService]) -> bool
 
 def _check_shared_service(first: _Claim, second: _Claim) -> Iterator[str]:
     """Traefik balances among the tasks of both services. That is intended if they are versions of one site."""
+    rules = [_rules_leading_to(claim) for claim in (first, second)]
+    are_two_sites = all(rules) and rules[0].isdisjoint(rules[1])
+    are_two_stacks = first.owner.stack is not second.owner.stack
     if _settings(first) != _settings(second):
         second.refuse(f"is also a Traefik service of {first.owner}, with other settings, so Traefik drops both")
-    elif first.owner.stack is not second.owner.stack:
-        rules = [_rules_leading_to(claim) for claim in (first, second)]
-        if all(rules) and rules[0].isdisjoint(rules[1]):
-            second.refuse(
-                f"is also a Traefik service of {first.owner}, so each would get requests for the other's site"
-            )
-        else:
-            yield (
-                f"{second.owner.stack.name}: {WARNING}{second.owner} gets a share of the requests for {first.owner}, "
-                f"because both define the Traefik service {second.definition.name}. Rename it to keep them apart"
-            )
+    elif are_two_sites and are_two_stacks:
+        second.refuse(f"is also a Traefik service of {first.owner}, so each would get requests for the other's site")
+    elif are_two_sites or are_two_stacks:
+        yield (
+            f"{second.owner.stack.name}: {WARNING}{second.owner} gets a share of the requests for {first.owner}, "
+            f"because both define the Traefik service {second.definition.name}. Rename it to keep them apart"
+        )
 
 
 def _rules_leading_to(target: _Claim) -> set[str]:

@@ -96,6 +96,11 @@ def test_a_staging_site_cannot_take_requests_of_the_live_site(refusal):
     )
 
 
+def test_two_sites_of_one_stack_that_share_a_traefik_service_get_a_warning(warnings):
+    services = web(site("shop", service="app")) | {"api": web(site("api", service="app"))["web"]}
+    assert "gets a share of the requests for service a_" in warnings(services)
+
+
 def test_two_versions_of_one_site_may_share_their_names(warnings):
     shop = web(site("shop"))
     assert warnings(shop | {"canary": shop["web"]}) == ""
