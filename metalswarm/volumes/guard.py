@@ -54,6 +54,7 @@ def before_update(record: Record, now: Review, groups: Collection[Group], losing
         refuse_redefined(record, now)
     stuck = [doubt for group in groups for doubt in stranded(record, now, group)]
     stuck += _losing_their_trace(record, now)
+    stuck += _missing_and_released(record, now)
     stuck += _unseen_copies(record, now, losing)
     # Hosts that are not suspected are asked when they leave.
     suspected = {host for hosts in homes.values() for host in hosts if host in losing}
@@ -87,6 +88,19 @@ def _losing_their_trace(record: Record, now: Review) -> Iterator[Doubt]:
             wanted = read_declared(record.ctx, record.cluster).services
             if not any(name in service.volumes for service in wanted):
                 yield doubt
+
+
+def _missing_and_released(record: Record, now: Review) -> list[Doubt]:
+    """Return the doubts about missing volumes whose services can no longer be bound after this update.
+
+    Without the binding, nothing tells that the data is gone.
+    """
+    missing = {name for name, doubt in now.doubts.items() if doubt.missing and name in now.seen.bindings}
+    if not missing:  # spares the reading of the Compose files
+        return []
+    wanted = read_declared(record.ctx, record.cluster).services
+    written = {name for service in wanted for name in service.written}
+    return [now.doubts[name] for name in sorted(missing & written & released(wanted))]
 
 
 def _unseen_copies(record: Record, now: Review, leaving: Collection[str]) -> list[Doubt]:

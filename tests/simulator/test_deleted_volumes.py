@@ -120,3 +120,9 @@ def test_a_forgotten_consent_is_named_by_status_and_by_a_restore(user, deletion)
 def test_a_restore_names_the_option_that_finds_the_replaced_data(user, before, option):
     user.play(f"{before}; volume-restore a")
     assert f"`{option}` puts it back" in user.world.trace[-1]
+
+
+def test_more_replicas_do_not_end_the_binding_of_a_deleted_volume(user):
+    errors = user.is_refused("prune-volume a; replicas a 2; up")
+    assert (DELETED in errors, RESTORE in errors) == (True, True)
+    user.succeeds("volume-restore a; up")
