@@ -34,7 +34,7 @@ BOUND = Binding("n1", copy="b")
         (BOUND, True, "stale:ab absent", "n1 db missing n1", False),
         (BOUND, True, "absent absent", "n1 db missing -", False),
         (BOUND, True, "data:ab data", "n1, n2 db diverged -", False),
-        (BOUND, True, "data absent", "n1 db not bound yet -", False),
+        (BOUND, True, "data absent", "n1 db missing -", False),
         (BOUND, False, "data:ab absent", "n1 db not bound yet -", False),
         (None, False, "data absent", "n1 db not bound yet -", False),
     ],
