@@ -147,6 +147,12 @@ def test_a_host_that_is_reset_vanishes_by_itself_and_is_then_evicted(formed: Mem
     # Nobody tells Consul about the reset. The other members remove what is left, and the host joins again as before.
     # Stands in for the swarm's gossip port, so that the service passes.
     listen = "systemd-socket-activate --listen=0.0.0.0:7946 --inetd --accept cat"
+    # An agent that has just been restarted can take 30 s to report its checks again.
+    with formed.catalog("n1") as catalog:
+        formed.ssh("n4").run(["systemd-run", "--unit=first-swarm-port", *listen.split()])
+        within(45, lambda: catalog()["n4"].swarm_passing)
+        formed.ssh("n4").run(["systemctl", "stop", "first-swarm-port"])
+        within(20, lambda: not catalog()["n4"].swarm_passing)
     formed.ssh("n4").run(["systemd-run", "--unit=swarm-port", *listen.split()])
     with leader_api(formed.ctx, formed.consul("n1"), deadline=formed.run.deadline(10)) as api:
         assert read_settled_catalog(api, {"n4"}, deadline=formed.run.deadline(30))["n4"].swarm_passing
