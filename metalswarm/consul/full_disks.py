@@ -44,7 +44,7 @@ def _full_disks(ctx: Context, spec: MemberSpec, hosts: Collection[str]) -> dict[
     """Return the full file system of each host, unless this update changes, reinstalls or removes the server."""
     mounts = {}
     for host in dialable_servers(ctx, spec):
-        if host not in hosts or not ctx.is_pinned(host) or ctx.slots.acts(host):
+        if host not in hosts or ctx.slots.acts(host):
             continue
         try:
             ssh = ctx.ssh.connect(ctx.access(host), deadline=ctx.run.deadline(_LOOK_SECONDS).look(_LOOK_SECONDS))
