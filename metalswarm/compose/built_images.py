@@ -150,8 +150,13 @@ def _context_notes(context: BuildContext, rules: str) -> Iterator[str]:
             f"{WARNING}the build gets {', '.join(paths)}, so its image may have secrets. {_edit(paths, rules)}. "
             "Either edit builds a new image"
         )
+    if paths := context.with_content(context.suspect):
+        yield f"{WARNING}the build gets {', '.join(paths)}, and such files often have secrets. {_edit(paths, rules)}"
     if paths := context.with_content(context.withheld):
-        yield f"the build does not get {', '.join(paths)}, which may have secrets. {_edit(paths, rules)}"
+        yield (
+            f"the build does not get {', '.join(paths)}, which may have secrets. {_edit(paths, rules)}. "
+            "Either edit ends this note"
+        )
     if paths := context.uncommitted:
         yield (
             f"the build gets {names_in_short(paths)}, which git ignores, so another clone may build another "

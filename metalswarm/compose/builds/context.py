@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 import os
+import re
 import shutil
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, field
@@ -14,6 +15,7 @@ from metalswarm.compose.builds.checkout import Checkout, read_checkout
 from metalswarm.compose.builds.ignore import IgnoreRules
 
 _DEEPEST = 400
+_LIKELY_SECRET = re.compile(r"\.env(\.(?!.*(example|sample|template|dist)$).+)?|\.npmrc|\.netrc|\.pypirc")
 
 
 class TooDeep(Exception):
@@ -29,6 +31,7 @@ class BuildContext:
     :ivar files: regular files and symbolic links.
     :ivar empty: directories without content.
     :ivar withheld: files that are left out only because they have secrets.
+    :ivar suspect: files that the build gets without a rule for them, although their names suggest secrets.
     :ivar inherited: what is treated as in release 0.5, so that the digest stays: files with secrets that the build
         still gets, and empty directories that are not in the digest.
     """
@@ -38,6 +41,7 @@ class BuildContext:
     files: Sequence[str] = field(repr=False)
     empty: Sequence[str] = field(repr=False)
     withheld: Sequence[str]
+    suspect: Sequence[str]
     inherited: Sequence[str]
     checkout: Checkout = field(repr=False)
 
@@ -65,9 +69,10 @@ class BuildContext:
         files = [path for path in paths if not path.endswith("/")]
         empty = sorted({*paths} - {*files} - {f"{parent}/" for parent in _parents(paths)})
         inherited = [*filter(inherits, [*unasked, *empty])]
+        suspect = [path for path in files if _looks_secret(path) and path not in secret and not rules.asks_for(path)]
         checkout = read_checkout(directory)
         digest = _digest(directory, files, {*empty} - {*inherited}, checkout)
-        return cls(directory, digest, files, empty, withheld, inherited, checkout)
+        return cls(directory, digest, files, empty, withheld, suspect, inherited, checkout)
 
     @property
     def uncommitted(self) -> list[str]:
@@ -122,6 +127,10 @@ def _walk(top: Path, prefix: str, rules: IgnoreRules) -> Iterator[str]:
                 yield from _walk(top, f"{path}/", rules)
         elif (entry.is_symlink() or entry.is_file()) and not rules.excludes(path):
             yield path
+
+
+def _looks_secret(path: str) -> bool:
+    return bool(_LIKELY_SECRET.fullmatch(os.path.basename(path)))
 
 
 def _parents(paths: Collection[str]) -> set[str]:

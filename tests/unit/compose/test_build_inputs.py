@@ -70,6 +70,16 @@ def test_a_known_secret_enters_a_build_only_by_its_own_name(tmp_path):
 
 
 @with_compose
+def test_files_whose_names_suggest_secrets_get_a_warning_until_a_line_names_them(tmp_path):
+    names = (".env.local", ".env.example", "front/.env", "front/.npmrc", "my.env")
+    files = DOCKERFILE | {"compose.yaml": "services: {web: {build: .}}"} | dict.fromkeys(names, "A=made-up")
+    (note,) = (note for note in built(tmp_path, files).notes if "the build" in note)
+    assert "warning: the build gets .env.local, front/.env, front/.npmrc, and such files often have secrets" in note
+    decided = built(tmp_path, {".dockerignore": "**/.env*\n!front/.npmrc"})
+    assert not [note for note in decided.notes if "the build" in note]
+
+
+@with_compose
 def test_secrets_stay_out_behind_links_and_if_they_belong_to_other_stacks(tmp_path):
     other = "services: {db: {image: a, secrets: [root]}}\nsecrets: {root: {file: root-password}}"
     files = {"db.yaml": other, "root-password": "made-up-6", "prod.env": "A=b", "real.env": "B=c", "app.py": ""}
