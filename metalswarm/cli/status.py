@@ -125,12 +125,15 @@ def observe_stack(
 
 
 def _with_unfinished(stacks: Sequence[StackStatus], last: LastUpdate) -> Iterator[StackStatus]:
-    from metalswarm.commands.status.last_update import unfinished_stacks
+    from metalswarm.commands.status.last_update import stopped_stacks, unfinished_stacks
     from metalswarm.compose.stacks import stack_names
 
     clusters = last.fleet.clusters.values()
     unfinished = {one.name: unfinished_stacks(last.state, one.id, stack_names(one)) for one in clusters}
-    return (replace(one, unfinished=one.name in unfinished.get(one.cluster, ())) for one in stacks)
+    stopped = {one.name: stopped_stacks(last.state, one.id) for one in clusters}
+    for stack in stacks:
+        is_unfinished = stack.name in unfinished.get(stack.cluster, ())
+        yield replace(stack, unfinished=is_unfinished, stopped=stack.name in stopped.get(stack.cluster, ()))
 
 
 def _print(found: FleetStatus) -> None:

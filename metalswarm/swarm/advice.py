@@ -160,7 +160,7 @@ class _Case:
             (r"unhealthy container", lambda _: self._edit("correct `healthcheck`, or what it checks,") + self._logs),
             (r"non-zero exit \(137\)", lambda _: self._edit("raise `resources.limits.memory`") + self._logs),
             (r"stopped at its time limit", lambda _: self._edit("correct the job, or raise `metalswarm.timeout`,")),
-            (r"non-zero exit", lambda _: self._edit("correct the configuration") + self._logs),
+            (r"non-zero exit", self._crash),
             (r"^(manually requested )?rollback( completed)?$", self._rolled_back),
             (r"No such image: ([^\s()]+)(?: \((.*)\))?", self._image),
             (r"port already in use", self._port),
@@ -178,6 +178,11 @@ class _Case:
             if found := re.search(pattern, self.error):
                 return step(found)
         return f"run {self._docker(f'service ps --no-trunc {self.name}')}, which shows the error of each task"
+
+    def _crash(self, _: re.Match[str]) -> str:
+        is_built = self.entry is not None and BUILT_LABEL in (self.entry["Spec"].get("Labels") or {})
+        what = "correct the code or the configuration" if is_built else "correct the configuration"
+        return self._edit(what) + self._logs
 
     def _resources(self, _: re.Match[str]) -> str:
         step = self._enlarge("lower `resources.reservations`")

@@ -25,6 +25,7 @@ __all__ = [
     "saved_guid",
     "saved_host_keys",
     "saved_revocations",
+    "stopped_stacks",
     "unfinished_stacks",
     "was_updated",
 ]
@@ -161,13 +162,25 @@ def unfinished_stacks(state: Mapping[str, Any], cluster: str, names: Collection[
     """
     plan = next(_resources(state, "FleetPlan"), None)
     planned = stack_digests(plan["inputs"]).get(cluster, {}) if plan else {}
-    outputs = next((one for one in resource_outputs(state, "DockerStacks") if one.get("cluster") == cluster), {})
+    outputs = _outputs_of_stacks(state, cluster)
     done = (outputs.get("stacks") or {}) if "deployed" in outputs else {}
     found = {name for name in names if name not in done or done[name] != planned.get(name, done[name])}
     unremoved = set(done).difference(names)
     if "unfinished" in outputs:
         return unremoved | found | {*outputs["unfinished"]}
     return unremoved | (found or {*(names if outputs.get(BEGUN) else ())})
+
+
+def stopped_stacks(state: Mapping[str, Any], cluster: str) -> set[str]:
+    """Return the Docker stacks whose last release has failed because of its version.
+
+    :param cluster: its id.
+    """
+    return set(_outputs_of_stacks(state, cluster).get("stopped") or ())
+
+
+def _outputs_of_stacks(state: Mapping[str, Any], cluster: str) -> Mapping[str, Any]:
+    return next((one for one in resource_outputs(state, "DockerStacks") if one.get("cluster") == cluster), {})
 
 
 def _deployed(stacks: Mapping[str, Any], unfinished: Collection[str]) -> dict[str, DeployedService]:

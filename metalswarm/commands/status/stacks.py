@@ -13,6 +13,7 @@ from metalswarm.cluster.scheduled_job import schedule_of
 from metalswarm.cluster.verdict import Check
 from metalswarm.commands.status.last_update import DeployedService
 from metalswarm.compose.names import WORKLOADS
+from metalswarm.deployment.stopped import retry_command
 from metalswarm.swarm.advice import SwarmServices, advise, missing_hosts
 from metalswarm.swarm.placement import Task, cause_of
 from metalswarm.swarm.restarts import count_restarts, find_crash_loop, last_return
@@ -69,6 +70,7 @@ class StackStatus:
     :ivar in_settings: False for a stack that somebody else has deployed. Its problems are no errors.
     :ivar updating: an update runs, which may create or change its services at any moment.
     :ivar unfinished: the state has no update that has deployed its present files, or has finished its removal.
+    :ivar stopped: its last release has failed, and no update repeats it unasked.
     """
 
     name: str
@@ -77,6 +79,7 @@ class StackStatus:
     in_settings: bool = True
     updating: bool = False
     unfinished: bool = False
+    stopped: bool = False
 
     @property
     def tasks(self) -> Check:
@@ -120,7 +123,13 @@ class StackStatus:
         for service in self.services:
             for problem in service.problems():
                 yield Problem(f"service {service.name} in {self.cluster}: {problem.what}", problem.next_step)
-        if self.services and self.unfinished:
+        if self.services and self.unfinished and self.stopped:
+            yield Problem(
+                f"stack {self.name} in {self.cluster}: its last release has failed, and stays stopped",
+                "correct or revert its files, and run `pulumi up`. To try the same files again, run "
+                + retry_command([self.name]),
+            )
+        elif self.services and self.unfinished:
             what = f"stack {self.name} in {self.cluster}: no update has finished deploying it"
             yield Problem(what, _CONTINUE)
 

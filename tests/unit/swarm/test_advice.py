@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from metalswarm.compose.names import BUILT_LABEL, FOR_HOSTS
 from metalswarm.swarm.advice import SwarmServices, advise, settings_of
 from metalswarm.swarm.placement import NodeCandidate
 from tests.unit.small_fleet import document, small_fleet
@@ -134,3 +135,10 @@ def test_a_release_without_room_for_both_versions_names_the_order(order: str) ->
     step = advise(swarm, "shop_web", "no suitable node (insufficient resources on 1 node)")
     assert "lower `resources.reservations`" in step
     assert ("`update_config.order: stop-first`" in step) == (order == "start-first")
+
+
+def test_a_built_service_may_have_crashed_because_of_its_code():
+    built = service("shop_web")
+    built["Spec"]["Labels"] = {**built["Spec"]["Labels"], BUILT_LABEL: FOR_HOSTS}
+    advice = advise(SwarmServices([built], files={"shop": "shop.yml"}), "shop_web", "task: non-zero exit (1)")
+    assert advice.startswith("correct the code or the configuration of the service `web` in shop.yml")
