@@ -150,7 +150,7 @@ def _state(copy: Copy, census: Census, reviews: dict[str, Review]) -> CopyState:
         return CopyState.OUTDATED if census.superseding(copy) and not is_open else CopyState.OLDER
     for one in reviews.values():
         if (doubt := one.doubts.get(name)) and copy in doubt.copies:
-            return CopyState.DIVERGED
+            return CopyState.NOT_BOUND if doubt.missing else CopyState.DIVERGED
         if (found := one.found.get(name)) and host in (found.host, *found.given_up):
             return CopyState.CURRENT if host == found.host else CopyState.GIVEN_UP
     return CopyState.NOT_BOUND

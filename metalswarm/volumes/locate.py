@@ -447,7 +447,9 @@ def _recreated(known: Evidence, census: Census, home: str, candidates: Collectio
     choices = (
         *_keep_choices(name, _eligible(known, census, rivals), candidates),
         *fall_back_choices(name, older, [home]),
-        Choice(f"continue with the present data on {home}, also after a restore by hand", entries(candidates, [name])),
+        Choice(
+            f"continue with the present data on {home} instead, or after a restore by hand", entries(candidates, [name])
+        ),
     )
     copies = (*(_candidate_copy(known, census, host) or Copy(host, name) for host in candidates), *older)
     why = f"was deleted on {home}, and has other data now"

@@ -35,6 +35,7 @@ def test_status_names_the_newest_backup_and_its_restore(user):
     assert re.search(rf"{DELETED}; its newest backup is from \d{{4}}-\S+Z", problem)
     assert user.advice.startswith(RESTORE)
     assert not rows(user) & saved
+    assert [listed.state for listed in user.simulation.list_volumes().copies] == ["not bound"]
     user.play("volume-restore a; status")
     assert (rows(user) & saved, user.advice) == (saved, "")
 
