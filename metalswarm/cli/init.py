@@ -152,9 +152,9 @@ def init(
 ) -> None:
     """Write a valid stack file for the hosts, and their inventory. Contacts no server without --setup.
 
-    In a directory without a Pulumi project, it creates one. In another one, it writes the missing files, and
-    prints commands that complete the existing ones. Without hosts, the project is for a Python program that declares
-    them.
+    Outside a Pulumi project, it creates one. In a project or one of its subdirectories, it writes the project's
+    missing files, and prints commands that complete the existing ones. Without hosts, the project is for a Python
+    program that declares them.
     """
     for part in stack.split("/", 1):
         check_name("--stack", part)
