@@ -35,6 +35,7 @@ def test_the_marker_a_hook_and_a_tuning_profile_survive(pulumi_bin: Path, tmp_pa
         stack = first_stack(lab, tmp_path / "project", pulumi_bin)
         pools = {"new": {"purpose": "ready", "hosts": ["n1"]}}
         stack.fleet = {"inventory": ["inventory.yaml"], "pools": pools}
+        stack.ssh("n1", "systemctl disable --now docker.socket docker containerd")  # the lab's image has them
         # The marker gets its own cut, because the sync after a hook would save it too.
         update_and_cut_power(stack)
         assert (marker(stack, "n1")["owner"], marker(stack, "n1")["state"]) == ("metalswarm/dev", "claimed")
