@@ -54,7 +54,14 @@ volumes:
 
 
 def deploy_site(lab: Lab, pulumi: Path, folder: Path, *, megabytes: int) -> LabStack:
-    """Return the stack after its first update, which serves version 1.
+    """Return the stack after its first update, which serves version 1."""
+    stack = describe_site(lab, pulumi, folder, megabytes=megabytes)
+    stack.up().expect()
+    return stack
+
+
+def describe_site(lab: Lab, pulumi: Path, folder: Path, *, megabytes: int) -> LabStack:
+    """Return the stack before its first update.
 
     :param megabytes: size of the layer that no version changes.
     """
@@ -83,7 +90,6 @@ def deploy_site(lab: Lab, pulumi: Path, folder: Path, *, megabytes: int) -> LabS
     for name, text in texts.items():
         (shop / name).write_text(text)
     write_version(stack, "1")
-    stack.up().expect()
     return stack
 
 
