@@ -20,13 +20,17 @@ _ENVIRONMENTS = "lab/environments (long)"
 """Job in which one client stays served through all steps of a guide."""
 _APPLICATIONS = "lab/applications (long)"
 """Job in which the same clients stay served through all releases of two applications."""
+_INGRESS, _APPLICATION_INGRESS = "lab/ingress (long)", "lab/application_ingress (long)"
+"""Jobs on hosts with their own kernel, which start processes slowly. Three such hosts fill both processors."""
 _TUTORIAL = "lab/tutorial (long)"
 """Job whose idle cluster needs up to one processor. Beside another job, it has too little left for its updates."""
 _EMULATED = ("boot_host", "boot_parts", "console", "first_rack", "media", "netboot", "over_ssh", "production")
+_OWN_KERNEL = ("application_ingress", "own_kernel", "power_cut")
 
 
 def is_too_long(job: str, seconds: float) -> bool:
-    return seconds > _LONGEST and job not in (_PRODUCTION, _OVER_SSH, _ENVIRONMENTS, _APPLICATIONS)
+    exempt = (_PRODUCTION, _OVER_SSH, _ENVIRONMENTS, _APPLICATIONS, _INGRESS, _APPLICATION_INGRESS)
+    return seconds > _LONGEST and job not in exempt
 
 
 @dataclass(frozen=True)
@@ -50,12 +54,12 @@ class Group:
 
     @property
     def is_emulated(self) -> bool:
-        """It boots emulated servers, which leave no processor time for a third job."""
-        return self.path in (f"tests/lab/test_{name}.py" for name in _EMULATED)
+        """It boots emulated servers or a kernel, which leave no processor time for a third job."""
+        return self.path in (f"tests/lab/test_{name}.py" for name in (*_EMULATED, *_OWN_KERNEL))
 
     @property
     def runs_alone(self) -> bool:
-        return self.name in (_PRODUCTION, _TUTORIAL)
+        return self.name in (_PRODUCTION, _TUTORIAL, _INGRESS)
 
     @property
     def needs_modern_hosts(self) -> bool:
