@@ -217,8 +217,8 @@ class ClusterVolumes:
         now = review(self._ctx, self._cluster, seen, seen.managed())
         lines = {
             name: f"volume {name} is bound to its current copy again"
-            for name in now.found
-            if now.unsettled(name) and now.census.is_running(now.found[name].host)
+            for name, found in now.found.items()
+            if now.unsettled(name) and any(map(now.census.is_running, (found.host, *found.given_up)))
         }
         for name in filter(now.was_recreated, [*lines]):
             lines[name] = f"volume {name} is bound with its present data, and ITS DELETED DATA IS GIVEN UP"

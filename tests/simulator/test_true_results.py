@@ -34,6 +34,10 @@ HISTORIES = {
         "rename-volume a; repair; replicas b 1; up refresh interrupt=1; up",
         "its last release did not finish",
     ),
+    "a refresh sets a copy aside although the host of the chosen one is declared lost": (
+        "start small 1; backups n2 n3; up; timers; lose @a; heal @a; up; restore",
+        "the copy that was given up is set aside on n3",
+    ),
     "a host leaves with a copy that a backup has replaced": (
         "start small 3328; backups n1 n2; up; timers; die n2; heal n2; up; replicas a 0; up; delete-volume a; "
         "remove-stack a; up refresh; lose n2; up",
