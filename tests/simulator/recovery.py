@@ -39,6 +39,7 @@ _STEPS = {
     r"^run `metalswarm status`": ["status"],
     r"^run `metalswarm volume backup": ["volume-backup", "status"],
     r"^run `metalswarm ssh n\d+ 'docker node rm --force ([\w-]+)'`": [r"remove-node \1", "status"],
+    r"^run `metalswarm ssh n\d+ 'docker service rm (\w+)'`": [r"remove-service \1", "up"],
 }
 
 

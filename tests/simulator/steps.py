@@ -185,6 +185,11 @@ class Operator(EditSteps, SiteSteps):
         self.world.swarm.remove_node(self.world.swarm.nodes[node])
         self._disturb()
 
+    def remove_service(self, name: str) -> None:
+        """Run `docker service rm`."""
+        self.world.swarm.remove_service(self.world.swarm.service(name)["ID"])
+        self._disturb()
+
     def back_up(self) -> None:
         if self.world.swarm.leader:
             self._backup = self.world.swarm.back_up()
