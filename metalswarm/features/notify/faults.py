@@ -39,6 +39,15 @@ _BACKUP_ERRORS = (
     r"backup\.volumes\.dump|saved at different times|is being moved|during the copy",
     r"repository contains errors",
 )
+_ORDER_ERRORS = (
+    r"Consul answers \d+(: No cluster leader)?|Consul does not (answer|let this host read the certificates)",
+    r"the orders under Consul's lock did not finish|metalswarm-https has failed with \w+",
+    r"no proxy forwards challenges on port 80|no certificates for reserved names",
+    r"lego cannot be started|lego ended with status \d+|did not finish within \d+ s",
+    r"could not resolve",
+    r"\b(rateLimited|unauthorized|rejectedIdentifier|invalidContact|connection|caa|dns|tls|serverInternal)(?= ::)",
+    r"connection refused|no such host|timeout|certificate signed by unknown authority",
+)
 
 
 @dataclass(frozen=True)
@@ -194,6 +203,17 @@ def backup_fault(subject: str, error: str) -> Fault:
     """Return the fault for an error file of the backups. They are rewritten in place, so one look is no proof."""
     text = f"{subject.removesuffix(' failed:')} failed: {_kind_of(error, _BACKUP_ERRORS)}"
     return Fault(text, 5, "`metalswarm status` shows the whole error")
+
+
+def certificate_fault(text: str) -> Fault:
+    """Return the fault for a line of the certificate service, whose error follows the first colon.
+
+    Each manager copies the list once a minute, so the list of a new leader may be behind.
+    """
+    what, _, error = text.partition(": ")
+    if not error:
+        return Fault(what, 70)
+    return Fault(f"{what}: {_kind_of(error, _ORDER_ERRORS)}", 70, "`metalswarm status` shows the whole error")
 
 
 def _show_output(service: str) -> str:

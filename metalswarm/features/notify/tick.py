@@ -13,7 +13,7 @@ from typing import Any
 
 from metalswarm.cluster.timer_records import NOTIFY_RECORD, content_of, records_in
 from metalswarm.features.notify.alerts import Alerts, Fault, Faults, planned
-from metalswarm.features.notify.faults import Swarm, backup_fault
+from metalswarm.features.notify.faults import Swarm, backup_fault, certificate_fault
 from metalswarm.features.notify.routes import ROUTES_SECONDS, ask_proxy, has_proxy, publish, route_faults
 from metalswarm.features.notify.webhook import LINES_PER_POST, Undelivered, ping, post
 from metalswarm.features.timers.engine import Engine, EngineError
@@ -188,8 +188,7 @@ class Tick:
 
 def _certificate_faults() -> Faults:
     lines = (line.partition(" ") for line in _read(Path(CERTIFICATE_FAULTS)).splitlines())
-    # Each manager copies the list once a minute, so that of a new leader may be behind.
-    return {f"certificate {domain}": Fault(text, patience=70) for domain, _, text in lines}
+    return {f"certificate {domain}": certificate_fault(text) for domain, _, text in lines}
 
 
 def _read(file: Path) -> str:

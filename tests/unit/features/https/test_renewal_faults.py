@@ -21,6 +21,8 @@ DAY, DOMAIN = 86400, "shop.test"
     ("error", "reason"),
     [
         (HttpsError("Consul answers 500: No cluster leader"), "Consul answers 500: No cluster leader"),
+        (HttpsError("rateLimited :: at https://user:made-up@acme.test"), "rateLimited"),
+        (HttpsError("https://user:made-up@acme.test"), "an error that is not posted, because it may have a secret"),
         (FileNotFoundError("consul"), "metalswarm-https has failed with FileNotFoundError"),
     ],
 )
