@@ -11,11 +11,11 @@ import pytest
 
 from metalswarm.bmc.interface import Power
 from metalswarm.context import Context, FencedHost, Fencing
-from metalswarm.errors import BmcError, BmcFault, HostError, HostFault
-from metalswarm.machine.fencing import connect_or_fence
+from metalswarm.errors import BmcError, BmcFault, HostError, HostFault, PlanRefused
+from metalswarm.machine.fencing import connect_or_fence, fence_evicted
 from metalswarm.settings.credentials import Credentials
 from metalswarm.wait import Run
-from tests.unit.machine.machine import GUID
+from tests.unit.machine.machine import GUID, Machine
 from tests.unit.small_fleet import small_fleet
 
 SILENT = HostError("does not answer", fault=HostFault.UNREACHABLE, host="n1", seen="no answer in time")
@@ -31,7 +31,7 @@ class Metal:
         self.power = Power.ON
         self.asked = 0
 
-    def connect(self, access: Any, *, deadline: Any) -> str:
+    def connect(self, access: Any, *, deadline: Any, auth_grace: float = 0) -> str:
         self.asked += 1
         if self.error:
             raise self.error
@@ -124,3 +124,29 @@ def test_another_machine_at_the_address_of_the_bmc_is_not_switched_off(metal: Me
     death = connect_or_fence(here, here.access("n1"))
     assert "belongs to another machine" in death.how
     assert (death.proven, metal.power) == (False, Power.ON)
+
+
+def evict(metal: Metal, server: Machine, folder: Path) -> None:
+    """Run the fencing of an update that gives n2 `fence: bmc`. This server answers at the address of its BMC."""
+    before, metal.bmcs, server.power = small_fleet(folder), server, Power.ON
+    here = ctx(metal, folder, n2={"hold": "dead", "evict": True, "fence": "bmc"})
+    fence_evicted(replace(here, known_guid=lambda host: GUID), before)
+
+
+def test_an_eviction_cuts_the_power_of_a_silent_host(metal: Metal, machine: Machine, tmp_path: Path) -> None:
+    evict(metal, machine, tmp_path)
+    assert machine.acts == ["off"]
+
+
+def test_an_eviction_does_not_cut_the_power_of_another_server(metal: Metal, machine: Machine, tmp_path: Path) -> None:
+    machine.guid = "c3" * 8 + "d4" * 8
+    with pytest.raises(HostError, match="belongs to another machine"):
+        evict(metal, machine, tmp_path)
+    assert machine.acts == []
+
+
+def test_an_eviction_does_not_cut_the_power_of_a_running_host(metal: Metal, machine: Machine, tmp_path: Path) -> None:
+    metal.error = None
+    with pytest.raises(PlanRefused, match="answers over SSH"):
+        evict(metal, machine, tmp_path)
+    assert machine.acts == []
