@@ -88,9 +88,9 @@ def _list_of(*keys: str) -> Rules:
 
 
 _TEXT = {"type": ["string", "integer", "null"]}
-Duration = Annotated[Any, Rules(before=_duration, schema={"type": ["number", "string"]})]
-Memory = Annotated[Any, Rules(before=_memory, schema={"type": ["integer", "string"]})]
-Number = Annotated[Any, Rules(before=_number, schema={"type": ["number", "string"]})]
+Duration = Annotated[Any, Rules(before=_duration, schema={"type": ["number", "string", "null"]})]
+Memory = Annotated[Any, Rules(before=_memory, schema={"type": ["integer", "string", "null"]})]
+Number = Annotated[Any, Rules(before=_number, schema={"type": ["number", "string", "null"]})]
 Word = Annotated[Any, Rules(before=_word, schema=_TEXT)]
 Words = Annotated[list[Word], Rules(before=_words, schema={"type": ["string", "array"], "items": _TEXT})]
 Pairs = Annotated[
