@@ -15,11 +15,14 @@ from metalswarm.features.plan import FEATURES
 from tests.engine.project import CHECKOUT
 
 RELEASES = sorted((CHECKOUT / "tests" / "released").iterdir())
+# The directories of the first releases are named after their commits.
+NEWEST = max((path for path in RELEASES if "." in path.name), key=lambda path: [*map(int, path.name.split("."))])
 
 pytestmark = [
     pytest.mark.engine,
-    pytest.mark.quick,
-    pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.name),
+    pytest.mark.parametrize(
+        "release", [pytest.param(path, id=path.name, marks=[pytest.mark.quick] * (path == NEWEST)) for path in RELEASES]
+    ),
 ]
 
 

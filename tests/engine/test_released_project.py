@@ -14,7 +14,7 @@ from metalswarm.settings.data_folder import DataFolder
 from tests.engine.project import CHECKOUT, Project
 from tests.engine.test_released import assert_only_new_scripts, secrets_of
 
-pytestmark = [pytest.mark.engine, pytest.mark.quick]
+pytestmark = pytest.mark.engine
 
 RELEASE = CHECKOUT / "tests/released/70effa7"
 

@@ -38,7 +38,7 @@ lifecycle.make_ready = lambda ctx, access, spec, **_: ReadyResult(
 runpy.run_module("metalswarm.providers.server", run_name="__main__", alter_sys=True)
 """
 
-pytestmark = [pytest.mark.engine, pytest.mark.quick]
+pytestmark = pytest.mark.engine
 
 
 @pytest.fixture
