@@ -57,7 +57,7 @@ LogLevelMax=notice
     # `consul watch` would keep its first token and CA after their rotation.
     "metalswarm-https-sync.timer": """\
 [Unit]
-Description=Copy HTTPS certificates every 5 seconds
+Description=Keep the copying of HTTPS certificates running
 
 [Timer]
 OnActiveSec=1s
@@ -70,12 +70,12 @@ WantedBy=timers.target
     "metalswarm-https-sync.service": f"""\
 [Unit]
 Description=Copy HTTPS certificates between Consul and the proxy
+# An update restarts the timer, and the new program then replaces the running one.
+PartOf=metalswarm-https-sync.timer
 
 [Service]
-Type=oneshot
 # Consul does not answer early in a boot. That must not mark the system as degraded.
-ExecStart=-/usr/bin/env sh {COMMAND.installed} sync
-TimeoutStartSec=5min
+ExecStart=-/usr/bin/env sh {COMMAND.installed} follow
 SyslogLevel=notice
 LogLevelMax=notice
 """,

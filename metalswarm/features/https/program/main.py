@@ -6,7 +6,8 @@ report           print the state of each domain as JSON
 routes [SERVICE...]
                  ask the proxy about its routes, and print the result as JSON
 join             prove that this host may share certificates, and fetch them
-sync             exchange certificates with Consul; a timer does this every 5 seconds
+sync             exchange certificates with Consul
+follow           do that every 5 seconds until it fails; a timer starts this again
 own              replace the user's own certificates with those on standard input
 forget           delete everything in Consul
 """
@@ -30,6 +31,7 @@ from .swarm import wanted_domains
 
 _OBSTACLE = "obstacle"
 """File with the reason why this host's last renewal could not even begin its orders."""
+_FOLLOW_SECONDS = 5
 
 
 def renew(store: Store, *forced: str) -> None:
@@ -89,6 +91,13 @@ def routes(store: Store, *services: str) -> None:
     sys.stdout.write(json.dumps(result and asdict(result), indent=2) + "\n")
 
 
+def follow(store: Store) -> None:
+    """Stay in one process, because starting Python costs far more than an exchange."""
+    while True:
+        _open_store(store.settings.home).sync()  # an update may have changed the settings
+        time.sleep(_FOLLOW_SECONDS)
+
+
 def join(store: Store) -> None:
     """Write first, because Consul answers a read without the right for it like one of an empty directory."""
     store.consul.write("probe", b"", 0)
@@ -115,6 +124,10 @@ def _read_obstacle(store: Store) -> str:
     return " ".join(file.read_text().split()) if file.exists() else ""
 
 
+def _open_store(home: str) -> Store:
+    return Store(Settings(**json.loads(Path(home, "settings.json").read_text())))
+
+
 def _log(line: str) -> None:
     sys.stderr.write(f"{line}\n")
 
@@ -126,6 +139,7 @@ _COMMANDS: dict[str, Callable[..., object]] = {
     "routes": routes,
     "join": join,
     "sync": Store.sync,
+    "follow": follow,
     "own": replace_own,
     "forget": lambda store: store.consul.delete_all(),
 }
@@ -139,6 +153,6 @@ def _run(home: str, command: str = "", *domains: str) -> None:
     if command not in _COMMANDS or (domains and command not in ("renew", "order", "routes")):
         sys.exit(__doc__)
     try:
-        _COMMANDS[command](Store(Settings(**json.loads(Path(home, "settings.json").read_text()))), *domains)
+        _COMMANDS[command](_open_store(home), *domains)
     except HttpsError as error:
         sys.exit(str(error))

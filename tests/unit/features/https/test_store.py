@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import json
 import time
 from dataclasses import asdict
+from types import SimpleNamespace
 
 import pytest
 
 from metalswarm.features.https.program import main, orders
 from metalswarm.features.https.program.consul import Listing
 from metalswarm.features.https.program.plan import Certificate
-from metalswarm.features.https.program.settings import Settings
+from metalswarm.features.https.program.settings import HttpsError, Settings
 from metalswarm.features.https.program.store import Store
 
 DAY, DOMAIN, PRIVATE_KEY = 86400, "shop.test", "made-up-private-key-of-the-shop"
@@ -66,3 +68,28 @@ def test_the_timer_orders_a_certificate_that_is_missing_or_due(tmp_path, monkeyp
     monkeypatch.setattr(orders, "_resolve", lambda domain: "")
     main.renew(store)
     assert [command[-1] for command in store.consul.locked] == (["order"] if is_ordered else [])
+
+
+def test_one_process_follows_consul_and_new_settings_until_consul_fails(tmp_path, monkeypatch):
+    consul, seeds = MemoryConsul(), []
+    writer, follower = manager(tmp_path / "n1", consul), manager(tmp_path / "n2", consul)
+    settings = tmp_path / "n2/settings.json"
+    settings.write_text(json.dumps(asdict(follower.settings)))
+
+    def connect(given):
+        seeds.append(given.seed_number)
+        if len(seeds) == 4:
+            raise HttpsError("Consul does not answer")
+        return consul
+
+    events = [
+        lambda: save_certificate(writer, days_old=0),
+        lambda: settings.write_text(json.dumps(asdict(follower.settings) | {"seed_number": 2})),
+        lambda: None,
+    ]
+    monkeypatch.setattr("metalswarm.features.https.program.store.Consul", connect)
+    monkeypatch.setattr(main, "time", SimpleNamespace(sleep=lambda seconds: events.pop(0)()))
+    with pytest.raises(HttpsError):
+        main.follow(follower)
+    assert seeds == [1, 1, 2, 2]
+    assert [certificate.key for certificate in follower.records().certificates(DOMAIN)] == [PRIVATE_KEY]
