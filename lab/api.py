@@ -26,13 +26,14 @@ from lab.network import ensure_network, remove_network
 from lab.own_kernel import ensure_own_kernel
 from lab.process import locked, output, put_link, running
 from lab.register import add_lab, other_lab, remove_lab
+from lab.router import ensure_router, remove_router
 from lab.spec import LabError, LabSpec, lab_file, read_lab, refuse_other_lab, write_lab
 from lab.switch import ensure_switch, remove_switch
 from metalswarm.wait import Run
 
 __all__ = ["Lab", "Part"]
 
-_PROGRAMS = ("ipmi_sim", "lab.bmc.service", "lab.machine.mainboard", "lab.mirror")
+_PROGRAMS = ("ipmi_sim", "lab.bmc.service", "lab.machine.mainboard", "lab.mirror", "lab.router")
 """Programs and Python modules of a lab's daemons."""
 
 
@@ -136,7 +137,7 @@ class Lab:
             ensure_image(self.spec.cache, self.spec.system, self._run)
             return not known
         if part is Part.NETWORK:
-            return ensure_network(self.spec) | ensure_switch(self.spec, self._run)
+            return ensure_network(self.spec) | ensure_switch(self.spec, self._run) | ensure_router(self.spec, self._run)
         if part is Part.MIRROR:
             return ensure_mirror(self.spec, self._run)
         _ensure_key(self.spec.key, f"metalswarm-{self.spec.name}")
@@ -165,6 +166,7 @@ class Lab:
                 changed |= host.kill()
         if part is Part.NETWORK:
             remove_switch(self.spec, self._quiet)
+            remove_router(self.spec, self._quiet)
             return remove_network(self.spec) or changed
         if part is Part.MIRROR:
             return mirror_daemon(self.spec).stop(self._quiet)

@@ -9,7 +9,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, fields, replace
 from enum import StrEnum
-from ipaddress import IPv4Address, IPv4Network
+from ipaddress import IPv4Address, IPv4Interface, IPv4Network
 from pathlib import Path
 
 from metalswarm.errors import InputError, MetalError
@@ -25,6 +25,7 @@ __all__ = [
     "System",
     "lab_file",
     "lab_names",
+    "public_interface",
     "read_lab",
     "refuse_other_lab",
     "write_lab",
@@ -36,6 +37,15 @@ _PATH = re.compile(r"[A-Za-z0-9/._+@:=,-]+")
 _SUBNET, _BMC_BASE = IPv4Network("10.77.0.0/24"), IPv4Address("127.0.2.0")
 _FIRST_HOST = 11
 """Last number of the first host's address; 1 is the mirror."""
+_PUBLIC = ("203.0.113", "198.51.100", "192.0.2")
+"""The networks that are reserved for documentation."""
+_ROUTED_HOSTS = 13
+_BEHIND_NAT, _NAT_INTERFACE = "n3", IPv4Interface("192.168.1.10/24")
+
+
+def public_interface(number: int) -> IPv4Interface:
+    """Return one of the 15 public addresses of a routed lab. Each is in a subnet of its own."""
+    return IPv4Interface(f"{_PUBLIC[(number - 1) % len(_PUBLIC)]}.{16 * number + 2}/28")
 
 
 def _user_cache() -> Path:
@@ -83,6 +93,7 @@ class HostSpec:
     :ivar redfish_port: TCP port of the BMC's Redfish service; 0 for none.
     :ivar firmware: of an emulated machine; None for a container, which needs no firmware.
     :ivar redundant: see :class:`LabSpec`.
+    :ivar public: in a routed lab, the address at which other hosts reach it. Only this machine uses `address` then.
     """
 
     name: str
@@ -94,6 +105,11 @@ class HostSpec:
     redfish_port: int = 0
     firmware: Firmware | None = None
     redundant: bool = False
+    public: IPv4Interface | None = None
+
+    @property
+    def is_behind_nat(self) -> bool:
+        return self.public is not None and self.name == _BEHIND_NAT
 
     @property
     def macs(self) -> tuple[str, ...]:
@@ -138,6 +154,7 @@ class LabSpec:
     :ivar redundant: emulated machines have two system disks, two network cards on a switch with LACP and VLANs, and
         Secure Boot with UEFI.
     :ivar own_kernel: the hosts that are not emulated run User-mode Linux, instead of sharing this machine's kernel.
+    :ivar routed: each host is in a subnet of its own, and n3 is behind NAT; see :mod:`lab.router`.
     :ivar system: system of the next network installs; `up` changes it in an existing lab.
     :ivar cache: folder that all labs share, with image, packages and programs.
     """
@@ -154,6 +171,7 @@ class LabSpec:
     uefi: int = 0
     redundant: bool = False
     own_kernel: bool = False
+    routed: bool = False
     system: System = field(default=System.DEBIAN_13, compare=False)
     directory: Path = CHECKOUT / ".metalswarm" / "lab"
     cache: Path = _CACHE
@@ -171,6 +189,8 @@ class LabSpec:
             problems.append(f"bios {self.bios}, uefi {self.uefi}: together at most the number of hosts")
         if self.redundant and not self.emulated:
             problems.append("redundant: only with emulated machines (bios or uefi)")
+        if self.routed and (self.emulated or self.hosts > _ROUTED_HOSTS):
+            problems.append(f"routed: at most {_ROUTED_HOSTS} hosts, and no emulated machines")
         if self.install_limit < 1:
             problems.append(f"install_limit {self.install_limit}: at least 1")
         problems += [
@@ -222,7 +242,18 @@ class LabSpec:
             redfish_port=self.redfish_port,
             firmware=firmware[number - 1],
             redundant=self.redundant and number > containers,
+            public=public_interface(number) if self.routed else None,
         )
+
+    def interface_of(self, host: HostSpec) -> IPv4Interface:
+        """Return the address of a host's network card."""
+        if host.is_behind_nat:
+            return _NAT_INTERFACE
+        return host.public or IPv4Interface((host.address, self.subnet.prefixlen))
+
+    def gateway_of(self, host: HostSpec) -> str:
+        """Return a host's default gateway; empty unless the lab is routed."""
+        return str(self.interface_of(host).network[1]) if self.routed else ""
 
     @property
     def interface(self) -> str:
@@ -274,6 +305,7 @@ class LabSpec:
             uefi=int(values.get("uefi", 0)),
             redundant=bool(values.get("redundant")),
             own_kernel=bool(values.get("own_kernel")),
+            routed=bool(values.get("routed")),
             system=System(str(values.get("system", cls.system))),
             directory=Path(str(values["directory"])),
             cache=Path(str(values["cache"])),

@@ -125,7 +125,8 @@ def install_system(root: Path, lab: LabSpec, host: HostSpec) -> None:
     """Write a host's name, identity, apt source and SSH keys into the new system under `root`."""
     (root / "etc/machine-id").write_text(uuid.uuid4().hex + "\n")
     (root / "etc/hostname").write_text(host.name + "\n")
-    neighbours = "".join(f"{machine.address}\t{machine.name}\n" for machine in lab.machines)
+    known = [host] if lab.routed else lab.machines
+    neighbours = "".join(f"{lab.interface_of(machine).ip}\t{machine.name}\n" for machine in known)
     (root / "etc/hosts").write_text(f"127.0.0.1\tlocalhost\n{neighbours}")
     packages = root / "etc/apt/sources.list"
     packages.write_text(packages.read_text().replace(MIRROR, lab.mirror_url))

@@ -10,7 +10,7 @@ import subprocess
 from pathlib import Path
 
 from lab.machine.disk import MachineDisk
-from lab.network import BRIDGE
+from lab.router import bridge_of
 from lab.spec import HostSpec, LabSpec
 
 __all__ = [
@@ -28,12 +28,12 @@ REBOOT_STATUS = 133
 
 _CGROUPS = Path("/sys/fs/cgroup")
 
-# Arguments: SWITCH BRIDGE PORT ADDRESS/PREFIX MAC CGROUP[:CGROUP...] PROGRAM [ARGUMENT...]. Joins the control groups,
-# connects the new network namespace to the lab's switch, and becomes PROGRAM.
+# Arguments: SWITCH BRIDGE PORT ADDRESS/PREFIX GATEWAY MAC CGROUP[:CGROUP...] PROGRAM [ARGUMENT...]. Joins the control
+# groups, connects the new network namespace to the lab's switch, and becomes PROGRAM.
 _START = """\
 set -eu
-switch=$1 bridge=$2 port=$3 address=$4 mac=$5 cgroups=$6
-shift 6
+switch=$1 bridge=$2 port=$3 address=$4 gateway=$5 mac=$6 cgroups=$7
+shift 7
 IFS=:
 for cgroup in $cgroups; do
     echo 0 >"$cgroup/cgroup.procs"
@@ -46,6 +46,7 @@ ip link add eth0 address "$mac" type veth peer name "$port" netns "$switch"
 ip -netns "$switch" link set "$port" master "$bridge" up
 ip address add "$address" dev eth0
 ip link set eth0 up
+[ -z "$gateway" ] || ip route add default via "$gateway"
 exec "$@"
 """
 
@@ -61,9 +62,10 @@ def boot_command(lab: LabSpec, host: HostSpec, disk: MachineDisk, cgroups: list[
     """Return the command that runs the system; its process becomes systemd-nspawn."""
     network = [
         lab.switch,
-        BRIDGE,
+        bridge_of(host),
         host.name,
-        f"{host.address}/{lab.subnet.prefixlen}",
+        str(lab.interface_of(host)),
+        lab.gateway_of(host),
         host.mac,
         ":".join(str(group) for group in cgroups),
     ]

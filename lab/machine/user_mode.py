@@ -11,8 +11,8 @@ import subprocess
 from pathlib import Path
 
 from lab.machine.system import REBOOT_STATUS
-from lab.network import BRIDGE
 from lab.process import output, put_link, replace_file, run
+from lab.router import bridge_of
 from lab.spec import HostSpec, LabSpec
 
 _DISK_SIZE, _MEMORY = "8G", "1536M"
@@ -38,6 +38,7 @@ set -eu
 ip link set vec0 name eth0
 ip address add {address} dev eth0
 ip link set eth0 up
+[ -z "{gateway}" ] || ip route add default via "{gateway}"
 # Debian builds User-mode Linux without nftables for IPv4.
 if ! iptables-nft --wait --new-chain LAB 2>/dev/null || ! iptables-nft --delete-chain LAB; then
     update-alternatives --quiet --set iptables /usr/sbin/iptables-legacy
@@ -61,8 +62,8 @@ ExecStart=/usr/local/sbin/lab-network
 
 def write_disk_image(root: Path, lab: LabSpec, host: HostSpec) -> None:
     """Adapt the new system under `root` to User-mode Linux, and copy it into the machine's disk image."""
-    address = f"{host.address}/{lab.subnet.prefixlen}"
-    replace_file(root / "usr/local/sbin/lab-network", _SET_UP.format(address=address), 0o755)
+    set_up = _SET_UP.format(address=lab.interface_of(host), gateway=lab.gateway_of(host))
+    replace_file(root / "usr/local/sbin/lab-network", set_up, 0o755)
     units = root / "etc/systemd/system"
     (units / "lab-network.service").write_text(_UNIT)
     put_link(units / "multi-user.target.wants/lab-network.service", Path("../lab-network.service"))
@@ -131,4 +132,4 @@ def _plug(lab: LabSpec, host: HostSpec) -> None:
     switch = ["ip", "-netns", lab.switch]
     run([*switch, "link", "delete", host.name], stderr=subprocess.DEVNULL)  # of the previous boot, if there was one
     output([*switch, "tuntap", "add", host.name, "mode", "tap"])
-    output([*switch, "link", "set", host.name, "master", BRIDGE, "up"])
+    output([*switch, "link", "set", host.name, "master", bridge_of(host), "up"])

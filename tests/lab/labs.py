@@ -137,6 +137,7 @@ def small_lab(
     uefi: int = 0,
     redundant: bool = False,
     own_kernel: bool = False,
+    routed: bool = False,
     system: System = LabSpec.system,
     modern: Sequence[str] = (),
 ) -> Iterator[Lab]:
@@ -145,6 +146,7 @@ def small_lab(
     With METALSWARM_TEST_LAB=keep it stays, and the next such run of the test module continues with it.
 
     :param own_kernel: the hosts run User-mode Linux, so that ingress ports and virtual addresses work.
+    :param routed: the hosts have public addresses in different subnets; see :mod:`lab.router`.
     :param modern: hosts of the lab's second kind. With METALSWARM_TEST_MODERN=no, they are ordinary hosts.
     """
     if os.geteuid() != 0:
@@ -154,7 +156,7 @@ def small_lab(
     keeper = current_test()[0] if os.environ.get("METALSWARM_TEST_LAB") == "keep" else ""
     with free_slot(keeper) as slot:
         ports = {"bmc_port": bmc_port, "redfish_port": redfish_port}
-        kinds = {"bios": bios, "uefi": uefi, "redundant": redundant, "own_kernel": own_kernel}
+        kinds = {"bios": bios, "uefi": uefi, "redundant": redundant, "own_kernel": own_kernel, "routed": routed}
         lab = Lab.from_spec(replace(slot, hosts=hosts, **ports, **kinds, system=system))
         STANDING.append(lab.spec)
         try:
@@ -234,7 +236,7 @@ def _paths_named(root: str, mark: str) -> set[str]:
     return {f"{at}/{name}" for at, folders, files in os.walk(root) for name in (*folders, *files) if mark in name}
 
 
-def ssh(lab: Lab, name: str, command: str) -> str:
+def ssh(lab: Lab, name: str, command: str, *, seconds: float = 30) -> str:
     """Run a command on a host as root and return its output."""
     options = ["ConnectTimeout=30", *SSH_OPTIONS]
     address = str(lab.spec.machine(name).address)
@@ -243,7 +245,7 @@ def ssh(lab: Lab, name: str, command: str) -> str:
         check=True,
         capture_output=True,
         text=True,
-        timeout=240 if lab.spec.own_kernel else 30,
+        timeout=max(seconds, 240) if lab.spec.own_kernel else seconds,
     ).stdout.strip()
 
 
