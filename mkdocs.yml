@@ -96,6 +96,7 @@ nav:
   - Security:
       - security/credentials.md
       - security/firewall.md
+      - security/private-network.md
       - security/ssh-keys.md
       - security/rotate-secrets.md
       - security/someone-left.md

@@ -30,6 +30,7 @@ __all__ = [
     "NotifyArgs",
     "OwnCertificateArgs",
     "PoolArgs",
+    "PrivateNetworkArgs",
     "ReadyArgs",
     "RouteArgs",
     "SshArgs",
@@ -77,6 +78,7 @@ class ClusterArgs(TypedDict, total=False):
     override: Input[
         Sequence[Literal["address", "birth", "identity", "last", "needed", "networks", "quorum", "tolerance", "voters"]]
     ]
+    private_network: Input[bool | PrivateNetworkArgs | None]
     safe_updates: Input[bool | None]
     ssh_keys: Input[Mapping[str, str] | None]
     stacks: Input[Mapping[str, str | Sequence[str] | DockerStackArgs]]
@@ -310,6 +312,13 @@ class PoolArgs(TypedDict, total=False):
     wipe: Input[Literal["system", "all"] | Sequence[DiskArgs] | None]
 
 
+class PrivateNetworkArgs(TypedDict, total=False):
+    addresses: Input[Mapping[str, Any]]
+    mtu: Input[int]
+    port: Input[int]
+    range: Input[str]
+
+
 class ReadyArgs(TypedDict, total=False):
     clock_skew: Input[float | str]
     cpus: Input[int | Mapping[str, Any]]
@@ -376,6 +385,7 @@ class SwarmClusterArgs(TypedDict, total=False):
         Sequence[Literal["address", "birth", "identity", "last", "needed", "networks", "quorum", "tolerance", "voters"]]
     ]
     port: Input[int]
+    private_network: Input[bool | PrivateNetworkArgs | None]
     rebalance: Input[bool]
     safe_updates: Input[bool | None]
     ssh_keys: Input[Mapping[str, str] | None]

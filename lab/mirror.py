@@ -42,6 +42,7 @@ __all__ = [
 CONSUL_VERSION = "1.15.4"
 _STACKENGINE_VERSION = "1.0.0"
 _FEATURES = ("nftables", "keepalived", "iputils-arping", "conntrack", "restic", "rclone", "python3", "lego")
+_FEATURES += ("wireguard-tools", "wireguard-go")
 _PACKAGES = {
     System.DEBIAN_12: ("docker.io", "busybox-static", "rsync", "attr", *_FEATURES),
     System.DEBIAN_13: ("docker.io", "docker-cli", "busybox-static", "rsync", "attr", *_FEATURES),

@@ -51,7 +51,8 @@ def _saved_members(owner: str) -> dict[str, Member]:
     found = {}
     for one in (one for one in saved if "cluster" in one):
         host, address = one["host"], one["access"]["address"]
-        found[host] = Member(one["cluster"], address, addresses_of(address, networks.get(host)), one.get("host_key"))
+        addresses, outer = addresses_of(address, networks.get(host)), one["access"].get("outer", "")
+        found[host] = Member(one["cluster"], address, addresses, one.get("host_key"), outer)
     return found
 
 

@@ -479,8 +479,9 @@ def pinned_access(props: dict[str, Any]) -> Access:
     ctx = process.ctx(str(props["owner"]))
     facts = None if ctx.is_replaced(access.host) else ctx.fleet.facts(access.host)
     access = access.routed_as(facts.access) if facts else access
-    if facts and (facts.access.address, facts.access.port) == (access.address, access.port):
-        access = replace(facts.access, host_key=facts.access.host_key or access.host_key)
+    if facts and (facts.access.own_address, facts.access.port) == (access.own_address, access.port):
+        key = facts.access.host_key or access.host_key
+        access = replace(facts.access, address=access.address, outer=access.outer, host_key=key)
     return replace(access, host_key=access.host_key or str(props.get("host_key") or "") or None)
 
 

@@ -15,7 +15,7 @@ def fleet_outputs(fleet: Fleet) -> dict[str, str]:
     """
     return {
         cluster.name: " ".join(
-            f"tcp://{with_port(fleet.hosts[host].access.address, cluster.swarm.port)}"
+            f"tcp://{with_port(fleet.hosts[host].access.own_address, cluster.swarm.port)}"
             for host in cluster.managers
             # With `engine: keep`, the engine offers no API port.
             if fleet.hosts[host].engine is not EngineRule.KEEP

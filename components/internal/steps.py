@@ -25,6 +25,7 @@ from metalswarm.runtime.program.settle import settle
 from metalswarm.runtime.provider.unsaved import warnings
 from metalswarm.runtime.server import SECRECY
 from metalswarm.settings.codec import encode
+from metalswarm.settings.exposure import exposure_warnings
 from metalswarm.settings.load import load_fleet, warn_of_ignored
 from metalswarm.settings.secrecy import Secrecy
 from metalswarm.settings.spec import Fleet
@@ -50,7 +51,8 @@ def read_settings(document: Any, secrecy: Secrecy | None = None) -> tuple[Fleet,
         secrets = read_secrets(fleet)
         envrc = Path(".envrc").read_text(encoding="utf-8") if Path(".envrc").is_file() else ""
         ignored = warn_of_ignored(Path(f"Pulumi.{pulumi.get_stack()}.yaml"))
-        for line in (*ignored, *advice(fleet, os.environ, parallel_operations(), envrc), *warnings(fleet)):
+        of_shell = advice(fleet, os.environ, parallel_operations(), envrc)
+        for line in (*ignored, *exposure_warnings(fleet), *of_shell, *warnings(fleet)):
             pulumi.log.warn(for_stack(secrecy.masked(line), pulumi.get_stack()))
     except MetalError as error:
         raise pulumi.RunError(for_stack(secrecy.masked(str(error)), pulumi.get_stack())) from None

@@ -49,7 +49,7 @@ class DockerHost(Component):
         **settings: Unpack[DockerHostArgs],
     ) -> None:
         super().__init__(Kind.DOCKER_HOST, name, {**settings, "pool": pool}, opts)
-        self.address = self._output("address", lambda built: built.fleet.hosts[name].access.address)
+        self.address = self._output("address", lambda built: built.fleet.hosts[name].access.own_address)
         if isinstance(address := settings.get("address"), str | IPv4Address | IPv6Address):
             with suppress(ValueError):  # An invalid address is reported with the other settings.
                 self.address = pulumi.Output.from_input(str(ip_address(address)))
@@ -65,7 +65,9 @@ class DockerHost(Component):
         host = built.fleet.hosts[self._given.name]
         if host.name not in built.docker or host.engine is EngineRule.KEEP:
             return None
-        return built.docker[host.name].engine.id.apply(lambda _: f"tcp://{with_port(host.access.address, TLS_PORT)}")
+        return built.docker[host.name].engine.id.apply(
+            lambda _: f"tcp://{with_port(host.access.own_address, TLS_PORT)}"
+        )
 
     def _parts(self, built: BuiltFleet) -> Sequence[pulumi.Resource]:
         name = self._given.name

@@ -50,7 +50,9 @@ def consul(
             server = api.host
         # Includes the next CA, so that the variables work during a CA rotation.
         authorities = trusted(ctx.credentials.seeds(), id_, spec.identity.ca)
-        address = ctx.access(server).address
+        access = ctx.access(server)
+        # The API listens only inside a private network.
+        address = "127.0.0.1" if access.outer else access.address
         folder = project_folder() / ".metalswarm" / "consul" / f"{ctx.fleet.owner.replace('/', '.')}.{cluster}"
     write_private(folder, {"ca.pem": authorities, "token": token})
     url = f"https://{with_port(address, HTTPS_PORT)}"
@@ -65,7 +67,9 @@ def consul(
         typer.echo(f'to set these variables: eval "$(metalswarm consul {cluster})"', err=True)
     typer.echo(f"web page: {url}/ui; log in with the token in {folder / 'token'}", err=True)
     typer.echo(f"the token ends at {datetime.now() + timedelta(hours=_HOURS):%Y-%m-%d %H:%M}", err=True)
-    if not _answers(address, HTTPS_PORT):
+    if access.outer:
+        typer.echo(f"first run `metalswarm ssh --forward {HTTPS_PORT} {server}` in another shell", err=True)
+    elif not _answers(address, HTTPS_PORT):
         typer.echo(
             f"warning: {with_port(address, HTTPS_PORT)} does not answer this computer. To forward the port, run "
             f"`metalswarm ssh --forward {HTTPS_PORT} {server}` in another shell, and here "

@@ -75,8 +75,9 @@ def context(
     if not answered:
         first, port = next(fleet.hosts[name] for name in spec.managers if not fleet.hosts[name].hold), spec.swarm.port
         uses = f"the first one: {endpoint}"
-        if first.access.ssh_address:
-            # The engine's certificate has the loopback address, but not the SSH address.
+        if first.access.ssh_address or first.access.outer:
+            # The engine's certificate has the loopback address, but not the SSH address. A firewall or NAT may
+            # also close the port of a host that has a private network.
             endpoint = f"tcp://127.0.0.1:{port}"
             uses = f"a forwarded port\n  next: run `metalswarm ssh --forward {port} {first.name}` in another shell"
         typer.echo(f"warning: no manager of {cluster} answers; the context uses {uses}", err=True)
@@ -118,10 +119,13 @@ def other_access(
     if portainer := cluster.manager.portainer:
         password = credentials.command("secret", portainer.password)
         lines.append(f"Portainer: {console_url(fleet, cluster)}; user admin, password: {password}")
-    addresses = [fleet.hosts[name].access.address for name in cluster.container_managers if not fleet.hosts[name].hold]
-    if addresses:
-        living = next((address for address in addresses if accepts(address, WEB_PORT)), None)
-        page = f"http://{with_port(living, WEB_PORT)}{WEB_PAGE}" if living else "none of its managers answers"
+    if hosts := [fleet.hosts[name].access for name in cluster.container_managers if not fleet.hosts[name].hold]:
+        if cluster.private_network:
+            forward = f"`metalswarm ssh{option} --forward {WEB_PORT} {hosts[0].host}`"
+            page = f"http://127.0.0.1:{WEB_PORT}{WEB_PAGE} while {forward} runs"
+        else:
+            living = next((host.address for host in hosts if accepts(host.address, WEB_PORT)), None)
+            page = f"http://{with_port(living, WEB_PORT)}{WEB_PAGE}" if living else "none of its managers answers"
         lines.append(f"StackEngine: {page}; its key: {credentials.command('manager', cluster.manager.key)}")
     return lines
 
@@ -196,7 +200,7 @@ def _endpoint(fleet: Fleet, cluster: ClusterSpec, authority: Authority) -> tuple
     expired: list[HostSpec] = []
     with LoggedClient(verify=tls, timeout=_ASK_SECONDS, trust_env=False) as http:
         for host in managers:
-            at = with_port(host.access.address, cluster.swarm.port)
+            at = with_port(host.access.own_address, cluster.swarm.port)
             try:
                 with http.stream("GET", f"https://{at}/_ping") as answer:
                     if answer.status_code == httpx.codes.OK:
@@ -207,7 +211,7 @@ def _endpoint(fleet: Fleet, cluster: ClusterSpec, authority: Authority) -> tuple
                     expired.append(host)
     if expired:
         raise _expired(expired)
-    return f"tcp://{with_port(managers[0].access.address, cluster.swarm.port)}", False
+    return f"tcp://{with_port(managers[0].access.own_address, cluster.swarm.port)}", False
 
 
 def _silence(at: str, authority: Authority) -> str:

@@ -216,6 +216,8 @@ def refusal_text(cluster: str, refusal: Refusal, rules: Iterable[str]) -> str:
 
     :param rules: all rules that the cluster has to waive for this change.
     """
+    if refusal.final:
+        return f"{cluster}: {refusal.reason}\n  next: {refusal.next_step}"
     return (
         f"{cluster}: {refusal.reason}\n  next: {refusal.next_step}. To do it all the same, which may lose the data of "
         f"{cluster}, set `clusters.{cluster}.override: [{', '.join(dict.fromkeys(rules))}]` in the stack file"

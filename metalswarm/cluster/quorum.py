@@ -105,6 +105,7 @@ class Birth:
     data_path_port: int
     interface: str | None
     datacenter: str
+    private_network: str = ""
 
 
 @dataclass(frozen=True)
@@ -146,16 +147,21 @@ class Rule(StrEnum):
 
 @dataclass(frozen=True)
 class Refusal:
-    """The reason why a change is refused, and what to do instead."""
+    """The reason why a change is refused, and what to do instead.
+
+    :ivar final: no override waives it.
+    """
 
     rule: Rule
     reason: str
     next_step: str
+    final: bool = False
 
 
 def membership(fleet: Fleet, cluster: str) -> Membership:
     """Return the membership that the settings ask for."""
     spec = fleet.clusters[cluster]
+    tunnels = spec.private_network
     return Membership(
         cluster=cluster,
         birth=Birth(
@@ -164,6 +170,7 @@ def membership(fleet: Fleet, cluster: str) -> Membership:
             spec.swarm.data_path_port,
             spec.swarm.interface,
             spec.consul.datacenter,
+            f"{tunnels.range} on port {tunnels.port}" if tunnels else "",
         ),
         members={
             host.name: Member(
@@ -192,7 +199,7 @@ def refusals(old: Membership | None, new: Membership) -> tuple[Refusal, ...]:
     found += _voters(old, new, "consul_servers", "Consul servers")
     if old is not None:
         found += _birth(old, new)
-        found += _addresses(old, new)
+        found += _private_network(old, new) or _addresses(old, new)
     return tuple(found)
 
 
@@ -335,8 +342,23 @@ def _birth(old: Membership, new: Membership) -> list[Refusal]:
             "restore the old value, or create a new cluster and move the hosts to it",
         )
         for field in fields(Birth)
-        if getattr(old.birth, field.name) != getattr(new.birth, field.name)
+        if field.name != "private_network" and getattr(old.birth, field.name) != getattr(new.birth, field.name)
     ]
+
+
+def _private_network(old: Membership, new: Membership) -> list[Refusal]:
+    was, wanted = old.birth.private_network, new.birth.private_network
+    if was == wanted:
+        return []
+    reason = (
+        f"private_network is fixed when a cluster is created (is {was or 'off'}, wanted {wanted or 'off'}), because "
+        "Swarm managers and Consul servers cannot change their addresses"
+    )
+    way = (
+        "restore the old value. To change it, create a new cluster with the new value, deploy the services and restore "
+        "their volumes there, and then move the hosts to it"
+    )
+    return [Refusal(Rule.BIRTH, reason, way, final=True)]
 
 
 def _addresses(old: Membership, new: Membership) -> list[Refusal]:
@@ -386,8 +408,8 @@ def judge(old: Membership | None, new: Membership, overrides: Collection[str] = 
     used = {refusal.rule for refusal in found}
     idle = sorted(name for name in set(overrides) - set(_CHECKED_ELSEWHERE) if name not in used)
     return Judgement(
-        refused=tuple(refusal for refusal in found if refusal.rule not in overrides),
-        waived=tuple(refusal for refusal in found if refusal.rule in overrides),
+        refused=tuple(refusal for refusal in found if refusal.final or refusal.rule not in overrides),
+        waived=tuple(refusal for refusal in found if refusal.rule in overrides and not refusal.final),
         idle=tuple(idle),
     )
 

@@ -44,7 +44,7 @@ def api_access(fleet: Fleet, cluster: ClusterSpec, seed: Seeds, *, now: datetime
     authority = Authority.of(seed, cluster.id, cluster.identity.ca)
     certificate, key = yearly_client_certificate(seed, authority, f"pulumi of {fleet.owner}", now=now)
     return ApiAccess(
-        host=f"tcp://{with_port(usable[0].access.address, cluster.swarm.port)}",
+        host=f"tcp://{with_port(usable[0].access.own_address, cluster.swarm.port)}",
         authorities=trusted(seed, cluster.id, cluster.identity.ca),
         certificate=certificate,
         key=key,

@@ -105,7 +105,7 @@ def refuse_cut_off(ctx: Context, ssh: Ssh, spec: EngineSpec, *, first: bool) -> 
     reserved = [route.to for route in routes if route.direct and route.to.prefixlen]
     reserved += [ipaddress.IPv4Network(each[1]) for each in told if each[0] == "nameserver" and _is_ipv4(each[1])]
     cluster = ctx.fleet.clusters.get(spec.authority)
-    reached = {name: ctx.access(name).address for name in (cluster.hosts if cluster else ())}
+    reached = {name: ctx.access(name).own_address for name in (cluster.hosts if cluster else ())}
     reached.update(("the client of this SSH connection", each[1]) for each in told if each[0] == "client")
     made = bridges(spec.daemon, reserved, in_swarm=first and bool(spec.authority))
     found = cut_off(made, routes, reached)

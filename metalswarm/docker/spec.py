@@ -88,7 +88,7 @@ class EngineSpec(DockerSpec):
 
     def subjects(self) -> tuple[tuple[str, ...], tuple[str, ...]]:
         """Return the names and addresses of the engine's certificate, without duplicates."""
-        names, addresses = [self.host, "localhost"], ["127.0.0.1", *filter(None, [self.floating])]
+        names, addresses = [self.host, "localhost"], ["127.0.0.1", *filter(None, [self.floating, self.access.outer])]
         try:
             addresses.append(str(ipaddress.ip_address(self.access.address)))
         except ValueError:

@@ -169,12 +169,14 @@ class Member:
     """A host that was in a cluster when the run began.
 
     :ivar addresses: `address`, and those of its VLANs and links.
+    :ivar outer: see :attr:`Access.outer`.
     """
 
     cluster: str
     address: str
     addresses: frozenset[str]
     host_key: str | None
+    outer: str = ""
 
 
 @dataclass(frozen=True)

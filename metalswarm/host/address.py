@@ -82,7 +82,8 @@ def refuse_wrong_address(ctx: Context, ssh: Ssh, *, known: bool) -> None:
 def find_wrong_address(ctx: Context, ssh: Ssh) -> Shortfall | None:
     """Return why the cluster cannot use the host's address. Also works before the first update."""
     host = ctx.fleet.hosts.get(ssh.access.host)
-    if host is None or host.cluster is None:
+    # The host feature gives a host its address in a private network, and reports if it is missing.
+    if host is None or host.cluster is None or host.access.outer:
         return None
     seen, interface = _observe(ssh), _interface(ctx, host)
     found = _missing(ssh, seen, interface)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from functools import partial
 
@@ -48,7 +48,9 @@ def needed_ports(fleet: Fleet, host: HostSpec) -> tuple[str, ...]:
 
 def client_addresses(fleet: Fleet, need: FeaturePort) -> set[str]:
     clients = (fleet.hosts[name] for name in need.clients)
-    return {address for host in clients for address in addresses_of(host.access.address, host.network)}
+    return {
+        each for host in clients for each in (host.access.address, *addresses_of(host.access.own_address, host.network))
+    }
 
 
 def _cluster_ports(fleet: Fleet, host: HostSpec) -> tuple[str, ...]:
@@ -267,6 +269,7 @@ def blocked_by_peer(
     *,
     interface: str = "",
     untested: Sequence[str] = (),
+    outside: bool = False,
 ) -> Shortfall | None:
     """Connect from another host of the cluster to the ports of a host. Return those that a firewall closes.
 
@@ -274,8 +277,13 @@ def blocked_by_peer(
     :param untested: more ports for the advice, so that one command opens all that the host needs.
     :param members: returns the addresses for which the advice opens them, besides that of the peer.
     :param interface: of the swarm, if the settings have one.
+    :param outside: the peer is not in the host's cluster, and so not in its private network.
     """
     seen = observe_filter(ssh, interface)
+    if ssh.access.outer and outside:
+        seen = replace(seen, address=ssh.access.outer)
+    elif ssh.access.outer and not _have_tunnels(seen, observe_filter(peer)):
+        return None
     tested = [port for port in ports if port.endswith("/tcp") or port not in seen.listening]
     answers = _probe(peer, seen.address, tested, _FIRST_SECONDS)
     # A busy host answers late, so only ports that stay silent for much longer count as blocked.
@@ -291,6 +299,10 @@ def blocked_by_peer(
         open_advice(seen, [*ports, *untested], sources, host=ssh.access.host, peer=peer.access.host),
         tolerated=True,
     )
+
+
+def _have_tunnels(*hosts: Filter) -> bool:
+    return all(host.address in host.addresses for host in hosts)
 
 
 def _probe(peer: Ssh, address: str, ports: Sequence[str], seconds: int) -> dict[str, Answer]:
@@ -364,5 +376,7 @@ def _check_features(ctx: Context, ssh: Ssh) -> tuple[Shortfall, ...]:
     faults = []
     for need in feature_ports(ctx.fleet, ssh.access.host):
         if need.port != VRRP and (client := _first_answering(ctx, [ctx.fleet.hosts[name] for name in need.clients])):
-            faults.append(blocked_by_peer(client, ssh, [need.port], partial(client_addresses, ctx.fleet, need)))
+            outside = ctx.fleet.hosts[client.access.host].cluster != ctx.fleet.hosts[ssh.access.host].cluster
+            clients = partial(client_addresses, ctx.fleet, need)
+            faults.append(blocked_by_peer(client, ssh, [need.port], clients, outside=outside))
     return tuple(filter(None, faults))

@@ -80,7 +80,7 @@ def measure_hosts(ctx: Context, hosts: Sequence[str]) -> dict[str, dict[str, int
         speeds = {"CPU": _number(ssh, _CPU)}
         peer = hosts[(at + 1) % len(hosts)]
         if peer != host:
-            speeds["network"] = _send(ssh, _connect(ctx, peer))
+            speeds["network"] = _send(ssh, _connect(ctx, peer), _address(ctx, peer, host))
         if ctx.fleet.hosts[host].purpose.has_docker:
             speeds["container log"] = _number(ssh, _LOG)
         found[host] = speeds
@@ -102,8 +102,13 @@ def _connect(ctx: Context, host: str) -> Ssh:
     return ctx.ssh.connect(ctx.access(host), deadline=ctx.run.deadline(ctx.fleet.deadlines.ssh))
 
 
-def _send(sender: Ssh, receiver: Ssh) -> int:
-    address = receiver.access.address
+def _address(ctx: Context, receiver: str, sender: str) -> str:
+    hosts = ctx.fleet.hosts
+    access = hosts[receiver].access
+    return access.address if hosts[receiver].cluster == hosts[sender].cluster else access.own_address
+
+
+def _send(sender: Ssh, receiver: Ssh, address: str) -> int:
     receiver.script(_RECEIVE, f"[{address}]:{_PORT}" if ":" in address else f"{address}:{_PORT}")
     try:
         return _number(sender, _SEND, address, _PORT)

@@ -201,15 +201,16 @@ def make_ready(
     if write_claim(ctx, ssh, marker):
         ctx.run.progress(f"{access.host}: claimed ({kind.value}), generation {marker.generation}")
     # No error: a hook may open the ports before the cluster needs them.
-    blocked, degraded = check_ports(ctx, ssh, both_ways=True), plan.degraded(spec.host, facts)
-    return _with_warnings(report, ctx.fleet.hosts.get(spec.host), blocked, degraded)
+    blocked = () if access.outer else check_ports(ctx, ssh, both_ways=True)
+    return _with_warnings(report, ctx.fleet.hosts.get(spec.host), blocked, plan.degraded(spec.host, facts))
 
 
 def _with_warnings(
     report: ReadyResult, host: HostSpec | None, blocked: Sequence[plan.Shortfall], degraded: Sequence[plan.Shortfall]
 ) -> ReadyResult:
     # The firewall of a host that was away does not know the members that have joined since.
-    if blocked and host and "firewall" in host.features:
+    # A new host has no tunnel yet.
+    if host and (host.access.outer or (blocked and "firewall" in host.features)):
         return replace(report, warnings=_as_warnings(degraded), retest_ports=True)
     return replace(report, warnings=_as_warnings((*blocked, *degraded)))
 

@@ -99,7 +99,7 @@ class ReadyResult:
     :ivar identified_by: how the machine was known when the boot service installed it; empty if another server did.
     :ivar warnings: problems that do not make the host less ready, with their next steps.
     :ivar reboot: why the host needs a reboot; empty if it needs none.
-    :ivar retest_ports: ports were blocked, but the update has yet to bring the host's firewall up to date.
+    :ivar retest_ports: the update has yet to bring the host's firewall or tunnel up to date.
     """
 
     host_key: str

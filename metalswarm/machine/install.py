@@ -85,7 +85,7 @@ def boot_installer(ctx: Context, spec: MachineSpec, *, is_up: bool = True) -> st
         request_installer(ctx, bmc, spec)
     if spec.install:
         try:
-            arm_task(ctx, boot, task, spec.access.address)
+            arm_task(ctx, boot, task, spec.access.own_address)
         except BaseException:
             remove_network_boot(ctx, spec)
             raise
@@ -116,7 +116,7 @@ def _arm_for_medium(ctx: Context, spec: MachineSpec, boot: BootSpec, task: Insta
     """Arm a task whose secret is on its virtual CD, which is inserted when the power is switched."""
     guid = check_medium(ctx, spec)
     ctx.run.record(Action(Verb.INSTALL, spec.host))
-    arm_task(ctx, boot, replace(task, secret=new_secret(), secret_from=_ON_MEDIUM), spec.access.address)
+    arm_task(ctx, boot, replace(task, secret=new_secret(), secret_from=_ON_MEDIUM), spec.access.own_address)
     return guid
 
 

@@ -26,7 +26,7 @@ def plan_link(boot: BootSpec, spec: MachineSpec, network: NetworkSpec | None, se
     :param service: IP address of the boot service.
     :raises HostError: the link has no route to it.
     """
-    network = network or NetworkSpec(0, f"{spec.access.address}/{ip_network(boot.subnet).prefixlen}", boot.gateway)
+    network = network or NetworkSpec(0, f"{spec.access.own_address}/{ip_network(boot.subnet).prefixlen}", boot.gateway)
     routes = [route for route in network.static_routes if ip_address(service) in ip_network(route.to)]
     gateway = max(routes, key=lambda route: ip_network(route.to).prefixlen).via if routes else network.gateway
     if not gateway and ip_address(service) not in ip_interface(network.address).network:

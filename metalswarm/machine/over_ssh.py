@@ -154,7 +154,7 @@ class SshInstall:
         _refuse_boot_host(self.spec, self.boot, survey)
         has_own = "network" in (yaml.safe_load(self.spec.install.user_data) or {})
         try:
-            task = fit_task(self.task, survey, self.spec.access.address, has_own_network=has_own)
+            task = fit_task(self.task, survey, self.spec.access.own_address, has_own_network=has_own)
         except PlanRefused as refused:
             refused.host = self.spec.host
             raise
@@ -183,7 +183,7 @@ class SshInstall:
 
     def _arm(self, task: InstallTask, ram_key: str) -> InstallTask:
         task = replace(task, ram_key=ram_key)
-        arm_task(self.ctx, self.boot, task, self.spec.access.address)
+        arm_task(self.ctx, self.boot, task, self.spec.access.own_address)
         return task
 
 

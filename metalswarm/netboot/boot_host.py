@@ -225,7 +225,7 @@ def _reserved(ctx: Context, boot: BootSpec) -> list[str]:
     if boot.dhcp is not Dhcp.FULL:
         return []
     hosts = (*ctx.fleet.hosts.values(), *ctx.fleet.unmanaged.values())
-    addresses = {boot.gateway, *boot.dns, *(host.access.address for host in hosts)}
+    addresses = {boot.gateway, *boot.dns, *(host.access.own_address for host in hosts)}
     return sorted(address for address in addresses if address and boot.serves(address))
 
 

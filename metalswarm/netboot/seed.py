@@ -67,7 +67,7 @@ def network_config(access: Access, boot: BootSpec, own: str) -> str:
             # The server knows the machine by this MAC; systemd would send another identifier.
             card |= {"dhcp4": True, "dhcp-identifier": "mac"}
         network = {"version": 2, "ethernets": {"boot": card}}
-    return yaml.safe_dump(network, sort_keys=False).replace("{address}", access.address).rstrip("\n")
+    return yaml.safe_dump(network, sort_keys=False).replace("{address}", access.own_address).rstrip("\n")
 
 
 def answers(
@@ -80,7 +80,7 @@ def answers(
     """
     values = {
         "name": access.host,
-        "address": access.address,
+        "address": access.own_address,
         "netmask": str(IPv4Network(boot.subnet).netmask) if boot.subnet else "",
         "gateway": boot.gateway,
         "dns": ",".join(boot.dns),

@@ -14,4 +14,4 @@ WEB_PORT = 9443
 def console_url(fleet: Fleet, cluster: ClusterSpec) -> str:
     """Return the URL of the console of a cluster with Portainer."""
     assert cluster.manager.portainer is not None
-    return f"https://{with_port(fleet.hosts[cluster.manager.portainer.host].access.address, WEB_PORT)}"
+    return f"https://{with_port(fleet.hosts[cluster.manager.portainer.host].access.own_address, WEB_PORT)}"

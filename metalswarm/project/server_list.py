@@ -161,7 +161,7 @@ def has_servers(source: Path | Sequence[str], files: Sequence[str], root: Path, 
     there = _Known(taken.servers, files, root).there
     return all(
         (host := there.get(one.name))
-        and one.address in ("", host.access.address)
+        and one.address in ("", host.access.own_address)
         and one.user in ("", host.access.user)
         and one.bmc in ("", host.bmc and host.bmc.address)
         for one in taken.servers
@@ -254,8 +254,9 @@ class _Known:
         usual: dict[str, BmcLogin] = {}
         for server in self._servers:
             host = self.there.get(server.name)
-            if host and server.address and host.access.address != server.address:
-                what = f"{host.name}: {server.address} in the list, {host.access.address} in the inventory, which stays"
+            if host and server.address and host.access.own_address != server.address:
+                own = host.access.own_address
+                what = f"{host.name}: {server.address} in the list, {own} in the inventory, which stays"
                 known = f"{host.name}: to use its address, set `hosts.{host.name}.address: {server.address}`"
                 lines.append(f"{known} and remove its `hold` in {file}" if host.hold else what)
             if server.login and server.login != usual.setdefault(self.profiles[server.name], server.login):
@@ -293,7 +294,7 @@ def _traits_there(host: HostFacts) -> Iterator[tuple[str, str]]:
         "name": host.name,
         "serial": serial_key(host.serial),
         "uuid": uuid_key(host.uuid),
-        "address": host.access.address,
+        "address": host.access.own_address,
     }
     yield from ((kind, text) for kind, text in traits.items() if text)
     if host.bmc:

@@ -140,7 +140,7 @@ def _connect(ctx: Context, access: Access) -> Ssh:
 
 def _run(ctx: Context, access: Access, name: str, spec: HookSpec, command: str) -> None:
     stdin = ctx.credentials.hook_input(spec.stdin) if spec.stdin else ""
-    variables = {"METALSWARM_HOST": access.host, "METALSWARM_ADDRESS": access.address}
+    variables = {"METALSWARM_HOST": access.host, "METALSWARM_ADDRESS": access.own_address}
     job = Job(f"hook-{name}", command, spec.deadline, stdin, variables, fingerprint(spec))
     ctx.run.progress(f"{access.host}: running hook {name}{' on this machine' if spec.here else ''}")
     if spec.here:

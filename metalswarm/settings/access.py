@@ -50,12 +50,13 @@ class Access:
     """The addresses and the SSH login of one host.
 
     :ivar host: name in the inventory.
-    :ivar address: the host's own address, at which other hosts reach it.
+    :ivar address: at which the other hosts of its cluster reach it.
     :ivar port: SSH port at :attr:`login_address`.
     :ivar key: profile name of the private key; never the key.
     :ivar sudo: the user is not root and uses `sudo -n`.
     :ivar host_key: `type base64` from the inventory; None pins the key at first contact.
-    :ivar ssh_address: IP address or DNS name for the workstation; None if it connects to `address`.
+    :ivar ssh_address: IP address or DNS name for the workstation; None if it connects to :attr:`own_address`.
+    :ivar outer: the address in the inventory, if `address` is in a private network.
     """
 
     host: str
@@ -67,11 +68,17 @@ class Access:
     host_key: str | None = None
     jump: Jump | None = None
     ssh_address: str | None = None
+    outer: str = ""
+
+    @property
+    def own_address(self) -> str:
+        """The address in the inventory, for installations and for everybody outside the host's cluster."""
+        return self.outer or self.address
 
     @property
     def login_address(self) -> str:
         """The address to which the workstation or the jump host connects."""
-        return self.ssh_address or self.address
+        return self.ssh_address or self.own_address
 
     @property
     def login_setting(self) -> str:
@@ -83,7 +90,7 @@ class Access:
 
         With another `address`, the inventory may describe another system, so the stored values stay.
         """
-        if now.address == self.address and (now.ssh_address or self.ssh_address):
+        if now.own_address == self.own_address and (now.ssh_address or self.ssh_address):
             return replace(self, ssh_address=now.ssh_address, port=now.port, jump=now.jump)
         return self
 

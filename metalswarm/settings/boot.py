@@ -184,7 +184,7 @@ def is_installed_over_ssh(access: Access, intent: Intent) -> bool:
 
 def _method_of(access: Access, intent: Intent) -> BootMethod | None:
     services = sorted(filter(None, intent.boot.values()), key=lambda boot: boot.subnet is None)
-    own = next((boot for boot in services if boot.subnet is None or _is_in(access.address, boot.subnet)), None)
+    own = next((boot for boot in services if boot.subnet is None or _is_in(access.own_address, boot.subnet)), None)
     return own.method if own else None
 
 
@@ -280,7 +280,7 @@ def _check_installable(where: Path, facts: HostFacts, pool: PoolModel, intent: I
         what = "has no `macs` in the inventory, and Redfish cannot identify it in another way"
         problems.add(where, what, "the MAC of the card that boots", value=host)
     networks = [boot.subnet for boot in services if boot.subnet] if all(intent.boot.values()) else []
-    if networks and not any(_is_in(facts.access.address, network) for network in networks):
+    if networks and not any(_is_in(facts.access.own_address, network) for network in networks):
         what = f"has an address outside the networks of `boot`: {', '.join(networks)}"
         allowed = "one inside, a boot service for its network, or `network.prefix` instead of `boot.subnet`"
         problems.add(where, what, allowed, value=host)

@@ -3,6 +3,7 @@
 NAMES = (
     "ssh_keys",
     "timezone",
+    "private_network",
     "firewall",
     "backups",
     "floating",

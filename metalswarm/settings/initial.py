@@ -8,6 +8,7 @@ from enum import IntEnum
 from typing import Any
 
 from metalswarm.settings.checks import CONSUL
+from metalswarm.settings.exposure import is_public, open_ssh_firewall
 from metalswarm.settings.networks import free_address_pool, parse_address
 from metalswarm.settings.spec import HostFacts
 from metalswarm.settings.validate import natural
@@ -61,12 +62,14 @@ def first_fleet(
     if workers:
         pools["workers"] = {"cluster": cluster, "hosts": workers}
     addresses = (parse_address(host.access.address) for host in hosts)
-    entry = {
+    entry: dict[str, Any] = {
         "managers": managers,
         "consul": {"datacenter": cluster},
         "swarm": {"address_pool": free_address_pool(filter(None, addresses))},
         "safe_updates": True,
     }
+    if any(map(is_public, hosts)):
+        entry |= {"private_network": True, "firewall": open_ssh_firewall(hosts)}
     # By default, Docker keeps all logs and images until the disk is full. Version 29 allows only 1024 open files.
     open_files = {"nofile": {"Name": "nofile", "Soft": 1048576, "Hard": 1048576}}
     docker = {"daemon": {"log-driver": "local", "default-ulimits": open_files}, "keep_images": 3}

@@ -67,7 +67,7 @@ def _has_address(host: HostSpec | None, address: str) -> bool:
 
 def _of_addresses(part: Part, hosts: Sequence[HostSpec]) -> Iterator[tuple[str, str]]:
     subnet = IPv4Network(part.model.subnet)
-    if inside := next((host for host in hosts if ip_address(host.access.address) in subnet), None):
+    if inside := next((host for host in hosts if ip_address(host.access.own_address) in subnet), None):
         yield f"contains the inventory address of {inside.name}, which is on another interface", "another network"
     derived = (host for host in hosts if host.name not in part.model.addresses)
     if wrapped := [host for host in derived if _host_number(host) >= subnet.num_addresses]:
@@ -81,14 +81,14 @@ def _of_addresses(part: Part, hosts: Sequence[HostSpec]) -> Iterator[tuple[str, 
 
 def _host_number(host: HostSpec) -> int:
     """Return the host part of the last byte. The byte before it often numbers the rack."""
-    own = ip_interface((host.network and host.network.address) or f"{host.access.address}/0")
+    own = ip_interface((host.network and host.network.address) or f"{host.access.own_address}/0")
     return int(own.ip) & int(own.hostmask) & 0xFF
 
 
 def _of_bridges(part: Part, host: HostSpec, fleet: Fleet) -> Iterator[tuple[str, str]]:
     if not host.purpose.has_docker:
         return
-    own = ip_interface((host.network and host.network.address) or host.access.address).network
+    own = ip_interface((host.network and host.network.address) or host.access.own_address).network
     for bridge in bridges({**fleet.docker.daemon, **host.daemon}, [own], in_swarm=bool(host.cluster)):
         if isinstance(bridge.subnet, IPv4Network) and bridge.subnet.overlaps(IPv4Network(part.model.subnet)):
             # Docker avoids the host's networks when it first takes a subnet from its pools.

@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 from metalswarm.errors import SettingsError
 from metalswarm.settings.boot import resolve_boot, resolve_install, resolve_systems, with_boot_files
 from metalswarm.settings.checks import check, purpose_of
+from metalswarm.settings.exposure import exposure_warnings
 from metalswarm.settings.features import feature_modules, feature_values, with_derived
 from metalswarm.settings.hooks import resolve_hooks
 from metalswarm.settings.inventory import Inventory, read_inventory
@@ -112,6 +113,7 @@ def _cluster(name: str, model: ClusterModel, members: set[str], seed_number: int
     managers = tuple(model.managers)
     nodes = model.manager.nodes if model.manager.nodes is not None else model.managers
     servers = tuple(model.consul.servers if model.consul.servers is not None else managers)
+    tunnels = model.private_network
     return ClusterSpec(
         id=model.id or name,
         name=name,
@@ -119,7 +121,7 @@ def _cluster(name: str, model: ClusterModel, members: set[str], seed_number: int
         workers=tuple(sorted(members - set(managers))),
         consul_servers=servers,
         container_managers=tuple(nodes) if model.manager.driver.on_hosts else (),
-        swarm=model.swarm,
+        swarm=dataclasses.replace(model.swarm, mtu=model.swarm.mtu or tunnels.mtu) if tunnels else model.swarm,
         consul=ConsulSpec(model.consul.datacenter or model.id or name),
         manager=_container_manager(model.manager, nodes[0]),
         identity=with_seed(model.identity, seed_number),
@@ -128,6 +130,7 @@ def _cluster(name: str, model: ClusterModel, members: set[str], seed_number: int
         stacks=model.stacks,
         safe_updates=model.safe_updates,
         https=model.https,
+        private_network=tunnels,
         workloads=model.workloads.model_dump(mode="json", exclude_unset=True),
     )
 
@@ -175,6 +178,7 @@ def _hosts(
             **{field: getattr(facts, field) for field in _OF_FACTS},
             **_stack_settings(facts, own),
             **{field: getattr(own, field) or getattr(pool, field) for field in _OF_EITHER},
+            "access": cluster.access_of(facts) if cluster else facts.access,
             "generation": max(pool.generation, own.generation),
             "is_manager": cluster is not None and name in cluster.managers,
             "is_consul_server": cluster is not None and name in cluster.consul_servers,
@@ -264,7 +268,7 @@ def load_fleet(
     problems.raise_if_any()
     fleet = _with_roles(resolve(intent, inventory, owner), problems)
     if warnings is not None:
-        warnings += network_warnings(intent, fleet)
+        warnings += network_warnings(intent, fleet) + exposure_warnings(fleet)
     return fleet
 
 

@@ -132,7 +132,7 @@ def network_conflicts(fleet: Fleet) -> tuple[Conflict, ...]:
     Docker leaves out the networks of the host's own interfaces. The settings do not have their size, so an address in
     the same private range as the host is checked only on the host, by :mod:`metalswarm.docker.networks`.
     """
-    known = {name: parse_address(host.access.address) for name, host in fleet.hosts.items()}
+    known = {name: parse_address(host.access.own_address) for name, host in fleet.hosts.items()}
     every = [address for address in known.values() if address]
     every += [jump for host in fleet.hosts.values() if (jump := _jump(host))]
     pools, overlay = cache(lambda: free_pools(every)), cache(lambda: free_address_pool(every))

@@ -93,7 +93,7 @@ def _block(data: Mapping[str, Any], indent: str, notes: Mapping[str, str]) -> It
 def inline(value: Any) -> str:
     """Return a value as YAML on one line."""
     if isinstance(value, Mapping):
-        return f"{{{', '.join(f'{scalar(str(key))}: {inline(inner)}' for key, inner in value.items())}}}"
+        return f"{{{', '.join(f'{inline(key)}: {inline(inner)}' for key, inner in value.items())}}}"
     if isinstance(value, list | tuple):
         return f"[{', '.join(map(inline, value))}]"
     return scalar(value) if isinstance(value, str) else json.dumps(value)

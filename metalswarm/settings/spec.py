@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from pathlib import Path
 from typing import Any
@@ -18,6 +18,7 @@ from metalswarm.settings.https import HttpsSpec
 from metalswarm.settings.installation import BootMethod, BootSpec, InstallSpec, System
 from metalswarm.settings.layout import NetworkSpec
 from metalswarm.settings.limits import Deadlines, DestroyRule, Limits
+from metalswarm.settings.private_network import PrivateNetwork
 from metalswarm.settings.renamed import Renamed
 from metalswarm.settings.requirements import Expectations
 from metalswarm.settings.swarm import BackupSpec, Identity, SwarmSpec
@@ -269,6 +270,13 @@ class ClusterSpec:
     stacks: Mapping[str, DockerStackSpec] = field(default_factory=dict, metadata=LOCAL)
     safe_updates: bool | None = field(default=None, kw_only=True, metadata=LOCAL)
     https: HttpsSpec | None = field(default=None, kw_only=True, metadata=LOCAL)
+    private_network: PrivateNetwork | None = field(default=None, kw_only=True, metadata=LOCAL)
+
+    def access_of(self, host: HostFacts) -> Access:
+        """Return the access to a host with the address that it has, or had, as a member."""
+        if self.private_network:
+            return self.private_network.joined(host.access)
+        return replace(host.access, address=host.access.outer, outer="") if host.access.outer else host.access
 
     @property
     def hosts(self) -> tuple[str, ...]:
@@ -446,7 +454,7 @@ class Fleet:
 
     def boot_service(self, access: Access) -> BootSpec | None:
         """Return the boot service of a host's network; None without one."""
-        serving = (boot for boot in self.boot if boot.serves(access.address))
+        serving = (boot for boot in self.boot if boot.serves(access.own_address))
         return min(serving, key=lambda boot: not boot.subnet, default=None)
 
     def installs_over_ssh(self, host: str) -> bool:
@@ -457,7 +465,7 @@ class Fleet:
 
     def images(self, boot: BootSpec) -> tuple[System, ...]:
         """Return the disk images that a boot service needs for the hosts in pools."""
-        served = (host for host in self.hosts.values() if boot.serves(host.access.address))
+        served = (host for host in self.hosts.values() if boot.serves(host.access.own_address))
         used = {self.systems[host.install.system] for host in served if host.install}
         return tuple(sorted((system for system in used if not system.installer), key=lambda system: system.url))
 

@@ -43,6 +43,7 @@ from metalswarm.settings.hooks import HookModel, Hooks
 from metalswarm.settings.host_settings import HostSettingsModel
 from metalswarm.settings.https import HttpsSpec
 from metalswarm.settings.inventory_model import Model
+from metalswarm.settings.private_network import PrivateNetworkSetting
 from metalswarm.settings.renamed import Renamed
 from metalswarm.settings.rules import Rules, problem
 from metalswarm.settings.spec import (
@@ -212,6 +213,7 @@ class ClusterModel(ClusterFeatures):
     :ivar safe_updates: keep a service's old version serving until the new one works; default: Swarm's own update
         settings, with a warning that `false` turns off.
     :ivar https: a proxy with automatic certificates, for services with the label `metalswarm.domain`.
+    :ivar private_network: `true` or a map: send the cluster's traffic through WireGuard. Fixed at creation.
     """
 
     id: Name | None = None
@@ -226,6 +228,7 @@ class ClusterModel(ClusterFeatures):
     workloads: WorkloadsModel = WorkloadsModel()
     safe_updates: bool | None = None
     https: HttpsSpec | None = None
+    private_network: PrivateNetworkSetting = None
 
 
 class PoolModel(PoolFeatures):

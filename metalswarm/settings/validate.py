@@ -68,7 +68,7 @@ def _traits(host: HostSpec) -> Iterator[tuple[str, Hashable]]:
     access = host.access
     # Separate private networks may use the same addresses.
     if not access.ssh_address:
-        yield "address", (access.address, access.jump)
+        yield "address", (access.own_address, access.jump)
     yield "SSH address", (access.login_address, access.port, access.jump)
     if host.bmc:
         yield "BMC", host.bmc.place

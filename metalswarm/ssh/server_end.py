@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from metalswarm.ssh.session import Ssh
 
-__all__ = ["CONNECTION", "peer_port", "server_end"]
+__all__ = ["CONNECTION", "client_address", "peer_port", "server_end"]
 
 # `sudo` removes the variable, so it is read from the nearest parent process that has it.
 CONNECTION = """\
@@ -28,6 +28,11 @@ def server_end(ssh: Ssh) -> tuple[str, int]:
     return address, int(port)
 
 
+def client_address(ssh: Ssh) -> str:
+    """Return the address from which this connection reaches sshd."""
+    return ssh.script(_SCRIPT).stdout.split()[-4]
+
+
 def peer_port(ssh: Ssh) -> int:
     """Return the host's SSH port for the other hosts of its cluster."""
-    return server_end(ssh)[1] if ssh.access.ssh_address else ssh.access.port
+    return server_end(ssh)[1] if ssh.access.ssh_address or ssh.access.outer else ssh.access.port

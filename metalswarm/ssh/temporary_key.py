@@ -12,9 +12,10 @@ from functools import cached_property
 from metalswarm.advice import on_host
 from metalswarm.errors import HostError, HostFault
 from metalswarm.script_files import fill_script, read_script
+from metalswarm.settings.private_network import INTERFACE
 from metalswarm.ssh.key_file import find_key_file
 from metalswarm.ssh.process import Completed
-from metalswarm.ssh.server_end import peer_port
+from metalswarm.ssh.server_end import peer_port, server_end
 from metalswarm.ssh.session import Ssh
 
 __all__ = ["REMOVE_KEY", "TemporaryKey"]
@@ -88,7 +89,17 @@ class TemporaryKey:
     @cached_property
     def port(self) -> int:
         """The SSH port at which the target reaches the source."""
-        return peer_port(self._source)
+        return server_end(self._source)[1] if self._target.access.outer else peer_port(self._source)
+
+    @cached_property
+    def address(self) -> str:
+        """The address at which the target reaches the source."""
+        source = self._source.access
+        if not self._target.access.outer:
+            return source.own_address
+        # The configuration no longer has the tunnel address of a host that is leaving.
+        shown = self._source.run(["ip", "-o", "-4", "address", "show", "dev", INTERFACE]).stdout.split()
+        return shown[3].partition("/")[0] if shown else source.address
 
     def authorize(self, script: str, *, seconds: float, keep_open: bool = False) -> None:
         """Create the key, and let it run `script` as root on the source.
@@ -102,7 +113,7 @@ class TemporaryKey:
         options = [*_OPTIONS, f"User={access.user}", f"Port={self.port}", f"ConnectTimeout={20 if keep_open else 10}"]
         if keep_open:
             options += ["ControlMaster=auto", f"ControlPath={self._folder}/control", f"ControlPersist={lifetime}"]
-        client = shlex.join(["set", "--", access.address, *(f"-o{option}" for option in options)]) + f"\n{_CLIENT}"
+        client = shlex.join(["set", "--", self.address, *(f"-o{option}" for option in options)]) + f"\n{_CLIENT}"
         key = self._target.script(_CREATE, self._name, lifetime, self._source.host_key, stdin=client).stdout.strip()
         serve = f"echo '{_STARTED}' >&2; echo '{_STARTED}'\n{script}\n"
         prefix = "" if access.user == "root" else "sudo -n "
@@ -129,7 +140,7 @@ class TemporaryKey:
         source, target = self._source.access, self._target.access.host
         log = on_host(source.host, "journalctl -n 20 -t sshd -t sshd-session")
         if _UNREACHABLE in seen:
-            next_step = f"let {target} reach port {self.port} of {source.address}: check firewalls and routes"
+            next_step = f"let {target} reach port {self.port} of {self.address}: check firewalls and routes"
         elif "Permission denied (" in seen:
             next_step = f"let sshd on {source.host} accept {source.user!r} from {target}. {log} shows why it refuses"
         else:

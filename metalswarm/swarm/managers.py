@@ -47,7 +47,7 @@ class ReachableManagers:
         self._ctx = ctx
         self._host = host
         self._access = access
-        spec = ctx.fleet.clusters.get(cluster)
+        self._spec = spec = ctx.fleet.clusters.get(cluster)
         names = dict.fromkeys((*(spec.hosts if spec else ()), *peers))
         self._names = [name for name in names if name != host]
         self._wanted = {*(spec.managers if spec else ())} - {host}
@@ -74,7 +74,8 @@ class ReachableManagers:
 
     def learn(self, *hosts: str, addresses: tuple[str, ...] = ()) -> None:
         """Add possible managers, as host names or as `ip:port` addresses."""
-        known = {facts.access.address: name for name, facts in self._inventory()}
+        spec = self._spec
+        known = {(spec.access_of(facts) if spec else facts.access).address: name for name, facts in self._inventory()}
         ips = (one.rpartition(":")[0].strip("[]") for one in addresses)
         found = [*hosts, *(known[ip] for ip in ips if ip in known)]
         self._names += [name for name in dict.fromkeys(found) if name not in self._names and name != self._host]

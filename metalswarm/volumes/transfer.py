@@ -156,7 +156,7 @@ class Transfer:
                 f"rsync could not copy volume {name} from {access.host} (exit status {done.rc})",
                 done.stderr,
                 f"check that {self._target.access.host} has free space and reaches port {self._key.port} of "
-                f"{access.address}",
+                f"{self._key.address}",
             )
         return done.rc, done.stdout
 

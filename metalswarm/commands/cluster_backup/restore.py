@@ -95,7 +95,8 @@ def plan_restore(ctx: Context, cluster: str, backups: Sequence[Backup]) -> Resto
     if not founders and len(ctx.fleet.clusters[cluster].hosts) > 1:
         return Restore(tuple(backups))  # a running cluster goes back to earlier data
     addresses = frozenset().union(*map(voter_addresses, (one.label.kind for one in backups), contents))
-    known = {facts.access.address: facts for facts in (*ctx.fleet.unmanaged.values(), *ctx.fleet.hosts.values())}
+    inventory = (*ctx.fleet.unmanaged.values(), *ctx.fleet.hosts.values())
+    known = {ctx.fleet.clusters[cluster].access_of(facts).address: facts for facts in inventory}
     members = {host for spec in ctx.fleet.clusters.values() for host in spec.hosts}
     former = [facts for address, facts in known.items() if address in addresses and facts.name not in members]
     forget = decide_former([_observe(ctx, facts) for facts in former])

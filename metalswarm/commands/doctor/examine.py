@@ -39,6 +39,7 @@ from metalswarm.context import Context
 from metalswarm.docker.packet_filter import find_lost_rules, find_no_forwarding
 from metalswarm.docker.spec import TLS_PORT
 from metalswarm.errors import BmcError, BmcFault, Cancelled, HostError, MetalError, SettingsError
+from metalswarm.features.private_network.reach import find_unreached
 from metalswarm.host import plan
 from metalswarm.host.address import find_wrong_address
 from metalswarm.host.facts import measure_skew, observe_facts
@@ -262,9 +263,11 @@ def observe_host(ctx: Context, facts: HostFacts, *, timeout: float = LOOK_SECOND
         key_file = None if seen.read_only else _key_file(ctx, ssh, wanted)
         lost_rules = find_lost_rules(ssh, kept=bool(wanted and wanted.engine is EngineRule.KEEP))
         address = find_wrong_address(ctx, ssh)
-        blocked = None if address else next(iter(check_ports(ctx, ssh)), None) or check_vrrp(ctx, ssh)
-        found = {"ip-forwarding": find_no_forwarding(ssh), "overlay": None if blocked else check_overlay(ctx, ssh)}
-        found["cluster-address"] = address
+        unreached = find_unreached(ctx, ssh)
+        blocked = None if address or unreached else next(iter(check_ports(ctx, ssh)), None) or check_vrrp(ctx, ssh)
+        found = {"ip-forwarding": find_no_forwarding(ssh), "cluster-address": address}
+        found["overlay"] = None if blocked or unreached else check_overlay(ctx, ssh)
+        found["private-network"] = unreached
         expiries = observe_expiries(ssh, wanted)
         warnings = {"ports-public": find_exposed(ctx.fleet, ssh), **check_keys(ctx, ssh)}
         system, selinux = observe_system(ssh)
@@ -374,7 +377,7 @@ def _machine(ctx: Context, facts: HostFacts) -> Machine:
     untouched = f"on hold: {facts.hold}" if facts.hold else "lost: true in the inventory" if facts.lost else ""
     return Machine(
         host=facts.name,
-        address=facts.access.address,
+        address=facts.access.own_address,
         bmc=facts.bmc.address if facts.bmc else "",
         untouched=untouched,
         clock_bound=ctx.fleet.ready.clock_skew,

@@ -15,7 +15,9 @@ __all__ = ["find_exposed", "judge_exposure"]
 
 def find_exposed(fleet: Fleet, ssh: Ssh) -> Trouble | None:
     host = fleet.hosts.get(ssh.access.host)
-    return judge_exposure(observe_filter(ssh), needed_ports(fleet, host)) if host and host.cluster else None
+    if host is None or host.cluster is None or host.access.outer:  # a private network closes the cluster's ports
+        return None
+    return judge_exposure(observe_filter(ssh), needed_ports(fleet, host))
 
 
 def judge_exposure(seen: Filter, ports: Sequence[str]) -> Trouble | None:

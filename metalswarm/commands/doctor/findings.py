@@ -72,6 +72,7 @@ CODES = frozenset(
         "ports-blocked",
         "ports-public",
         "open-files",
+        "private-network",
         "privilege-low",
         "redfish-silent",
         "suite-broken",

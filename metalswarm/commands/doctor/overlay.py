@@ -114,6 +114,9 @@ def judge_overlay(
         )
     needed, setting = source.mtu + _VXLAN, f"clusters.{cluster.name}.swarm.mtu"
     lost = f"full-size overlay packets {between} are lost: they need MTU {needed}"
+    if cluster.private_network:
+        step = f"lower `clusters.{cluster.name}.private_network.mtu` to the MTU between the two hosts less 80"
+        return Shortfall(f"{lost} in the tunnel", step)
     narrow = min(target, source, key=lambda end: end.link_mtu)
     if narrow.link_mtu < needed:
         return Shortfall(

@@ -121,8 +121,8 @@ def _own(settings: Settings, host: Settings) -> dict[str, Any]:
     own["cluster"] = _cluster(settings, host).get("name")
     own["role"] = [role for key, role in _ROLES.items() if host[key]] or (["worker"] if host["cluster"] else [])
     own["on_stuck"] = host["on_stuck"] or host["pool_on_stuck"]
-    own["address"] = host["access"]["address"]
-    own["ssh"] = {key: value for key, value in host["access"].items() if key not in ("host", "address")}
+    own["address"] = host["access"].get("outer") or host["access"]["address"]
+    own["ssh"] = {key: value for key, value in host["access"].items() if key not in ("host", "address", "outer")}
     own["ssh"]["address"] = own["ssh"].pop("ssh_address", None)
     own["bmc"] = {key: value for key, value in (host["bmc"] or {}).items() if key != "host"}
     return own

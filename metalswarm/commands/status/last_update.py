@@ -120,7 +120,7 @@ def _contacted(host: HostSpec, facts: HostFacts | None) -> HostSpec:
     if facts is None:
         return host
     last = host.access.routed_as(facts.access)
-    access = replace(facts.access, address=last.address, port=last.port, ssh_address=last.ssh_address)
+    access = replace(facts.access, address=last.address, outer=last.outer, port=last.port, ssh_address=last.ssh_address)
     bmc = host.bmc.reached_as(facts.bmc) if host.bmc else None
     return replace(host, hold=facts.hold, access=access, bmc=bmc)
 

@@ -350,7 +350,7 @@ def _observe_host(
     manager = cluster.portainer.agents.get(host.name) or _advised(_container_manager_check(host, managed), managed)
     return HostStatus(
         host=host.name,
-        address=host.access.address,
+        address=host.access.own_address,
         purpose=host.purpose.value,
         cluster=host.cluster,
         power=held or power_check(host, own.power.value, own.power.error),

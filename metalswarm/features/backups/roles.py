@@ -30,13 +30,17 @@ def assign_roles(fleet: Fleet, problems: Problems) -> Fleet:
             path = ("clusters", cluster.name, "backup", "volumes", "port")
             problems.add(path, "is a port of SSH, Docker or Consul", "an unused port", value=wanted.port)
         problems.raise_if_any()
-        addresses = {name: hosts[name].access.address for name in wanted.keepers}
+        addresses = {name: _address(hosts[name], cluster) for name in wanted.keepers}
         maintainers = wanted.keepers or sorted(cluster.managers, key=lambda name: bool(hosts[name].hold))[:1]
         for name in {*cluster.hosts, *wanted.keepers}:
             member = hosts[name].cluster == cluster.id
             role = BackupRole(cluster.id, wanted, addresses, fleet.seed_number, member, name in maintainers)
             hosts[name] = replace(hosts[name], features={**hosts[name].features, "backups": encode(role)})
     return replace(fleet, hosts=hosts)
+
+
+def _address(keeper: HostSpec, cluster: ClusterSpec) -> str:
+    return keeper.access.address if keeper.cluster == cluster.id else keeper.access.own_address
 
 
 def is_in_service(fleet: Fleet, name: str) -> bool:
@@ -54,23 +58,23 @@ def _problems(fleet: Fleet, cluster: ClusterSpec, wanted: VolumeBackups) -> Iter
             yield f"has {name}, which is not in service", "hosts of a cluster, or with the purpose ready or docker"
         elif taken := [one.name for one, theirs in others if theirs and name in (*one.hosts, *theirs.keepers)]:
             yield f"has {name}, which takes part in the backups of {taken[0]}", "hosts that serve one cluster's backups"
-        elif blocked := [one.access.address for one in fleet.members(cluster.id) if _blocks(host, one, wanted.port)]:
+        elif blocked := [one for one in fleet.members(cluster.id) if _blocks(host, one, wanted.port)]:
             allowed = f"a host that admits them; add them to `firewall.ports.{wanted.port}`"
-            yield f"has {name}, whose firewall blocks {', '.join(blocked)}", allowed
+            yield f"has {name}, whose firewall blocks {', '.join(one.access.own_address for one in blocked)}", allowed
 
 
 def _blocks(keeper: HostSpec, member: HostSpec, port: int) -> bool:
     rules = keeper.features.get("firewall")
     if not rules or keeper.cluster == member.cluster:
         return False
-    return not decode(FirewallSpec, rules).admits(member.access.address, f"{port}/tcp")
+    return not decode(FirewallSpec, rules).admits(member.access.own_address, f"{port}/tcp")
 
 
 def _url_problems(fleet: Fleet, cluster: ClusterSpec, wanted: VolumeBackups) -> Iterator[tuple[str, str]]:
     is_sftp = wanted.url.startswith("sftp:")
     # Every member gets the SSH key, so it must open no host of the stack.
     hosts = fleet.hosts.values() if is_sftp else fleet.members(cluster.id)
-    own = {each for host in hosts for each in (host.name, host.access.address, host.access.ssh_address)}
+    own = {each for host in hosts for each in (host.name, host.access.own_address, host.access.ssh_address)}
     if wanted.server in own or is_loopback(wanted.server):
         yield "is on a host of this stack", "the URL of another server, or a list of hosts"
     if is_sftp and not (wanted.credentials and wanted.host_key):

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 from ipaddress import ip_network
-from typing import Annotated, Any
+from typing import Annotated, Any, Self
 
-from pydantic import Field
+from pydantic import Field, model_validator
 
 from metalswarm.features.firewall.spec import CLUSTER_PORTS, GROUPS, covers, derive
 from metalswarm.settings.inventory_model import Model
@@ -56,9 +56,15 @@ _Ports = dict[Annotated[str, Rules(before=str)], Annotated[Any, Rules(_sources, 
 class FirewallModel(Model):
     """Firewall of a host."""
 
-    admins: _Networks = Field(min_length=1, description="addresses and networks that reach SSH and the APIs")
+    admins: _Networks = Field(description="addresses and networks that reach SSH and the APIs")
     members: _Networks = Field(default=[], description="more addresses and networks that reach all ports")
     ports: Annotated[_Ports, Rules(_ports)] = Field(default={}, description="who reaches a port, besides the members")
+
+    @model_validator(mode="after")
+    def _admits_ssh(self) -> Self:
+        if not (self.admins or "22/tcp" in self.ports):
+            raise problem("admits nobody to SSH", "an address in `firewall.admins`, or `ports: {22: all}`")
+        return self
 
 
 Config, LEVELS = FirewallModel, ("stack", "cluster", "pool")

@@ -38,7 +38,8 @@ class Firewall(Feature[FirewallSpec, Installed]):
         if old and replace(old, peers=new.peers) == new:
             return Line("the firewall's list of members is updated")
         ports = {", ".join(str(port) for port in new.apis if f"{port}/tcp" not in new.ports): new.admins, **new.ports}
-        parts = [f"{port} from {', '.join(sources)}" for port, sources in ports.items() if port]
+        parts = [f"{port} from {', '.join(sources)}" for port, sources in ports.items() if port and sources]
+        parts += [f"the private network's {new.tunnel}/udp"] if new.tunnel else []
         parts += [f"the boot service on {name}" for name in new.boot]
         parts += ["VRRP from the local network"] if new.vrrp else []
         parts += ["other published ports from all", f"all ports from {', '.join(('members', *new.members))}"]

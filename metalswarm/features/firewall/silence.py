@@ -15,6 +15,8 @@ def suspect(fleet: Fleet, access: Access, answered: Collection[str]) -> Suspicio
     rules = FEATURE.spec(fleet, access.host) if access.host in fleet.hosts else None
     if rules is None or not access.host_key:  # without a key, no update has reached the host yet
         return None
+    if not rules.limits(f"{access.port}/tcp"):
+        return None
     passed = (FEATURE.spec(fleet, host) for host in answered if host in fleet.hosts)
     if any(other and other.admins == rules.admins for other in passed):
         return None

@@ -29,6 +29,7 @@ class FirewallSpec:
     :ivar interface: `swarm.interface`.
     :ivar boot: interfaces on which the host runs a boot service.
     :ivar vrrp: its cluster has a floating address, whose network may be one that `members` does not cover.
+    :ivar tunnel: UDP port of the private network; 0 without one.
     """
 
     admins: tuple[str, ...]
@@ -40,6 +41,7 @@ class FirewallSpec:
     interface: str = ""
     boot: tuple[str, ...] = ()
     vrrp: bool = False
+    tunnel: int = 0
 
     @property
     def cluster_ports(self) -> tuple[str, ...]:
@@ -47,8 +49,10 @@ class FirewallSpec:
 
     @property
     def listed(self) -> dict[str, tuple[str, ...]]:
-        """`ports`, with the entries for `apis`."""
-        return {**{f"{port}/tcp": ("admins",) for port in self.apis}, **self.ports}
+        """`ports`, with the entries for `apis` and `tunnel`."""
+        # A peer behind NAT may send from any address, and WireGuard does not answer strangers.
+        tunnel = {f"{self.tunnel}/udp": ("all",)} if self.tunnel else {}
+        return {**{f"{port}/tcp": ("admins",) for port in self.apis}, **tunnel, **self.ports}
 
     def entries(self, port: str) -> list[tuple[str, ...]]:
         """Return the sources of each entry that covers a port."""
@@ -114,6 +118,8 @@ def derive(fleet: Fleet, hosts: Iterable[str]) -> dict[str, dict[str, Any]]:
             apis |= {_CONSUL, swarm.port, *(_STACKENGINE if manager.driver.on_hosts else ())}
             apis |= {_PORTAINER} if manager.portainer else set()
             found[name].update(peers=peers[cluster.id], overlay=swarm.data_path_port, interface=swarm.interface or "")
+            if cluster.private_network:
+                found[name]["tunnel"] = cluster.private_network.port
         if host.pool in vrrp:
             found[name]["vrrp"] = True
         found[name]["apis"] = sorted(apis)

@@ -69,9 +69,9 @@ def derive(fleet: Fleet, hosts: Iterable[str]) -> dict[str, dict[str, Any] | Non
 
 
 def _hosts_by_address(fleet: Fleet) -> dict[str, str]:
-    hosts = {host.access.address: name for name, host in fleet.unmanaged.items()}
+    hosts = {host.access.own_address: name for name, host in fleet.unmanaged.items()}
     for name, host in fleet.hosts.items():
-        hosts.update(dict.fromkeys(addresses_of(host.access.address, host.network), name))
+        hosts.update(dict.fromkeys(addresses_of(host.access.own_address, host.network), name))
     return hosts
 
 

@@ -246,7 +246,7 @@ def _find_peers(ctx: Context, host: str) -> dict[str, dict[str, int]]:
     own = ctx.fleet.hosts[host]
     mates = [each for each in ctx.fleet.hosts.values() if each.pool == own.pool or each.cluster == (own.cluster or "")]
     mates = [each for each in mates if each.name != host and was_ready(ctx, each)]
-    mates.sort(key=lambda each: int(ip_address(each.access.address)) ^ int(ip_address(own.access.address)))
+    mates.sort(key=lambda each: int(ip_address(each.access.own_address)) ^ int(ip_address(own.access.own_address)))
     found: dict[str, dict[str, int]] = {}
     # The nearest address is probably in the same rack. Hosts of the same pool get the same new networks.
     for mate in (*mates[:1], *sorted(mates[1:], key=lambda each: each.pool != own.pool)):
@@ -268,7 +268,7 @@ def _routed(ctx: Context, ssh: Ssh, peers: Collection[str]) -> Target | None:
     """Return a peer that answers now at its inventory address, and the packet size that routers must carry to it."""
     cluster = ctx.fleet.clusters.get(ctx.fleet.hosts[ssh.access.host].cluster or "")
     size = cluster.swarm.mtu if cluster and cluster.swarm.interface in (None, BOND, TAGGED) else None
-    each = (Target(name, ctx.access(name).address, size or _USUAL_MTU) for name in peers)
+    each = (Target(name, ctx.access(name).own_address, size or _USUAL_MTU) for name in peers)
     each = (target for target in each if ip_address(target.address).version == 4)
     return next((target for target in each if not _ping(ssh, replace(target, size=2 * _HEADERS))), None)
 

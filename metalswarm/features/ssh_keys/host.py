@@ -135,6 +135,6 @@ class Host(OnHost[Keys, Authorized]):
     def _profiles(self) -> set[str]:
         """Return the profiles that log in to this host, also on the way to other hosts."""
         jumps = {way.jump for one in self.ctx.fleet.hosts.values() for way in (one.access, one.bmc) if way}
-        own = {self.access.address, self.ssh.host_key}
+        own = {self.access.own_address, self.ssh.host_key}
         here = (jump for jump in jumps if jump and own & {jump.address, jump.host_key})
         return {self.access.key, *(jump.key for jump in here)}

@@ -24,6 +24,7 @@ from metalswarm.errors import HostError, HostFault
 from metalswarm.features.firewall import files as firewall
 from metalswarm.features.floating.files import HOME, UNITS
 from metalswarm.features.network.plan import FILE
+from metalswarm.features.private_network import files as tunnel
 from metalswarm.host.script import HostScript
 from metalswarm.host.spec import ReadyResult, ReadyStatus
 from metalswarm.settings.ssh_login import SshLogin
@@ -35,6 +36,8 @@ LOGIN = asyncssh.generate_private_key("ssh-ed25519").export_public_key().decode(
 RULES, MEMBERS = "/etc/firewall-rules", "/etc/firewall-members"
 FIREWALL = (firewall.PATH, *(f"/etc/systemd/system/{name}" for name in firewall.UNITS))
 FLOATING = (f"{HOME}/settings", f"{HOME}/floating.sh", *(f"/etc/systemd/system/{name}" for name in UNITS))
+TUNNEL = "/etc/wireguard/metalswarm0.conf"
+TUNNEL_FILES = (tunnel.RULES, *(f"/etc/systemd/system/{name}" for name in tunnel.UNITS))
 _BOOT = "/proc/sys/kernel/random/boot_id"
 _PROGRAMS = f"""
 timedatectl() {{ if [ "$1" = show ]; then cat {ZONE}; else echo "$2" >{ZONE}; fi; }}
@@ -166,6 +169,20 @@ class Machine:
         files = hashlib.sha256(b"".join(self.read_all(*FLOATING))).hexdigest()
         return f"installed yes\naddress {re.search('address=(.*)', settings.decode())[1]}\nfiles {files}"
 
+    def _tunnel(self, verb, *_, stdin="", **__):
+        if verb == "install":
+            self.write(TUNNEL, stdin)
+        elif verb == "remove":
+            self.remove(TUNNEL, *TUNNEL_FILES)
+        if verb != "observe" or not self.read(TUNNEL):
+            return "in_kernel yes" if verb == "survey" else ""
+        own, *peers = self.read(TUNNEL).decode().split("[Peer] #")
+        listed = "".join(f"peer {' '.join(peer.split()[:10:3])}\n" for peer in peers)
+        files = hashlib.sha256(b"".join(self.read_all(*TUNNEL_FILES))).hexdigest()
+        return (
+            f"{listed}installed yes\nconfirmed yes\ninterface {hashlib.sha256(own.encode()).hexdigest()}\nfiles {files}"
+        )
+
     def _drain(self, node, why):
         self._does("drain")
 
@@ -181,6 +198,7 @@ class Machine:
             {"firewall.sh": self._firewall, "backup.sh": self._backups, "floating.sh": self._floating},
             HostScript.run,
         )
+        imitated["private_network.sh"] = self._tunnel
         imitated["metalswarm-https"] = lambda *_: ""
         if not self.posts_messages:
             imitated["webhook.py"] = lambda *_, **__: ""
@@ -237,6 +255,9 @@ class Machine:
             "features.https.host.observe_units": {},
             "features.network.host.observe_facts": SimpleNamespace(nics=()),
             "features.network.trial.refuse_removal": None,
+            "features.private_network.host.ensure_active": None,
+            "features.private_network.host.find_unreached": None,
+            "features.private_network.host.remove_unit": None,
             "features.timers.host.ensure_active": None,
             "features.timers.host.install_python": None,
             "features.timers.host.observe_unit": SimpleNamespace(up=True, enabled=True),

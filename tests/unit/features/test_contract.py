@@ -11,7 +11,7 @@ import pytest
 from metalswarm.features.network.plan import FILE
 from metalswarm.features.plan import FEATURES
 from metalswarm.runtime.server.unfinished import Unfinished
-from tests.unit.features.machine import FLOATING, KEYS, LOGIN, RULES, SWAPPINESS, TIMER, ZONE
+from tests.unit.features.machine import FLOATING, KEYS, LOGIN, RULES, SWAPPINESS, TIMER, TUNNEL, ZONE
 from tests.unit.features.test_ssh_keys import listing
 
 
@@ -25,12 +25,14 @@ class Case:
 
     :ivar has: returns a text of the host that contains its value.
     :ivar by_hand: makes the host differ from the first value.
+    :ivar at_creation: a cluster has the feature from its first update, or never.
     """
 
     edit: Callable
     values: tuple
     has: Callable
     by_hand: Callable
+    at_creation: bool = False
 
 
 def file(path):
@@ -51,6 +53,13 @@ CASES = {
         ("10.77.9.0/24", "fd00:9::/64"),
         file(RULES),
         lambda machine: machine.write(RULES, "other rules"),
+    ),
+    "private_network": Case(
+        lambda value: {"clusters": {"blue": {"private_network": {"mtu": value}, "swarm": {"interface": None}}}},
+        (1371, 1372),
+        file(TUNNEL),
+        lambda machine: machine.write(TUNNEL, file(TUNNEL)(machine).replace("1371", "1280")),
+        at_creation=True,
     ),
     "backups": Case(
         lambda value: {"clusters": {"blue": {"backup": {"volumes": {"to": f"rest:https://{value}/"}}}}},
@@ -121,7 +130,9 @@ pytestmark = pytest.mark.parametrize("feature", CONFIGURABLE, ids=lambda feature
 
 
 @pytest.fixture
-def case(feature):
+def case(feature, stack):
+    if CASES[feature.name].at_creation:
+        stack.state = {}
     return CASES[feature.name]
 
 
@@ -175,7 +186,7 @@ def test_a_removal_leaves_nothing_or_changes_nothing(stack, machine, feature, ca
     without = machine.snapshot()
     change(stack, case, case.values[0])
     wanted = without if feature.removable else machine.snapshot()
-    stack.up({}) if how == "edit" else stack.destroy()
+    stack.up({}, foreseen=not case.at_creation) if how == "edit" else stack.destroy()
     if how == "destroy":
         wanted = {path: content for path, content in wanted.items() if "watchdog" not in path}
     assert machine.snapshot() == wanted

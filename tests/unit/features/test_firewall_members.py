@@ -8,6 +8,7 @@ import yaml
 
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault, MetalError
+from metalswarm.features.contract import Member
 from metalswarm.features.firewall import members
 from metalswarm.host import firewall
 from metalswarm.settings.credentials import Credentials
@@ -49,7 +50,7 @@ def update(tmp_path, monkeypatch):
         monkeypatch.setattr(members, "SCRIPT", SimpleNamespace(run=control))
         for module in (members, firewall):
             monkeypatch.setattr(module, "observe_filter", observe)
-        former = {f"n{at}": members.Member("blue", f"10.0.0.{at}", {f"10.0.0.{at}"}, "key") for at in old}
+        former = {f"n{at}": Member("blue", f"10.0.0.{at}", {f"10.0.0.{at}"}, "key") for at in old}
         shared.begin(fleet, lambda: former)
         seen.admit = lambda *numbers: together(shared.admit, numbers)
         seen.dismiss = lambda *numbers: together(shared.dismiss, numbers)

@@ -15,6 +15,8 @@ from tests.unit.features.test_ssh_keys import listing
 def test_a_new_revision_is_announced_and_applied_once_without_a_drain(stack, machine, feature, stored):
     case = CASES[feature.name]
     configuration = case.edit(case.values[0])
+    if case.at_creation:
+        stack.state = {}
     stack.up(configuration)
     wanted = machine.snapshot()
     case.by_hand(machine)  # the files of the earlier release

@@ -1,0 +1,1 @@
+"""A static WireGuard mesh between the hosts of a cluster."""

@@ -1,0 +1,95 @@
+"""Decisions about the tunnel of a host."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from ipaddress import IPv4Network
+
+from metalswarm.actions import Line
+from metalswarm.advice import on_host
+from metalswarm.cluster.verdict import Difference
+from metalswarm.features.contract import Feature, Plan
+from metalswarm.features.private_network.files import TABLE, UNITS, Survey
+from metalswarm.features.private_network.spec import NAME, TunnelSpec
+from metalswarm.host.script import revision_of
+from metalswarm.settings.private_network import INTERFACE
+
+_SUBJECT = "private network"
+# The headers of IP, UDP and WireGuard.
+_IPV4_BYTES, _IPV6_BYTES = 60, 80
+
+
+@dataclass(frozen=True)
+class Seen:
+    """The tunnel on a host, compared with its spec."""
+
+    installed: bool = False
+    faults: tuple[str, ...] = ()
+
+
+class PrivateNetworkFeature(Feature[TunnelSpec, Seen]):
+    name = NAME
+    removable = True
+    spec_type = TunnelSpec
+    revision = revision_of(TABLE, *UNITS.values())
+
+    def describe(self, old: TunnelSpec | None, new: TunnelSpec | None, *, first: bool) -> Line | None:
+        if new is None:
+            return Line("the private network is removed")
+        if old is None:
+            return Line(
+                f"wireguard-tools and nftables are installed, and it gets {new.own.address} in the private network "
+                f"({new.port}/udp, MTU {new.mtu}); the cluster's ports are closed outside it"
+            )
+        changes = {
+            f"its address becomes {new.own.address}": old.own.address != new.own.address,
+            f"the MTU becomes {new.mtu}": old.mtu != new.mtu,
+            "all hosts get new keys at once, which pauses their traffic briefly": old.seed_number != new.seed_number,
+            "the list of peers is updated": old.peers != new.peers,
+        }
+        return Line(f"private network: {'; '.join(text for text, due in changes.items() if due) or 'it is updated'}")
+
+    def plan(self, spec: TunnelSpec | None, seen: Seen) -> Plan:
+        if spec is None:
+            return Plan((Difference(_SUBJECT, "installed", "none"),) if seen.installed else ())
+        if not seen.installed:
+            return Plan((Difference(_SUBJECT, "none", "installed"),))
+        return Plan(tuple(Difference(_SUBJECT, fault) for fault in seen.faults))
+
+
+def objections(cluster: str, spec: TunnelSpec, survey: Survey, *, first: bool) -> Iterator[tuple[str, str]]:
+    """Yield the reasons against the tunnel on a host, each with its cure.
+
+    :param cluster: its name.
+    :param first: the host is new to the stack.
+    """
+    setting, host = f"clusters.{cluster}.{NAME}", spec.own.host
+    if first and survey.swarm not in ("", spec.own.address):
+        yield (
+            f"it is in a swarm already, with the address {survey.swarm}, which cannot change",
+            f"remove `{setting}` from the stack file; or create a new cluster with it, and move the hosts there",
+        )
+    for destination, link in (route.split() for route in survey.route):
+        network = IPv4Network(destination)
+        # Two routes of /1 are how VPNs replace the default route.
+        if link != INTERFACE and network.prefixlen > 1 and network.overlaps(IPv4Network(spec.range)):
+            yield (
+                f"the range {spec.range} overlaps its route to {network} on {link}",
+                f"remove that network from {host}; or, for a new cluster, choose an unused `{setting}.range`",
+            )
+    if survey.port_taken:
+        yield (
+            f"another program listens on {spec.port}/udp",
+            f"stop it; {on_host(host, 'ss -lunp')} names it. A new cluster can also have another `{setting}.port`",
+        )
+    headers = _IPV6_BYTES if ":" in spec.own.outer else _IPV4_BYTES
+    mtu, link = min(((int(mtu), link) for link, mtu in map(str.split, survey.link)), default=(0, ""))
+    if link and mtu < spec.mtu + headers:
+        yield (
+            f"{link} has MTU {mtu}, and the tunnel's packets have up to {spec.mtu + headers} bytes",
+            f"set `{setting}: {{mtu: {mtu - headers}}}` in the stack file, and keep the other keys that it has",
+        )
+
+
+FEATURE = PrivateNetworkFeature()

@@ -1,0 +1,188 @@
+"""Addresses, refusals and member lists of a private network. tests/lab/test_private_network.py runs the tunnels."""
+
+import base64
+import re
+from types import SimpleNamespace
+
+import pytest
+import yaml
+
+from metalswarm.cluster.quorum import judge, membership
+from metalswarm.context import Context
+from metalswarm.docker.spec import EngineSpec
+from metalswarm.errors import HostError, HostFault, PlanRefused, SettingsError
+from metalswarm.features.contract import Member
+from metalswarm.features.firewall.plan import FEATURE as FIREWALL
+from metalswarm.features.private_network import peers
+from metalswarm.features.private_network.files import Survey
+from metalswarm.features.private_network.plan import FEATURE, objections
+from metalswarm.features.private_network.status import MeshStatus
+from metalswarm.settings.checks import CONSUL
+from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.initial import first_fleet
+from metalswarm.settings.load import load_fleet
+from metalswarm.wait import Run
+
+HOSTS = {"a": "203.0.113.1", "b": "198.51.100.7", "c": "2001:db8::9"}
+SEEDS = {f"metalswarm:{name}": base64.b64encode(name.encode().ljust(32)).decode() for name in ("seed", "seed-2")}
+
+
+@pytest.fixture
+def load(tmp_path):
+    def load(hosts=HOSTS, *, warnings=None, top=(), **cluster):
+        inventory = {name: {"address": address, "bmc": "none"} for name, address in (HOSTS | hosts).items()}
+        inventory = inventory if hosts.keys() & HOSTS.keys() else {name: inventory[name] for name in hosts}
+        (tmp_path / "hosts.yaml").write_text(yaml.safe_dump({"hosts": inventory}))
+        document = {
+            "inventory": ["hosts.yaml"],
+            "consul": CONSUL,
+            "clusters": {"blue": {"managers": [min(hosts)], "private_network": True, **cluster}},
+            "pools": {"core": {"cluster": "blue", "hosts": list(hosts)}},
+            **dict(top),
+        }
+        return load_fleet(document, root=tmp_path, owner="shop/prod", warnings=warnings)
+
+    return load
+
+
+def addresses(fleet):
+    return {host.access.own_address: host.access.address for host in fleet.hosts.values()}
+
+
+def test_an_address_depends_on_nothing_but_the_inventory_address_and_never_on_the_release(load):
+    first = addresses(load())
+    assert first == {"203.0.113.1": "198.18.116.29", "198.51.100.7": "198.18.217.141", "2001:db8::9": "198.18.210.88"}
+    others = addresses(load({"z": HOSTS["b"], "x": "192.0.2.1", "y": HOSTS["a"]}))
+    assert all(others[HOSTS[name]] == first[HOSTS[name]] for name in "ab")
+
+
+def test_a_full_subnet_fits_into_a_range_of_its_size(load):
+    fleet = load({f"n{at}": f"192.0.2.{at}" for at in range(1, 255)}, private_network={"range": "10.82.0.0/24"})
+    assert {*addresses(fleet).values()} == {f"10.82.0.{at}" for at in range(1, 255)}
+
+
+def test_the_advice_cures_a_collision(load):
+    taken = load().hosts["a"].access.address
+    with pytest.raises(SettingsError, match=f"gives a and b the same address {taken}") as raised:
+        load(private_network={"addresses": {"b": taken}})
+    free = re.search(r"set `clusters.blue.private_network.addresses.b: (\S+)`", str(raised.value))[1]
+    assert load(private_network={"addresses": {"b": free}}).hosts["b"].access.address == free
+
+
+@pytest.mark.parametrize(
+    ("cluster", "problem"),
+    [
+        ({"private_network": "yes"}, "clusters.blue.private_network"),
+        ({"private_network": {"range": "10.82.0.0/30"}}, "is not a range for hosts"),
+        ({"private_network": {"range": "10.0.0.0/24"}}, "overlaps `swarm.address_pool`"),
+        ({"swarm": {"address_pool": "198.18.0.0/15"}}, "overlaps `swarm.address_pool`"),
+        ({"private_network": {"range": "203.0.113.0/24"}}, "overlaps the address of a"),
+        ({"top": {"docker": {"daemon": {"bip": "198.18.3.1/24"}}}}, "overlaps Docker's network docker0"),
+        ({"private_network": {"addresses": {"a": "10.1.1.1"}}}, "is outside the range"),
+        ({"private_network": {"addresses": {"q": "198.18.0.1"}}}, "host in the inventory"),
+        ({"private_network": {"port": 4789}}, "is a port of Swarm or Consul"),
+        ({"swarm": {"interface": "eth1"}}, "past the private network"),
+        ({"swarm": {"mtu": 1500}}, "allowed: at most 1420"),
+    ],
+)
+def test_settings_that_cannot_work_are_refused(load, cluster, problem):
+    with pytest.raises(SettingsError, match=re.escape(problem)):
+        load(**cluster)
+
+
+def test_the_overlay_the_firewall_and_the_certificate_follow(load):
+    fleet = load(private_network={"mtu": 1380, "port": 5555}, firewall={"admins": ["192.0.2.1"]})
+    access = fleet.hosts["a"].access
+    assert (fleet.clusters["blue"].swarm.mtu, access.login_address) == (1380, HOSTS["a"])
+    assert FIREWALL.spec(fleet, "a").admits("192.0.2.200", "5555/udp")
+    assert {access.address, HOSTS["a"]} <= {*EngineSpec.of(fleet, "a").subjects()[1]}
+
+
+@pytest.mark.parametrize(("old", "new"), [(False, True), (True, False), (True, {"port": 5555})])
+def test_an_existing_cluster_gets_one_refusal_with_the_way(load, old, new):
+    (refusal,) = judge(*(membership(load(private_network=value), "blue") for value in (old, new)), ["birth"]).refused
+    assert ("private_network is fixed" in refusal.reason, "create a new cluster" in refusal.next_step) == (True, True)
+
+
+@pytest.mark.parametrize(
+    ("survey", "words"),
+    [
+        (Survey(route=("198.18.0.0/16 metalswarm0", "128.0.0.0/1 tun0"), link=("eth0 1480",)), ""),
+        (Survey(route=("198.18.7.0/24 eth1",)), "its route to 198.18.7.0/24 on eth1"),
+        (Survey(link=("eth0 1500", "eth1 1450")), "private_network: {mtu: 1390}"),
+        (Survey(swarm="203.0.113.1"), "in a swarm already"),
+        (Survey(port_taken=True), "listens on 51820/udp"),
+    ],
+)
+def test_a_host_that_cannot_carry_the_tunnel_is_refused(load, survey, words):
+    found = list(objections("blue", FEATURE.spec(load(), "a"), survey, first=True))
+    assert [words in " ".join(one) for one in found] == [True] * bool(words)
+
+
+@pytest.fixture
+def run(monkeypatch):
+    """Open a context whose hosts record the calls of the script."""
+
+    def begin(fleet, dead=""):
+        ctx = Context.open(fleet, Credentials.from_config(SEEDS, {}), Run(), pins=dict.fromkeys("abcd", "key"))
+        calls = []
+
+        def connect(access, **_):
+            if access.host == dead:
+                raise HostError("does not answer", fault=HostFault.UNREACHABLE)
+            return SimpleNamespace(access=access)
+
+        def call(ssh, verb, *_, stdin="", **__):
+            calls.append((ssh.access.host, verb, "".join(re.findall(r"\[Peer\] # (\w)", stdin))))
+
+        monkeypatch.setattr(Context, "ssh", SimpleNamespace(connect=connect))
+        monkeypatch.setattr(peers, "SCRIPT", SimpleNamespace(run=call))
+        return ctx, calls
+
+    return begin
+
+
+def test_a_leaving_host_stays_a_peer_until_it_has_left_even_if_it_is_dead(load, run):
+    old = {name: host.access for name, host in load().hosts.items()}
+    former = {name: Member("blue", one.address, frozenset(), "key", one.outer) for name, one in old.items()}
+    ctx, calls = run(load({"a": HOSTS["a"], "b": HOSTS["b"], "d": "192.0.2.4"}), dead="c")
+    lists = peers.Peers().begin(ctx.fleet, lambda: former)
+    lists.admit(ctx, "blue", "d", pytest.fail)
+    lists.dismiss(ctx, "blue", "c", pytest.fail)
+    assert [listed for host, _, listed in calls if host == "a"] == ["bcd", "bd"]
+
+
+def test_no_key_is_switched_until_all_hosts_have_the_new_ones(load, run):
+    old, new = load(), load(top={"seed_number": 2})
+    ctx, calls = run(new, dead="c")
+    with pytest.raises(PlanRefused, match="keeps its keys"):
+        peers.switch_keys(ctx, old, "blue")
+    assert {verb for _, verb, _ in calls} == {"stage"}
+    ctx, calls = run(new)
+    peers.switch_keys(ctx, old, "blue")
+    assert [verb for _, verb, _ in calls] == ["stage"] * 3 + ["switch"] * 3
+
+
+def test_a_host_that_is_cut_off_gets_one_line(load):
+    status = MeshStatus(load().clusters["blue"], {}, 3, [("a", "c"), ("b", "c")])
+    assert ["c cannot reach a, b through" in str(one) for one in status.problems()] == [True]
+
+
+def test_public_addresses_get_one_warning_whose_edit_ends_it(load):
+    said = []
+    load(private_network=False, warnings=said)
+    (warning,) = said
+    edit = yaml.safe_load(re.search(r"set `clusters.blue.(firewall: .*?)`", warning)[1])
+    for hosts, cluster in ((HOSTS, edit), (HOSTS, {"private_network": True}), ({"n1": "10.1.1.1"}, {})):
+        load(hosts, warnings=said, **{"private_network": False, **cluster})
+    assert said == [warning]
+
+
+@pytest.mark.parametrize(("address", "protected"), [("11.0.0.1", True), ("10.1.1.1", False), ("100.64.0.1", False)])
+def test_init_protects_public_addresses_and_leaves_ssh_open(load, tmp_path, address, protected):
+    document = first_fleet(["hosts.yaml"], load({"n1": address}, private_network=False).hosts.values(), "blue")
+    fleet = load_fleet(document, root=tmp_path, owner="shop/prod")
+    firewall = FIREWALL.spec(fleet, "n1")
+    assert (bool(fleet.clusters["blue"].private_network), bool(firewall)) == (protected, protected)
+    if firewall:
+        assert [port for port in (22, 2376, 2475, 8501) if firewall.admits("192.0.2.200", f"{port}/tcp")] == [22]
