@@ -67,6 +67,9 @@ get -f install
 # `apt-mark showhold` would load the lists of all package sources.
 _HOLD = """[ "$(dpkg-query --show --showformat='${db:Status-Want}' "$1")" = hold ] || apt-mark hold "$1" """
 
+# A row of the version table. Stars mark the installed version.
+_PRIORITY = re.compile(r"^ (?:\*{3}| {3}) (\S+) (-?\d+)\b", re.MULTILINE)
+
 _REFRESHED = "the package lists are up to date"
 _REFRESH = "apt-get -q -o DPkg::Lock::Timeout=120 -o APT::Update::Error-Mode=any update"
 
@@ -90,16 +93,17 @@ class Apt(Packages):
     def available(self, name: str, deadline: Deadline, version_glob: str = "*") -> tuple[str, ...]:
         def offers(refreshed: Completed) -> bool:
             failures = source_failures(refreshed.stderr)
-            if not failures or choose(self._listed(name, failures), version_glob) is None:
+            if not failures or choose(self._listed(name, version_glob, failures), version_glob) is None:
                 return False
             self.leave_out(failures, deadline)
             return True
 
         done = attempt(self.ssh, _REFRESHED, _REFRESH, deadline=deadline, accept=offers)
-        return self._listed(name, source_failures(done.stderr))
+        return self._listed(name, version_glob, source_failures(done.stderr))
 
-    def _listed(self, name: str, failures: Sequence[str]) -> tuple[str, ...]:
-        return parse_madison(self.ssh.run(["apt-cache", "madison", name]).stdout, failures)
+    def _listed(self, name: str, version_glob: str, failures: Sequence[str]) -> tuple[str, ...]:
+        versions = parse_madison(self.ssh.run(["apt-cache", "madison", name]).stdout, failures)
+        return _by_priority(versions, self.ssh.run(["apt-cache", "policy", name]).stdout, version_glob)
 
     def older(self, left: str, right: str) -> bool:
         return self.ssh.run(["dpkg", "--compare-versions", left, "lt", right], check=False).rc == 0
@@ -165,6 +169,24 @@ def parse_madison(text: str, failures: Sequence[str] = ()) -> tuple[str, ...]:
         if len(parts) == 3 and not parts[2].endswith("Sources") and not _fails(parts[2], failures):
             found[parts[1]] = None
     return tuple(found)
+
+
+def _by_priority(versions: Sequence[str], policy: str, version_glob: str) -> tuple[str, ...]:
+    """Sort versions as apt prefers them, which respects backports and the user's pins.
+
+    For `*`, leave out the versions that apt installs only on request.
+
+    :param versions: newest first.
+    :param policy: output of `apt-cache policy`.
+    """
+    priorities = {version: int(number) for version, number in _PRIORITY.findall(policy)}
+    preferred = sorted(versions, key=lambda version: -priorities[version])
+    if version_glob != "*":
+        return tuple(preferred)
+    candidate = re.search(r"Candidate: (\S+)", policy)
+    if candidate is None or candidate[1] not in priorities:
+        return ()
+    return tuple(version for version in preferred if priorities[version] >= priorities[candidate[1]])
 
 
 def _fails(source: str, failures: Sequence[str]) -> bool:

@@ -268,7 +268,7 @@ class Packages(ABC):
 
     @abstractmethod
     def available(self, name: str, deadline: Deadline, version_glob: str = "*") -> tuple[str, ...]:
-        """Refresh the package lists and return the available versions, newest first.
+        """Refresh the package lists and return the available versions, the preferred one first.
 
         Sources that fail are named and left out, if another one offers a matching version. Otherwise they are tried
         again.
@@ -337,7 +337,7 @@ def matches(version: str, glob: str) -> bool:
 
 
 def choose(available: tuple[str, ...], glob: str) -> str | None:
-    """Return the newest matching version; `available` is sorted, newest first."""
+    """Return the preferred matching version; `available` is the result of :meth:`Packages.available`."""
     return next((version for version in available if matches(version, glob)), None)
 
 

@@ -14,6 +14,7 @@ import pytest
 
 from metalswarm.errors import HostError
 from metalswarm.host.package_managers import Apt, parse_madison, source_failures
+from metalswarm.host.packages import choose
 from metalswarm.wait import Run
 from tests.unit.host.replay import Replay
 
@@ -126,3 +127,41 @@ def test_versions_of_sources_that_fail_are_left_out() -> None:
         for version, source in (("4", "old stable/main"), ("3", "new stable/main"), ("2", "new stable-updates/main"))
     )
     assert parse_madison(listed, (EXPIRED, UNSIGNED)) == ("2",)
+
+
+def with_backports(web: str, folder: Path) -> Debian:
+    """Return a host that has version 2.0 in a source like Debian's backports."""
+    index = (folder / "other" / "Packages").read_bytes()
+    (folder / "other" / "Release").write_text(
+        "Suite: stable-backports\nDate: Thu, 01 Jan 1970 00:00:00 UTC\nNotAutomatic: yes\nButAutomaticUpgrades: yes\n"
+        f"SHA256:\n {hashlib.sha256(index).hexdigest()} {len(index)} Packages\n"
+    )
+    host = Debian(folder / "host")
+    host.sources(f"{web}/own ./", f"{web}/other ./")
+    return host
+
+
+@pytest.mark.parametrize(
+    ("pin", "glob", "version"),
+    [
+        ("", "*", "1.0"),
+        ("", "?.0", "1.0"),
+        ("", "2.*", "2.0"),
+        ("release a=stable-backports\nPin-Priority: 990", "*", "2.0"),
+        ("version 1.0\nPin-Priority: -1", "*", "2.0"),
+        ("version *\nPin-Priority: -1", "*", None),
+    ],
+)
+def test_backports_are_taken_only_on_request(web: str, tmp_path: Path, pin: str, glob: str, version: str) -> None:
+    host = with_backports(web, tmp_path)
+    if pin:
+        (host.folder / "etc/apt/preferences.d/engine").write_text(f"Package: engine\nPin: {pin}\n")
+    assert choose(Apt(host.ssh).available("engine", Run().deadline(60), glob), glob) == version
+
+
+def test_a_backport_does_not_replace_a_source_that_fails(web: str, tmp_path: Path) -> None:
+    apt = Apt(with_backports(web, tmp_path).ssh)
+    assert apt.available("engine", Run().deadline(60)) == ("1.0",)
+    (tmp_path / "own" / "Packages").unlink()
+    with pytest.raises(HostError, match="/own/"):
+        apt.available("engine", Run().deadline(1))
