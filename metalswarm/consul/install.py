@@ -21,8 +21,7 @@ from metalswarm.consul.removed import CHECK_SCRIPT, CHECK_UNIT, render_check_scr
 from metalswarm.consul.rotate import Reached, ensure_certificate
 from metalswarm.consul.spec import MemberSpec
 from metalswarm.context import Context
-from metalswarm.host.archive import lacking_tools
-from metalswarm.host.package_managers import packages_of
+from metalswarm.host.download_tools import ensure_download_tools
 from metalswarm.host.service import ensure_units
 from metalswarm.pki.secrets import ClusterSecrets
 from metalswarm.settings.access import with_port
@@ -200,8 +199,8 @@ def install(
     """
     packages = ctx.run.deadline(ctx.fleet.deadlines.packages)
     ssh.script(_FOLDERS, paths.USER, paths.DATA, paths.CONFIG_FOLDER, paths.OWN_FOLDER)
-    for tool in lacking_tools(ssh, spec.artifact.url):
-        packages_of(ssh).ensure(tool, "*", packages, pin=False)
+    # The scripts below need curl too.
+    ensure_download_tools(ssh, spec.artifact.url, packages)
     install_binary(ssh, spec.artifact)
     packages = ctx.run.deadline(ctx.fleet.deadlines.packages)
     certificate = ensure_certificate(ctx, ssh, spec, reached, in_service=in_service, deadline=packages)

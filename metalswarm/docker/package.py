@@ -10,6 +10,7 @@ from metalswarm.context import Context
 from metalswarm.docker import spec as paths
 from metalswarm.docker.image_disk import place_images
 from metalswarm.docker.modules import ensure_modules
+from metalswarm.docker.recommended import ensure_recommended
 from metalswarm.docker.repository import PACKAGE, ensure_repository
 from metalswarm.docker.spec import TLS_PORT, EngineSpec
 from metalswarm.docker.store import ImageStore, chosen_store, major_version
@@ -58,7 +59,10 @@ def ensure_package(
     def prepare(due: str) -> None:
         if former:
             _refuse_older(spec, due, former, started)
-        if not (started or before) and chosen_store(spec.daemon, due, has_classic_data=False) is ImageStore.CONTAINERD:
+        is_new = not (started or before)
+        if is_new and isinstance(packages, Apt):
+            ensure_recommended(ssh, packages, deadline())
+        if is_new and chosen_store(spec.daemon, due, has_classic_data=False) is ImageStore.CONTAINERD:
             place_images(ctx.run, ssh, spec.data_root)
         if before:
             packages.download(spec.package, due, deadline(), along=along)

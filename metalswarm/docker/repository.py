@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from metalswarm.advice import on_host
 from metalswarm.errors import HostError, HostFault
 from metalswarm.host.download import curl_line
+from metalswarm.host.download_tools import ensure_download_tools
 from metalswarm.host.openpgp import pinned_key
 from metalswarm.host.package_managers import Apt
 from metalswarm.host.packages import PROXY, Packages, matches
@@ -96,9 +97,7 @@ def ensure_repository(ssh: Ssh, packages: Packages, base: str, version_glob: str
     if key is not None and source is not None and source.decode(errors="replace") == wanted.source.content:
         return
     deadline.run.progress(f"{host}: adding Docker's repository {base}")
-    if ssh.script("command -v curl", check=False).rc:
-        for name in ("ca-certificates", "curl"):
-            packages.ensure(name, "*", deadline, pin=False)
+    ensure_download_tools(ssh, wanted.key_url, deadline)
     # The key first, because a source without its key fails every refresh of the package lists.
     ssh.write_all([File(wanted.key_path, _fetch_key(ssh, wanted), 0o644), wanted.source])
 

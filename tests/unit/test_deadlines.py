@@ -100,7 +100,7 @@ def stage(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Stage:
 
 
 def test_openssl_after_the_download_of_consul(stage: Stage) -> None:
-    stage.does(install, lacking_tools=())
+    stage.does(install, ensure_download_tools=None)
     stage.put(install, "install_binary", stage.long())
     stage.put(install, "ensure_certificate", begins)
     spec = MemberSpec.of(stage.ctx.fleet, "n1")
