@@ -63,22 +63,29 @@ class Shell:
         """
         process = self.process
         self.waiting = True
-        end = f"{self._mark}\n".encode()
-        try:
-            await asyncio.gather(process.stdout.readuntil(end), process.stderr.readuntil(end))
-        except asyncio.IncompleteReadError as ended:
-            output = " ".join(ended.partial.decode("utf-8", "replace").split())[-_TAIL:] or "no output"
-            if not process.stdout.at_eof():
-                raise NotStarted(f"its start-up files print without end; {output}") from None
+        said = await asyncio.gather(self._skip_to_mark(process.stdout), self._skip_to_mark(process.stderr))
+        if any(text is not None for text in said):
             await process.wait_closed()
             if process.exit_status is None or process.exit_signal is not None:
-                raise asyncssh.ConnectionLost("the host ended the login shell") from None
-            raise NotStarted(f"it ended with status {process.exit_status}; {output}") from None
+                raise asyncssh.ConnectionLost("the host ended the login shell")
+            output = "; ".join(filter(None, said)) or "no output"
+            raise NotStarted(f"it ended with status {process.exit_status}; {output}")
         self.waiting = False
         if self.has_ended:
             raise asyncssh.ConnectionLost("the host ended the login shell")
         process.stdin.write(shlex.quote(command).replace("\n", _LINE_BREAK).encode() + b"\n")
         return process
+
+    async def _skip_to_mark(self, stream: asyncssh.SSHReader[bytes]) -> str | None:
+        """Return None at the mark. If the stream ends without it, return the end of its text."""
+        try:
+            await stream.readuntil(f"{self._mark}\n".encode())
+        except asyncio.IncompleteReadError as ended:
+            text = " ".join(ended.partial.decode("utf-8", "replace").split())[-_TAIL:]
+            if not stream.at_eof():
+                raise NotStarted(f"its start-up files print without end; {text}") from None
+            return text
+        return None
 
 
 class Shells:

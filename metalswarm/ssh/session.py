@@ -20,6 +20,7 @@ from metalswarm.errors import HostError, HostFault
 from metalswarm.script_files import read_script
 from metalswarm.settings.access import Access
 from metalswarm.ssh import process as tunnel
+from metalswarm.ssh.blocked_login import explain_blocked_login
 from metalswarm.ssh.connection import Attempt, Connection
 from metalswarm.ssh.idle_clients import IdleClients, Reusable
 from metalswarm.ssh.login_shell import NotStarted
@@ -362,17 +363,7 @@ class Ssh:
                 next_step="run the same command again, which skips finished steps",
             ) from None
         except NotStarted as ended:
-            user = self.access.user
-            raise HostError(
-                f"the login shell of {user!r} does not run commands",
-                fault=HostFault.NOT_READY,
-                host=host,
-                tried=[shown],
-                seen=str(ended),
-                next_step=f"on the host's console, correct ~{user}/.bashrc, or the start-up file of another login "
-                "shell. "
-                "Without a terminal it must not end the shell, wait for input or start another program",
-            ) from None
+            raise explain_blocked_login(self.access, shown, str(ended)) from None
         except Overflow:
             raise HostError(
                 f"a command printed more than {longest // 2**20} MiB and was stopped",

@@ -18,6 +18,7 @@ from metalswarm.settings.access import Access
 from metalswarm.settings.credentials import Credentials
 from metalswarm.settings.fields import is_name
 from metalswarm.settings.ssh_login import has_passphrase
+from metalswarm.ssh.blocked_login import DisabledUser
 from metalswarm.ssh.pool import SshPool
 from metalswarm.wait import Run
 
@@ -121,7 +122,11 @@ def _read_names(hosts: dict[str, Access], pool: SshPool) -> dict[str, str]:
     names: dict[str, str] = {}
     for entry, access in hosts.items():
         ssh = pool.connect(access, deadline=Run().deadline(_SECONDS), auth_grace=0)
-        name = ssh.run(["uname", "-n"]).stdout.strip().partition(".")[0]
+        try:
+            name = ssh.run(["uname", "-n"]).stdout.strip().partition(".")[0]
+        except DisabledUser as error:
+            error.next_step = f"run the same command with `{error.other}@{entry.partition('@')[2]}` instead of {entry}"
+            raise
         if not is_name(name) or name in ("localhost", *names.values()):
             rename = f"{'' if access.user == 'root' else 'sudo '}hostnamectl set-hostname"
             new = re.sub("[.:]+", "-", f"host-{access.address}")

@@ -71,6 +71,8 @@ def test_input_of_a_command_is_not_read_by_start_up_files(greeted: Greeting) -> 
 @pytest.mark.parametrize(
     ("bashrc", "seen"),
     [("echo Use the console; exit 1\n", "status 1; Use the console"), ("exec true\n", "status 0; no output"),
+     ("echo Use; echo the console >&2; exit 1\n", "status 1; Use; the console"),
+     ("yes >&2\n", "print without end"),
      ("read -r answer\n", "within 2 s"), ("yes\n", "print without end")],
 )  # fmt: skip
 def test_a_start_up_file_that_keeps_commands_from_running_is_named(greeted: Greeting, bashrc: str, seen: str) -> None:
