@@ -2,7 +2,7 @@ name: components
 description: A swarm made of DockerHost, ConsulCluster, SwarmCluster and StackEngine
 runtime:
   name: python
-  options: {virtualenv: .venv}
+  options: {toolchain: pip, virtualenv: .venv}
 plugins:
   providers:
     # `metalswarm init` writes this directory.

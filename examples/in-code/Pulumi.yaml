@@ -2,7 +2,7 @@ name: in-code
 description: Two swarms whose servers the program names
 runtime:
   name: python
-  options: {virtualenv: .venv}
+  options: {toolchain: pip, virtualenv: .venv}
 plugins:
   providers:
     # `metalswarm init` writes this directory.

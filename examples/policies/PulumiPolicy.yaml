@@ -4,4 +4,5 @@ runtime:
   name: python
   options:
     # The project's environment, which has Metalswarm. Install pulumi-policy there too.
+    toolchain: pip
     virtualenv: ../.venv

@@ -3,4 +3,5 @@ description: Services of one team on a swarm that another stack manages
 runtime:
   name: python
   options:
+    toolchain: pip
     virtualenv: .venv

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 import shlex
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from importlib.metadata import distribution
 from importlib.resources import files
 from pathlib import Path
+from typing import Any
 
 import yaml
 
@@ -37,11 +39,14 @@ _LAUNCHER = "pulumi-resource-pulumi-python"
 # The server for Metalswarm's resources. The project has its own launcher, because `pulumi install` needs its folder
 # before there is an environment.
 _PLUGIN = ("plugins:", "  providers:", "    - {name: pulumi-python, path: ./plugin}")
+# Without `toolchain`, Pulumi takes the tool of any of these files in the project or above it, in this order.
+# Source: Pulumi, sdk/python/toolchain (ResolveToolchain).
+_LOCK_FILES = {"uv": "uv.lock", "poetry": "poetry.lock"}
 _PROJECT = """\
 name: {name}
 runtime:
   name: python
-  options: {{virtualenv: .venv}}
+  options: {{toolchain: pip, virtualenv: .venv}}
 requiredPulumiVersion: ">={pulumi}"
 {plugin}
 """
@@ -60,6 +65,7 @@ import metalswarm
 _IGNORED = {".metalswarm": "/.metalswarm/", "__pycache__": "__pycache__/"}
 _VARIABLES = {
     "PULUMI_CONTINUE_ON_ERROR": "export PULUMI_CONTINUE_ON_ERROR=true",
+    "PULUMI_OPTION_SKIP_PLUGIN_PRE_INSTALL": "export PULUMI_OPTION_SKIP_PLUGIN_PRE_INSTALL=true",
     "PULUMI_PARALLEL": "export PULUMI_PARALLEL=${PULUMI_PARALLEL:-128}",
     "PULUMI_RUN_PROGRAM": "export PULUMI_RUN_PROGRAM=true",
     "PULUMI_SKIP_CHECKPOINTS": "export PULUMI_SKIP_CHECKPOINTS=${PULUMI_SKIP_CHECKPOINTS:-true}",
@@ -117,9 +123,14 @@ def complete_project(folder: Path, *, repair: bool = False) -> tuple[dict[Path, 
         )
     plugins = project.get("plugins") or {}
     options = (runtime.get("options") or {}) if isinstance(runtime, dict) else {}
+    named = [one for one in plugins.get("providers") or () if one.get("name") == "pulumi-python"]
+    detected = _detect_options(folder, options, has_metalswarm=bool(named))
+    options = {**options, **detected}
     toolchain, venv = str(options.get("toolchain")), str(options.get("virtualenv") or ".venv")
     into = [f"cd {shlex.quote(str(folder))}"] if folder != Path() else []
-    if named := [one for one in plugins.get("providers") or () if one.get("name") == "pulumi-python"]:
+    # The launcher of the plugin gets only the options that Pulumi.yaml names.
+    into += [f"# In Pulumi.yaml, add `{key}: {value}` to runtime.options" for key, value in detected.items()]
+    if named:
         # A copy of an example names the plugin, but does not have it.
         if Path(str(named[0].get("path"))) != Path("plugin") or (
             (folder / "plugin" / _LAUNCHER).exists() and not repair
@@ -131,6 +142,24 @@ def complete_project(folder: Path, *, repair: bool = False) -> tuple[dict[Path, 
     # A comment does no harm when it is pasted with the commands.
     add = f"# In Pulumi.yaml, add {_PLUGIN[-1].strip()[2:]} to plugins.providers" if plugins else _append(file, _PLUGIN)
     return texts, [*into, add, *commands]
+
+
+def _detect_options(folder: Path, options: Mapping[str, Any], *, has_metalswarm: bool) -> dict[str, str]:
+    """Return the options that Pulumi.yaml lacks in a project for which Pulumi finds a lock file.
+
+    :param has_metalswarm: it names the plugin. With a requirements.txt, a lock file above it is an application's.
+    """
+    if options.get("toolchain") not in (None, "auto"):
+        return {}
+    root = folder.resolve()
+    for tool, lock in _LOCK_FILES.items():
+        if found := next((each for each in (root, *root.parents) if (each / lock).exists()), None):
+            if found != root and has_metalswarm and (root / "requirements.txt").exists():
+                return {"toolchain": "pip"}
+            if found != root and tool == "uv" and not options.get("virtualenv"):
+                return {"toolchain": tool, "virtualenv": os.path.relpath(found / ".venv", root)}
+            return {"toolchain": tool}
+    return {}
 
 
 def program_edits(folder: Path) -> list[str]:

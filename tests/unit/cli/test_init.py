@@ -17,8 +17,9 @@ from metalswarm.cli.init import app
 from metalswarm.cli.validate import app as validate
 from metalswarm.commands.discover.write import write_down
 from metalswarm.errors import HostError, SettingsError
+from metalswarm.local_files import create_files
 from metalswarm.project.ci_files import ci_files
-from metalswarm.project.new_project import complete_project
+from metalswarm.project.new_project import complete_project, new_project
 from metalswarm.project.setup.ssh import choose_key
 from metalswarm.settings.load import load_stack_file
 from metalswarm.settings.spec import Fleet
@@ -294,6 +295,43 @@ def test_a_project_with_its_own_toolchain_gets_no_second_environment(tmp_path: P
     assert tmp_path / "requirements.txt" not in texts
     assert [command.split()[:2] for command in commands[2:-1]] == [[toolchain, "add"]]
     assert ("poetry env info" in texts[tmp_path / ".envrc"]) == (toolchain == "poetry")
+
+
+@pytest.mark.parametrize(
+    ("locks", "options", "edits", "tool"),
+    [
+        (["poetry.lock"], {}, ["toolchain: poetry"], "poetry"),
+        (["infra/uv.lock"], {}, ["toolchain: uv"], "uv"),
+        (["uv.lock", "infra/poetry.lock"], {}, ["toolchain: uv", "virtualenv: ../.venv"], "uv"),
+        (["uv.lock"], {"virtualenv": "venv"}, ["toolchain: uv"], "uv"),
+        (["poetry.lock"], {"toolchain": "pip"}, [], "python3"),
+    ],
+)
+def test_a_project_gets_metalswarm_with_the_tool_that_pulumi_detects(
+    tmp_path: Path, locks: list[str], options: dict[str, str], edits: list[str], tool: str
+) -> None:
+    folder = tmp_path / "infra"
+    folder.mkdir()
+    (folder / "Pulumi.yaml").write_text(yaml.safe_dump({"runtime": {"name": "python", "options": options}}))
+    for lock in locks:
+        (tmp_path / lock).touch()
+    _, commands = complete_project(folder)
+    assert [command.split("`")[1] for command in commands if "runtime.options" in command] == edits
+    assert commands[-2].split()[0] == tool
+
+
+def test_a_project_below_the_lock_file_of_an_application_keeps_pip(tmp_path: Path) -> None:
+    (tmp_path / "poetry.lock").touch()
+    folder = tmp_path / "infra"
+    create_files(new_project(folder)[0])
+    text = (folder / "Pulumi.yaml").read_text()
+    assert yaml.safe_load(text)["runtime"]["options"] == {"toolchain": "pip", "virtualenv": ".venv"}
+    assert "export PULUMI_OPTION_SKIP_PLUGIN_PRE_INSTALL=true\n" in (folder / ".envrc").read_text()
+    # Release 0.5 named no toolchain.
+    (folder / "Pulumi.yaml").write_text(text.replace("toolchain: pip, ", ""))
+    _, commands = complete_project(folder, repair=True)
+    assert "# In Pulumi.yaml, add `toolchain: pip` to runtime.options" in commands
+    assert not [command for command in commands if "poetry " in command]
 
 
 def test_a_project_in_another_language_is_refused_unchanged(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
