@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -19,7 +20,7 @@ from metalswarm.machine.console_log import showing_console
 from metalswarm.machine.fencing import OFF
 from metalswarm.machine.install import Installed, await_install, end_install, is_armed, is_dropped
 from metalswarm.machine.observe import is_off, observe_marker, own_power, tell_netboot
-from metalswarm.machine.over_ssh import is_over_ssh
+from metalswarm.machine.over_ssh import expecting_new_system, is_over_ssh
 from metalswarm.machine.plan import MissingMarker
 from metalswarm.machine.power import reach_power
 from metalswarm.machine.records import Entry, HostRecords
@@ -93,7 +94,8 @@ class _FirstBoot:
             if installing and chassis.install:
                 installed = self._await_boot_service()
                 access = replace(access, host_key=installed.host_key)
-            report = self._await_system(access, installed, installing=installing)
+            with expecting_new_system(chassis.host) if installed and is_over_ssh(ctx, chassis) else nullcontext():
+                report = self._await_system(access, installed, installing=installing)
         if installing and chassis.bmc:
             _settle_boot(ctx, chassis, chassis.bmc)
         if installed:

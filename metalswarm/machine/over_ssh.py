@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
 import yaml
@@ -17,7 +19,16 @@ from metalswarm.machine.spec import MachineSpec, generation_of
 from metalswarm.netboot.armed import Report, arm_task, forget_task, read_reports, read_task
 from metalswarm.netboot.boot_host import service_address
 from metalswarm.netboot.kexec.load import load_ram_system, rehearse
-from metalswarm.netboot.kexec.plan import Answering, Known, Step, choose_step, fit_task, from_rescue, is_same_work
+from metalswarm.netboot.kexec.plan import (
+    Answering,
+    Known,
+    Step,
+    choose_step,
+    fit_task,
+    from_rescue,
+    is_same_work,
+    start_from_disk,
+)
 from metalswarm.netboot.kexec.ram_system import has_written, is_ram_system, login_archive, old_survey
 from metalswarm.netboot.kexec.survey import Survey, take_survey
 from metalswarm.netboot.kexec.tunnel import serve_task
@@ -26,7 +37,7 @@ from metalswarm.settings.installation import LOOPBACK, BootMethod, BootSpec
 from metalswarm.ssh.keys import authorized_keys
 from metalswarm.ssh.session import Ssh
 
-__all__ = ["FIRST_LOGIN_SECONDS", "SshInstall", "is_over_ssh", "refuse_abandoning"]
+__all__ = ["FIRST_LOGIN_SECONDS", "SshInstall", "expecting_new_system", "is_over_ssh", "refuse_abandoning"]
 
 FIRST_LOGIN_SECONDS = 45.0
 """A first boot may install the login key this long after sshd has started."""
@@ -35,6 +46,18 @@ FIRST_LOGIN_SECONDS = 45.0
 def is_over_ssh(ctx: Context, spec: MachineSpec) -> bool:
     """Return True if the host is installed from its running system."""
     return installs_over_ssh(ctx.fleet, spec)
+
+
+@contextmanager
+def expecting_new_system(host: str) -> Iterator[None]:
+    """Explain another host key at the first login after an installation. To pin that key would be wrong."""
+    try:
+        yield
+    except HostError as error:
+        if error.fault is HostFault.HOST_KEY and error.host == host:
+            error.what = "is installed, but its rescue system or another system answers after the restart"
+            error.next_step = start_from_disk(host)
+        raise
 
 
 def refuse_abandoning(ctx: Context, spec: MachineSpec) -> None:
@@ -176,6 +199,8 @@ class SshInstall:
         except PlanRefused:
             forget_task(ctx, self.boot, spec.host)
             raise
+        if survey.is_rescue:
+            ctx.run.progress(f"{spec.host}: select the boot from disk in its provider's panel, if you have not yet")
         return task
 
     def _repeat(self, ssh: Ssh) -> InstallTask:

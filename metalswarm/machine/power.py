@@ -17,7 +17,7 @@ from metalswarm.machine.identity import other_machine, refuse_other_machine
 from metalswarm.machine.install import await_install, begin_over_ssh, boot_installer, end_install
 from metalswarm.machine.media import booting_from_medium, medium_service
 from metalswarm.machine.observe import LOOK, netboot_tried, observe_marker, own_power
-from metalswarm.machine.over_ssh import FIRST_LOGIN_SECONDS, is_over_ssh
+from metalswarm.machine.over_ssh import FIRST_LOGIN_SECONDS, expecting_new_system, is_over_ssh
 from metalswarm.machine.plan import MissingMarker, possible_action
 from metalswarm.machine.records import Entry, HostRecords
 from metalswarm.machine.spec import MachineSpec
@@ -305,7 +305,8 @@ def _await_answer(ctx: Context, spec: MachineSpec) -> None:
         return Pending(f"the old incarnation {seen.incarnation}" if isinstance(seen, Marker) else "SSH does not answer")
 
     if is_over_ssh(ctx, spec):
-        ctx.ssh.connect(access, deadline=ctx.run.deadline(ctx.fleet.deadlines.boot), auth_grace=FIRST_LOGIN_SECONDS)
+        with expecting_new_system(spec.host):
+            ctx.ssh.connect(access, deadline=ctx.run.deadline(ctx.fleet.deadlines.boot), auth_grace=FIRST_LOGIN_SECONDS)
     wait_until(
         "the newly installed system answers",
         fresh,

@@ -17,7 +17,7 @@ from metalswarm.netboot.kexec.survey import Survey
 from metalswarm.netboot.server.machine import parse_machine
 from metalswarm.netboot.task import InstallTask
 
-__all__ = ["Answering", "Known", "Step", "choose_step", "fit_task", "from_rescue", "is_same_work"]
+__all__ = ["Answering", "Known", "Step", "choose_step", "fit_task", "from_rescue", "is_same_work", "start_from_disk"]
 
 _SSH_PORT = 22
 
@@ -73,6 +73,15 @@ def from_rescue(host: str) -> str:
     )
 
 
+def start_from_disk(host: str) -> str:
+    """Return the advice for a server that was installed, and has started another system."""
+    return (
+        f"in its provider's panel, select the boot from disk, restart {host}, and run the same command again: some "
+        "providers start their rescue system until you change that. If the new system does not boot, increase the "
+        f"`generation` of {host} in the stack file, which installs it again and erases its disks"
+    )
+
+
 def choose_step(host: str, found: Answering, known: Known) -> Step:
     """Decide how an installation continues.
 
@@ -86,6 +95,10 @@ def choose_step(host: str, found: Answering, known: Known) -> Step:
     is_installed = found.host_key == known.installed_key
     if found.is_wanted or (is_installed and known.has_begun and not found.is_ours):
         return Step.NOTHING
+    if known.installed_key and known.has_begun and not (is_installed or known.is_outdated or found.is_ram):
+        # The same installation would end in the same way, and `blank` would allow it in every run.
+        what = "is installed already, but its rescue system or another system answers"
+        raise PlanRefused(what, host=host, seen=f"host key {found.host_key}", next_step=start_from_disk(host))
     if not (is_installed or known.given_up):
         _refuse_stranger(host, found, known.system_keys)
     return Step.REPEAT if found.is_ram else Step.START

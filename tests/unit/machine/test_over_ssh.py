@@ -50,6 +50,7 @@ class Server:
 
     :ivar host_key: of the system that runs; empty while none answers.
     :ivar after_kexec: host keys that the next logins meet instead of that of the RAM system.
+    :ivar boots: host key of the system that a restart starts.
     :ivar ends: last report of a task.
     """
 
@@ -57,12 +58,13 @@ class Server:
         self.folder, self.host_key, self.acts = folder, "old", []
         self.files = {MARKER_PATH: Marker(OWNER, "n1", 0, "g0", MarkerState.CLAIMED, False, "1").to_json().encode()}
         self.read, self.after_kexec, self.ends = self.files.get, [], "installed"
+        self.boots = "new"
 
     def connect(self, access, **_):
         if "kexec" in self.acts and self.after_kexec:
             self.host_key = self.after_kexec.pop(0)
         if not self.host_key or access.host_key not in (None, self.host_key):
-            raise HostError("no login", fault=HostFault.HOST_KEY if self.host_key else HostFault.UNREACHABLE)
+            raise HostError("no login", fault=HostFault.HOST_KEY if self.host_key else HostFault.UNREACHABLE, host="n1")
         self.access = access
         return self
 
@@ -78,7 +80,7 @@ class Server:
 
     def restart(self, _):
         self.acts.append("restart")
-        self.host_key = "new"
+        self.host_key = self.boots
         self.files.clear()
 
     def tunnel_back(self, *_):
@@ -140,6 +142,38 @@ def test_a_lost_host_is_installed_from_its_rescue_system_once_it_is_blank(new_ru
     assert ctx.fencing.known("n1").other_system, "its old resources are dropped"
     arm_boot(ctx, spec, records)
     assert server.acts == ["trial", "kexec"]
+
+
+@pytest.fixture
+def rescued(new_run, server, records, monkeypatch):
+    """Give the progress and the error of an installation after which the provider starts its rescue system again."""
+    server.host_key, server.boots, told = "rescue", "rescue again", []
+    server.files.clear()
+    monkeypatch.setattr(over_ssh, "take_survey", lambda _: replace(survey(), is_rescue=True))
+    ctx, spec = new_run(blank=True)
+    arm_boot(replace(ctx, run=replace(ctx.run, progress=told.append)), spec, records)
+    with pytest.raises(HostError) as caught:
+        begin_incarnation(ctx, spec.access, READY, records, spec)
+    return told, caught.value
+
+
+def test_a_rescue_system_that_returns_is_named_and_never_installed_in_a_loop(new_run, server, records, rescued):
+    told, error = rescued
+    assert "n1: select the boot from disk in its provider's panel, if you have not yet" in told
+    assert "its rescue system or another system answers after the restart" in str(error)
+    assert error.next_step.startswith("in its provider's panel, select the boot from disk, restart n1")
+    for blank in (True, False):
+        with pytest.raises(PlanRefused, match=r"(?s)is installed already.*select the boot from disk"):
+            install.await_install(*new_run(blank=blank))
+    server.host_key = "new"
+    assert install.await_install(*new_run(blank=True)).host_key == "new"
+    assert server.acts == ["kexec", "task", "restart"]
+
+
+@pytest.mark.parametrize("edit", [{"generation": 2}, {"system": "debian-12"}])
+def test_a_system_that_does_not_boot_is_installed_again_after_an_edit(new_run, server, records, rescued, edit):
+    install.begin_over_ssh(*new_run(blank=True, **edit))
+    assert server.acts == ["kexec", "task", "restart", "kexec"]
 
 
 def test_the_guard_of_volumes_comes_before_the_ram_system(new_run, server, records):

@@ -33,7 +33,8 @@ WRITTEN = replace(WRITING, installed_key="new")
     [
         (Answering("old", is_ours=True), Known(["old"]), Step.START),
         (Answering("rescue"), Known(["old"], given_up=True), Step.START),
-        (Answering("rescue"), replace(WRITTEN, given_up=True), Step.START),
+        (Answering("rescue"), replace(WRITING, given_up=True), Step.START),
+        (Answering("rescue"), replace(WRITTEN, given_up=True, is_outdated=True), Step.START),
         (RAM, WRITING, Step.RESUME),
         (RAM, Known(ram_key="ram"), Step.REPEAT),
         (RAM, Known(given_up=True), Step.REPEAT),
@@ -49,7 +50,9 @@ def test_an_installation_continues_from_the_system_that_answers(found, known, st
     ("found", "known", "why"),
     [
         (Answering("rescue"), Known(), "without our ownership marker"),
-        (Answering("rescue"), WRITTEN, "without our ownership marker"),
+        (Answering("rescue"), WRITING, "without our ownership marker"),
+        (Answering("rescue"), WRITTEN, "is installed already"),
+        (Answering("rescue"), replace(WRITTEN, given_up=True), "is installed already"),
         (Answering("other", is_ours=True), Known(["old"]), "another SSH host key"),
         (RAM, Known(), "another boot host has begun"),
         (Answering("other", claimed_as="n2 of the stack a/b"), Known(given_up=True), "is n2 of the stack a/b"),
