@@ -23,7 +23,7 @@ from metalswarm.compose.variables import WITH_COMPOSE
 from metalswarm.errors import SettingsError
 from metalswarm.workstation import docker_temporary
 
-__all__ = ["MTU_OPTION", "ConfigCommand", "config_command", "has_docker", "normalise_here", "read_config"]
+__all__ = ["MTU_OPTION", "ConfigCommand", "config_command", "has_docker", "normalise_here", "read_config", "with_mtu"]
 
 MTU_OPTION = "com.docker.network.driver.mtu"
 """Option of an overlay network with the MTU of the network below it."""
@@ -150,7 +150,7 @@ def read_config(source: Source, status: int, output: str, errors: str, *, folder
             if isinstance(limit, dict):
                 limit.update({"soft": 0, "hard": 0, **limit})
     if source.mtu:
-        _set_mtu(document, source.mtu)
+        document = with_mtu(document, source.mtu)
     missing = []
     for kind in ("secrets", "configs"):
         for name, entry in (document.get(kind) or {}).items():
@@ -164,9 +164,9 @@ def read_config(source: Source, status: int, output: str, errors: str, *, folder
     return document
 
 
-def _set_mtu(document: dict[str, Any], mtu: int) -> None:
+def with_mtu(document: Mapping[str, Any], mtu: int) -> dict[str, Any]:
     """Give the MTU to each overlay network that the stack creates, unless it has its own."""
-    networks = {name: entry or {} for name, entry in (document.get("networks") or {}).items()}
+    networks = {name: dict(entry or {}) for name, entry in (document.get("networks") or {}).items()}
     if any(
         "default" in (service.get("networks") or ["default"]) for service in (document.get("services") or {}).values()
     ):
@@ -174,8 +174,7 @@ def _set_mtu(document: dict[str, Any], mtu: int) -> None:
     for entry in networks.values():
         if not entry.get("external") and entry.get("driver", "overlay") == "overlay":
             entry["driver_opts"] = {MTU_OPTION: str(mtu), **(entry.get("driver_opts") or {})}
-    if networks:
-        document["networks"] = networks
+    return {**document, "networks": networks} if networks else dict(document)
 
 
 def _explain(source: Source, errors: str) -> str:

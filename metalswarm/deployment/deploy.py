@@ -9,7 +9,7 @@ from functools import partial
 from pathlib import Path
 
 from metalswarm.compose.deployment import Deployment, deployment_of
-from metalswarm.compose.normal_form import has_docker, normalise_here
+from metalswarm.compose.normal_form import has_docker, normalise_here, with_mtu
 from metalswarm.compose.output_cache import OutputCache
 from metalswarm.compose.prepare import Prepared, prepare_stacks
 from metalswarm.context import Context
@@ -38,6 +38,7 @@ from metalswarm.deployment.values import read_values
 from metalswarm.deployment.verify import failed_updates
 from metalswarm.errors import Cancelled, ClusterError, MetalError, PlanRefused
 from metalswarm.swarm.managers import ReachableManagers, open_manager
+from metalswarm.swarm.mtu import detected_mtu
 from metalswarm.swarm.services import any_manager
 from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
 
@@ -173,6 +174,9 @@ def _plan(
     """Return the plan, and the services that the swarm has."""
     with any_manager(ctx, cluster)() as api:
         contents = read_contents(api)
+        if mtu := detected_mtu(api):
+            # A network that has an MTU from the settings or from its file keeps it.
+            wanted = [replace(stack, document=with_mtu(stack.document, mtu)) for stack in wanted]
         wanted = with_late_defaults(wanted, prepared.late_defaults, contents.services, api.nodes(), scope.restarts)
         plan = plan_stacks(wanted, contents, ctx.fleet.owner, manager=api.host, deployed=scope.recorded)
     if refused := [*plan.refused, *unasked_adaptations(prepared, contents.services, scope.recorded)]:

@@ -244,8 +244,9 @@ class _Summary:
     def _ingress(self) -> Iterator[Line]:
         for name, cluster in self._new.clusters.items():
             if name in self._old.clusters and self._old.clusters[name].swarm.mtu != cluster.swarm.mtu:
+                mtu = f"MTU {cluster.swarm.mtu}" if cluster.swarm.mtu else "the default MTU"
                 yield Line(
-                    f"{cluster.name}: the ingress network is created again with MTU {cluster.swarm.mtu or 1500}; "
+                    f"{cluster.name}: the ingress network is created again with {mtu}; "
                     "this is refused while a service publishes a port through it"
                 )
 

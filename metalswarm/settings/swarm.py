@@ -24,7 +24,8 @@ class SwarmSpec(Setting):
     :ivar port: port of the Docker API with mutual TLS on managers.
     :ivar rebalance: redistribute replicated services after workers join, which restarts their tasks. The service label
         `metalswarm.rebalance=false` excludes a service.
-    :ivar mtu: MTU of the network between the hosts, which overlay networks follow; default: 1500.
+    :ivar mtu: MTU of the network between the hosts, which overlay networks follow; default: the smallest MTU of the
+        hosts' cards in a new swarm, at most 1500.
     """
 
     address_pool: Cidr = "10.0.0.0/8"

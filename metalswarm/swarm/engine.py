@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 from metalswarm.advice import restart_docker
 from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent
@@ -63,7 +63,7 @@ def control_listen(spec: NodeSpec) -> str:
     return f"{every_address(spec.access.address)}:{_CONTROL_PORT}"
 
 
-def initialise(api: DockerApi, spec: NodeSpec, advertise: str) -> None:
+def initialise(api: DockerApi, spec: NodeSpec, advertise: str, labels: Mapping[str, str]) -> None:
     """Initialize a swarm. Address pool, subnet size and data port cannot be changed later."""
     api.swarm_init(
         {
@@ -74,7 +74,7 @@ def initialise(api: DockerApi, spec: NodeSpec, advertise: str) -> None:
             "DefaultAddrPool": [spec.swarm.address_pool],
             "SubnetSize": spec.swarm.subnet_size,
             "Availability": "active",
-            "Spec": {},
+            "Spec": {"Labels": dict(labels)},
         }
     )
 

@@ -24,7 +24,9 @@ from metalswarm.swarm.autolock import unlock
 from metalswarm.swarm.engine import await_local, initialise, join, join_addresses, leave
 from metalswarm.swarm.gates import before_demotion
 from metalswarm.swarm.images import copy_recorded
+from metalswarm.swarm.ingress import fit_ingress
 from metalswarm.swarm.managers import ReachableManagers
+from metalswarm.swarm.mtu import admit_card, first_labels, read_card
 from metalswarm.swarm.nodes import ask_role, await_node, change, prune
 from metalswarm.swarm.plan import (
     ERROR_LASTS,
@@ -267,6 +269,7 @@ class _Member:
             return Pending(self.managers.seen)
         manager, view = found
         if isinstance(move, Join):
+            self._admit_card(manager, deadline)
             self._prune(manager, move.prune, deadline)
             return self._join(manager, view, deadline)
         if isinstance(move, LeaveThenJoin):
@@ -280,6 +283,16 @@ class _Member:
         limit = deadline.within(self.ctx.fleet.deadlines.swarm)
         changed = change_role(self.own, manager, local.node, self.spec.role, deadline=limit)
         return Pending(f"became {self.spec.role}" if changed else "its engine is in error after the change of role")
+
+    @property
+    def _detects_mtu(self) -> bool:
+        cluster = self.ctx.fleet.clusters.get(self.spec.cluster)
+        return cluster is not None and cluster.swarm.mtu is None
+
+    def _admit_card(self, manager: DockerApi, deadline: Deadline) -> None:
+        if self._detects_mtu:
+            name = self.ctx.fleet.clusters[self.spec.cluster].name
+            admit_card(self.ssh, manager, advertise_address(self.ctx, self.spec), cluster=name, deadline=deadline)
 
     def _record(self, verb: Verb) -> None:
         self.ctx.run.record(Action(verb, self.host))
@@ -305,7 +318,9 @@ class _Member:
                 return Pending("another host initializes the swarm")
             claimed = BirthRecord(self.host)
         self._record(Verb.JOIN)
-        initialise(self.api, self.spec, advertise_address(self.ctx, self.spec))
+        advertised = advertise_address(self.ctx, self.spec)
+        labels = first_labels(read_card(self.ssh, advertised)) if self._detects_mtu else {}
+        initialise(self.api, self.spec, advertised, labels)
         what = "has initialized its swarm"
         born = await_local(self.ssh, self.api, what, lambda local: local.swarm, deadline=deadline)
         if not self.record.complete(self.host, born, replacing=claimed):
@@ -341,6 +356,8 @@ class _Member:
         if stale:
             with cluster_lock("swarm", self.spec.cluster, host=self.host, deadline=deadline):
                 self._prune(manager, stale, deadline)
+        if self._detects_mtu and not self.spec.known:
+            fit_ingress(self.ctx, manager, self.spec.cluster, host=self.host, deadline=deadline)
         copy_recorded(self.ctx, self.ssh, self.api, view, self.record.images())
         labels = merged_labels(node.labels, self.spec.labels, self.host)
         if self.spec.availability == "drain" and node.availability != "drain":

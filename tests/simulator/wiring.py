@@ -73,6 +73,7 @@ for _path, _result in {
     "machine.console_log.showing_console": nullcontext(),
     "project.locks.is_held_by_killed_run": False,
     "swarm.addresses.observe_move": "",
+    "swarm.mtu.read_card": ("eth0", 1500),
 }.items():
     _FUNCTIONS[_path] = lambda *given, _result=_result, **named: _result
 
