@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from ipaddress import ip_address
 
 from metalswarm.commands.doctor.report import Trouble
+from metalswarm.consul.spec import HTTPS_PORT
 from metalswarm.host.firewall import Filter, needed_ports, observe_filter
 from metalswarm.settings.spec import Fleet
 from metalswarm.ssh.session import Ssh
@@ -17,7 +18,7 @@ def find_exposed(fleet: Fleet, ssh: Ssh) -> Trouble | None:
     host = fleet.hosts.get(ssh.access.host)
     if host is None or host.cluster is None or host.access.outer:  # a private network closes the cluster's ports
         return None
-    return judge_exposure(observe_filter(ssh), needed_ports(fleet, host))
+    return judge_exposure(observe_filter(ssh), (*needed_ports(fleet, host), f"{HTTPS_PORT}/tcp"))
 
 
 def judge_exposure(seen: Filter, ports: Sequence[str]) -> Trouble | None:

@@ -1,11 +1,15 @@
 """The warning about cluster ports on public addresses."""
 
+from types import SimpleNamespace
+
 import pytest
 
+from metalswarm.commands.doctor import exposure
 from metalswarm.commands.doctor.exposure import judge_exposure
 from metalswarm.commands.doctor.findings import CODES, judge
 from metalswarm.commands.doctor.report import HostState, Machine, SshStatus
 from metalswarm.host.firewall import Filter
+from tests.unit.small_fleet import small_fleet
 
 
 @pytest.mark.parametrize(
@@ -22,3 +26,11 @@ def test_only_a_cluster_port_on_a_public_address_is_a_warning(address, bound, wa
     warning = f"cluster ports listen on a public address: 4789/udp on {address}"
     assert [one.what for one in found.findings if one.code in CODES] == [warning] * warns
     assert found.good
+
+
+@pytest.mark.parametrize(("bound", "warns"), [("11.0.0.1", True), ("127.0.0.1", False)])
+def test_the_api_of_consul_counts_as_a_cluster_port(tmp_path, monkeypatch, bound, warns):
+    seen = Filter(sockets=[("8501/tcp", bound)], addresses=["11.0.0.1"])
+    monkeypatch.setattr(exposure, "observe_filter", lambda _: seen)
+    found = exposure.find_exposed(small_fleet(tmp_path), SimpleNamespace(access=SimpleNamespace(host="n1")))
+    assert ("8501/tcp on 11.0.0.1" in str(found)) is warns
