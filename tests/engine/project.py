@@ -150,6 +150,7 @@ class Project:
             "PULUMI_BACKEND_URL": f"file://{self.state}?metadata=skip",  # as in the demo
             "PULUMI_CONFIG_PASSPHRASE": _PASSPHRASE,
             "PULUMI_SKIP_UPDATE_CHECK": "true",
+            "PULUMI_OPTION_SKIP_PLUGIN_PRE_INSTALL": "true",
             "PULUMI_DISABLE_AUTOMATIC_PLUGIN_ACQUISITION": "true",
             "PULUMI_DEBUG_COMMANDS": "true",  # brings --event-log
             "PULUMI_PARALLEL": "128",  # this and the next as in .envrc
