@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable
 from ipaddress import ip_address, ip_network
 from typing import Any
 
-from metalswarm.settings.spec import Fleet, HostFacts
+from metalswarm.settings.spec import Fleet, HostFacts, HostSpec
 
 __all__ = ["exposure_warnings", "is_public", "open_ssh_firewall"]
 
@@ -27,7 +27,7 @@ def open_ssh_firewall(hosts: Iterable[HostFacts], admins: Collection[str] = ()) 
 
 
 def exposure_warnings(fleet: Fleet) -> list[str]:
-    """Return one warning for each cluster whose ports are open on public addresses."""
+    """Return the warnings about clusters whose ports, or only Consul's API, are open on public addresses."""
     found = []
     for cluster in (one for one in fleet.clusters.values() if not one.private_network):
         members = list(fleet.members(cluster.id))
@@ -42,4 +42,18 @@ def exposure_warnings(fleet: Fleet) -> list[str]:
                 "file. Addresses in `admins` also reach the APIs of Docker and Consul. If the cluster does not exist "
                 "yet, also give it `private_network: true`, which encrypts its traffic"
             )
+        if names := [host.name for host in members if host.is_consul_server and _opens_consul_to_all(host)]:
+            found.append(
+                f"{cluster.name}: Consul's API is open on the public addresses of {', '.join(names)}, because "
+                "`firewall.admins` admits everyone\n"
+                "  next: add `8501: members` to `ports` of that firewall in the stack file. `metalswarm consul` then "
+                "prints the command that forwards the port"
+            )
     return found
+
+
+def _opens_consul_to_all(host: HostSpec) -> bool:
+    """Return True if only `admins` opens the port. An entry of `ports` for it is the user's decision."""
+    firewall = host.features.get("firewall") or {}
+    admits_all = any(ip_network(network).prefixlen == 0 for network in firewall.get("admins", ()))
+    return is_public(host) and admits_all and "8501/tcp" not in firewall.get("ports", {})

@@ -178,6 +178,16 @@ def test_public_addresses_get_one_warning_whose_edit_ends_it(load):
     assert said == [warning]
 
 
+def test_a_firewall_that_opens_consul_to_everyone_gets_a_warning_whose_edit_closes_it(load):
+    said, firewall = [], {"admins": ["0.0.0.0/0"]}
+    load(private_network=False, firewall=firewall, warnings=said)
+    (warning,) = said
+    ports = yaml.safe_load(re.search(r"add `(.*?)` to `ports`", warning)[1])
+    fleet = load(private_network=False, firewall=firewall | {"ports": ports}, warnings=said)
+    assert said == [warning]
+    assert [port for port in (22, 8501) if FIREWALL.spec(fleet, "a").admits("192.0.2.200", f"{port}/tcp")] == [22]
+
+
 @pytest.mark.parametrize(("address", "protected"), [("11.0.0.1", True), ("10.1.1.1", False), ("100.64.0.1", False)])
 def test_init_protects_public_addresses_and_leaves_ssh_open(load, tmp_path, address, protected):
     document = first_fleet(["hosts.yaml"], load({"n1": address}, private_network=False).hosts.values(), "blue")
