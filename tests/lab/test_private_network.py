@@ -13,6 +13,9 @@ from pathlib import Path
 
 import pytest
 
+from metalswarm.project.setup.ssh import Key
+from metalswarm.project.setup.workstation import seen_address
+from metalswarm.settings.access import Access
 from tests.lab.backups import REPOSITORY, backup_stack, configure, says
 from tests.lab.database import DB, Database
 from tests.lab.fleets import reinstall_all
@@ -117,6 +120,8 @@ def test_swarm_and_consul_use_the_tunnel_and_its_mtu(stack):
 
 
 def test_the_workstation_gets_addresses_that_it_reaches(stack):
+    key = Key("the lab", stack.lab.ssh_key.read_text())
+    assert seen_address([Access("n1", stack.address("n1"))], key) == str(stack.lab.spec.mirror_address)
     endpoint = f"tcp://{stack.address('n1')}:2475"
     assert endpoint in stack.project.checkpoint.read_text()
     done = stack.metalswarm("context", "blue", "--print", "--stack", "dev")
@@ -211,6 +216,15 @@ def test_a_leaving_host_hands_over_its_volume_and_is_locked_out(db, stack):
     stack.ssh("n2", "wg-quick up /root/metalswarm0.conf >/dev/null 2>&1")
     assert (pings(stack, "n2", n1), pings(stack, "n3", n1)) == (False, True)
     stack.ssh("n2", "wg-quick down /root/metalswarm0.conf")
+
+
+def test_a_reinstalled_host_returns_with_its_address(stack):
+    address = inner(stack, "n3")
+    stack.lab.host("n3").reset_counter()
+    stack.fleet["hosts"] = {"n3": {"generation": 1}}
+    with restarting_nothing(stack, "n1", "n4"):
+        stack.up(timeout=1200).expect()
+    assert (inner(stack, "n3"), stack.swarm_nodes()["n3"]["state"]) == (address, "ready")
 
 
 def test_a_new_seed_replaces_all_keys_while_the_hosts_stay_connected(stack):

@@ -66,6 +66,17 @@ def written(project: Path, *arguments: str) -> tuple[Fleet, str]:
     return fleet, done.output
 
 
+def test_setup_makes_the_workstation_an_admin_of_public_servers(project, monkeypatch):
+    monkeypatch.setattr("metalswarm.project.setup.ssh.name_hosts", lambda entries: (entries, "key"))
+    monkeypatch.setattr("metalswarm.project.setup.workstation.seen_address", lambda hosts, key: "192.0.2.50")
+    for step in ("pulumi_path", "_set_up"):
+        monkeypatch.setattr(f"metalswarm.cli.init.{step}", lambda *_: None)
+    fleet, said = written(project, "a=root@203.0.113.1", "--cluster=blue", "--setup")
+    firewall = fleet.hosts["a"].features["firewall"]
+    assert (firewall["admins"], firewall["ports"]) == (["192.0.2.50"], {"22/tcp": ["all"]})
+    assert "gets a private network and a firewall" in said
+
+
 def test_one_server(project: Path) -> None:
     fleet, said = written(project, "r1-01=10.77.1.11,bmc=10.9.1.11", "--user=ops")
     access, bmc = fleet.hosts["r1-01"].access, fleet.hosts["r1-01"].bmc

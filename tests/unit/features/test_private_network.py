@@ -8,6 +8,7 @@ import pytest
 import yaml
 
 from metalswarm.cluster.quorum import judge, membership
+from metalswarm.components.internal import steps
 from metalswarm.context import Context
 from metalswarm.docker.spec import EngineSpec
 from metalswarm.errors import HostError, HostFault, PlanRefused, SettingsError
@@ -186,6 +187,21 @@ def test_a_firewall_that_opens_consul_to_everyone_gets_a_warning_whose_edit_clos
     fleet = load(private_network=False, firewall=firewall | {"ports": ports}, warnings=said)
     assert said == [warning]
     assert [port for port in (22, 8501) if FIREWALL.spec(fleet, "a").admits("192.0.2.200", f"{port}/tcp")] == [22]
+
+
+def test_the_preview_has_that_warning(load, tmp_path, monkeypatch):
+    said = []
+    hosts = load().hosts.values()
+    document = first_fleet(["hosts.yaml"], hosts, "blue")
+    document["clusters"]["blue"] |= {"private_network": False, "firewall": None}
+    engine = SimpleNamespace(
+        get_project=lambda: "shop", get_stack=lambda: "prod", log=SimpleNamespace(warn=said.append)
+    )
+    monkeypatch.setattr(steps, "pulumi", engine)
+    monkeypatch.setattr(steps, "read_secrets", lambda _: {})
+    monkeypatch.chdir(tmp_path)
+    steps.read_settings(document)
+    assert sum("open on the public addresses of a, b, c" in line for line in said) == 1
 
 
 @pytest.mark.parametrize(("address", "protected"), [("11.0.0.1", True), ("10.1.1.1", False), ("100.64.0.1", False)])
