@@ -8,11 +8,13 @@ from typing import Any, Literal, Required, TypedDict
 from pulumi import Input
 
 __all__ = [
+    "ArtifactArgs",
     "BackupArgs",
     "BmcArgs",
     "ClusterArgs",
     "ConsulArgs",
     "DiskArgs",
+    "DnsChallengeArgs",
     "DockerHostArgs",
     "DockerStackArgs",
     "FirewallArgs",
@@ -41,6 +43,14 @@ __all__ = [
     "VlanArgs",
     "VolumeBackupsArgs",
 ]
+
+
+class ArtifactArgs(TypedDict, total=False):
+    sha256: Input[str | None]
+    sha256_arm64: Input[str | None]
+    sha256_url: Input[str | None]
+    url: Required[Input[str]]
+    version: Required[Input[str]]
 
 
 class BackupArgs(TypedDict, total=False):
@@ -96,6 +106,13 @@ class DiskArgs(TypedDict, total=False):
     kind: Input[Literal["hdd", "ssd", "nvme"] | None]
     model: Input[str]
     size: Input[int | str | Mapping[str, Any] | None]
+
+
+class DnsChallengeArgs(TypedDict, total=False):
+    credentials: Required[Input[str]]
+    provider: Required[Input[str]]
+    resolvers: Input[Sequence[str]]
+    zones: Input[Sequence[str]]
 
 
 class DockerHostArgs(TypedDict, total=False):
@@ -218,8 +235,10 @@ class HostSettingsArgs(TypedDict, total=False):
 class HttpsArgs(TypedDict, total=False):
     ca: Input[str | None]
     certificates: Input[Sequence[OwnCertificateArgs]]
+    dns: Input[DnsChallengeArgs | None]
     email: Required[Input[str]]
     image: Input[str]
+    lego: Input[ArtifactArgs | None]
     options: Input[Sequence[str | int]]
     ports: Input[Sequence[int | str]]
     server: Input[str]

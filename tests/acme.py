@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import json
 import os
 import socket
@@ -19,6 +20,30 @@ import httpx
 
 from tests.waiting import wait_for
 from tools.acme import acme_programs
+
+_KNOT = """\
+server:
+  listen: {address}@53
+  rundir: {folder}
+log:
+  - target: stderr
+    any: info
+database:
+  storage: {folder}
+key:
+  - id: orders
+    algorithm: hmac-sha256
+    secret: {secret}
+acl:
+  - id: challenges
+    key: orders
+    action: update
+    update-type: [TXT]
+zone:
+  - domain: test
+    storage: {folder}
+    acl: challenges
+"""
 
 
 @contextmanager
@@ -63,7 +88,8 @@ class Pebble(ExitStack):
         self._certificate, self._key = self_signed(folder, "pebble", f"IP:{address}")
         self.settings = {"server": f"https://{address}:14000/dir", "ca": self._certificate.read_text()}
 
-    def start(self) -> Pebble:
+    def start(self, resolver: str = "") -> Pebble:
+        """Start both servers. With a `resolver`, Pebble asks that DNS server instead of its own."""
         folder, address, programs = self._folder, self._address, acme_programs()
         unused = [f"-{option}=" for option in ("defaultIPv4", "defaultIPv6", "http01", "https01", "tlsalpn01")]
         dns = [programs / "pebble-challtestsrv", f"-dns01={address}:8053", f"-management={address}:8055", *unused]
@@ -72,7 +98,7 @@ class Pebble(ExitStack):
         pair = {"certificate": str(self._certificate), "privateKey": str(self._key)}
         (folder / "pebble.json").write_text(json.dumps({"pebble": ports | pair}))
         predictable = {"PEBBLE_VA_NOSLEEP": "1", "PEBBLE_AUTHZREUSE": "0", "PEBBLE_WFE_NONCEREJECT": "0"}
-        pebble = [programs / "pebble", "-config=pebble.json", f"-dnsserver={address}:8053"]
+        pebble = [programs / "pebble", "-config=pebble.json", f"-dnsserver={resolver or f'{address}:8053'}"]
         self.enter_context(running(folder / "pebble.log", *pebble, **predictable))
         wait_for("Pebble listens", lambda: all(listens(address, port) for port in (8055, 14000, 15000)))
         root = httpx.get(f"https://{address}:15000/roots/0", verify=trusting(self._certificate), trust_env=False)
@@ -93,6 +119,43 @@ class Pebble(ExitStack):
     @property
     def accounts(self) -> int:
         return (self._folder / "pebble.log").read_text().count("accounts in memory")
+
+
+class Knot(ExitStack):
+    """The DNS server of the zone `test`. It accepts changes of TXT records (RFC 2136) from the holder of its key.
+
+    :ivar variables: the credentials for lego's provider `rfc2136`.
+    """
+
+    def __init__(self, folder: Path, address: str) -> None:
+        super().__init__()
+        folder.mkdir()
+        self._folder, self._address, self.server = folder, address, f"{address}:53"
+        self.secret = base64.b64encode(os.urandom(32)).decode()
+        self.variables = {
+            "RFC2136_NAMESERVER": self.server,
+            "RFC2136_TSIG_KEY": "orders",
+            "RFC2136_TSIG_ALGORITHM": "hmac-sha256.",
+            "RFC2136_TSIG_SECRET": self.secret,
+            "RFC2136_POLLING_INTERVAL": "1",
+        }
+
+    def start(self, *records: str) -> Knot:
+        """Serve the zone, with further lines like `shop A 127.0.0.11`."""
+        folder, address = self._folder, self._address
+        zone = ["$ORIGIN test.", "$TTL 1", "@ SOA ns ops 1 60 60 60 1", "@ NS ns", f"ns A {address}", *records]
+        (folder / "test.zone").write_text("\n".join(zone) + "\n")
+        (folder / "knot.conf").write_text(_KNOT.format(folder=folder, address=address, secret=self.secret))
+        self.enter_context(running(folder / "knot.log", "/usr/sbin/knotd", "--config", folder / "knot.conf"))
+        wait_for("Knot has its zone", lambda: "] loaded, serial" in self._log() and listens(address, 53))
+        return self
+
+    @property
+    def updates(self) -> int:
+        return self._log().count("DDNS, finished")
+
+    def _log(self) -> str:
+        return (self._folder / "knot.log").read_text()
 
 
 @dataclass(frozen=True)

@@ -28,6 +28,7 @@ STORED = {
     "METALSWARM_SECRET_TLS": _KEY.format("planted4external"),
     "METALSWARM_SECRET_OPS": "http://127.0.0.1:9/planted4webhook",
     "METALSWARM_SECRET_S3": "AWS_ACCESS_KEY_ID=shop\nAWS_SECRET_ACCESS_KEY=planted4s3/+=\n",
+    "METALSWARM_SECRET_DNS": "CF_DNS_API_TOKEN=planted4dns\n",
 }
 _DOTENV, _ENV_FILE, _OLD_ENV_FILE = "planted4dotenv", "postgres://shop:planted4url@db/shop", _ODD.format("planted4old")
 _FILES = {
@@ -74,6 +75,7 @@ def plant(project: Path) -> dict[str, Any]:
     fleet["clusters"]["blue"] |= {
         "stacks": {"shop": shop, "wiki": {"files": "wiki/stack.yaml"}},
         "notify": "ops",
+        "https": {"email": "ops@shop.test", "dns": {"provider": "cloudflare", "credentials": "dns"}},
         "backup": {"automatic": False, "volumes": {"to": "s3:https://s3.test/shop", "credentials": "s3"}},
     }
     return fleet
@@ -85,7 +87,7 @@ def printed(*more: str) -> str:
     lines = [f"#7 0.21 {line}" for secret in secrets for line in secret.splitlines()]
     quoted = [form(secret) for secret in secrets for form in (json.dumps, repr, shlex.quote, _in_url)]
     alone = ["planted4bmc", "planted4registry", "planted4s3/+=", "planted4url", "planted4file", "planted4build"]
-    return "\n".join([*lines, *quoted, *alone])
+    return "\n".join([*lines, *quoted, *alone, "planted4dns"])
 
 
 def _in_url(secret: str) -> str:

@@ -54,6 +54,10 @@ def proxy_stack(cluster: ClusterSpec, root: Path, values: Mapping[str, str], pro
         return None
     # The file uses none of these, but a change must start a release, whose last step renews the certificates.
     inputs = {"issuer": f"{https.server} {https.email} {https.ca}"}
+    if https.dns:
+        inputs["dns"] = f"{https.dns} {values.get(https.dns.credentials)}"
+    if https.lego:
+        inputs["lego"] = str(https.lego)
     notes = []
     if https.certificates:
         from metalswarm.compose.own_certificates import read_own_certificates  # cryptography is slow to load

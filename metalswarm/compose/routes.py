@@ -24,6 +24,8 @@ _NETWORK_LABELS = ("traefik.docker.network", "traefik.swarm.network")
 # so every time. Traefik varies the pause at random, which breaks that rhythm. Its other means do harm: the passive
 # health check drops a task that answers 500, and the strategy `p2c` prefers a dead task to one with open requests.
 _ATTEMPTS, _PAUSE = 30, "100ms"
+# A router's default priority is the length of its rule. Each exact name has more, also than a trial of the wildcard.
+_WILDCARD_PRIORITY = 10
 
 _Settings = Mapping[str, Any]
 
@@ -40,6 +42,10 @@ def is_domain(text: str) -> bool:
     return bool(_DOMAIN_NAME.fullmatch(text))
 
 
+def is_wildcard(text: str) -> bool:
+    return text.startswith("*.") and is_domain(text[2:])
+
+
 def split_list(label: str) -> list[str]:
     return label.lower().replace(",", " ").split()
 
@@ -49,7 +55,7 @@ def parse_routes(label: str) -> list[Route]:
     routes = []
     for entry in split_list(label):
         domain, _, port = entry.partition(":")
-        if not (is_domain(domain) and re.fullmatch("[1-9][0-9]{0,4}", port) and int(port) <= 65535):
+        if not (is_domain(domain.removeprefix("*.")) and re.fullmatch("[1-9][0-9]{0,4}", port) and int(port) <= 65535):
             return []
         routes.append(Route(domain, int(port)))
     return routes
@@ -91,8 +97,10 @@ def _connect_stack(stack: str, normal: _Settings) -> _Settings:
 
 def _connect(name: str, service: _Settings) -> _Settings:
     labels = service_labels(service)
-    generated = dict(_traefik_labels(name, parse_routes(labels.get(DOMAIN, ""))))
-    generated[CERTIFICATES] = ",".join(sorted({*_secure_domains(generated | labels)}))
+    routes = parse_routes(labels.get(DOMAIN, ""))
+    generated = dict(_traefik_labels(name, routes))
+    wildcards = (route.domain for route in routes if is_wildcard(route.domain))
+    generated[CERTIFICATES] = ",".join(sorted({*_secure_domains(generated | labels), *wildcards}))
     written = {key: value for key, value in service["deploy"]["labels"].items() if key.lower() not in _NETWORK_LABELS}
     added = {key: value for key, value in generated.items() if key not in labels}
     return {
@@ -106,13 +114,27 @@ def _traefik_labels(service: str, routes: list[Route]) -> Iterator[tuple[str, st
     yield "traefik.enable", "true"
     for port in sorted({route.port for route in routes}):
         name = f"{service.lower().replace('.', '_')}-{port}"
-        rule = " || ".join(f"Host(`{route.domain}`)" for route in routes if route.port == port)
-        yield f"traefik.http.routers.{name}.rule", rule
-        yield f"traefik.http.routers.{name}.service", name
-        yield f"traefik.http.routers.{name}.middlewares", f"{name}-retry"
+        domains = [route.domain for route in routes if route.port == port]
+        if exact := [f"Host(`{domain}`)" for domain in domains if not is_wildcard(domain)]:
+            yield from _router_labels(name, name, exact)
+        if wildcards := [*map(_wildcard_matcher, filter(is_wildcard, domains))]:
+            yield from _router_labels(f"{name}-wildcard", name, wildcards)
+            yield f"traefik.http.routers.{name}-wildcard.priority", str(_WILDCARD_PRIORITY)
         yield f"traefik.http.middlewares.{name}-retry.retry.attempts", str(_ATTEMPTS)
         yield f"traefik.http.middlewares.{name}-retry.retry.initialinterval", _PAUSE
         yield f"traefik.http.services.{name}.loadbalancer.server.port", str(port)
+
+
+def _router_labels(router: str, service: str, matchers: list[str]) -> Iterator[tuple[str, str]]:
+    yield f"traefik.http.routers.{router}.rule", " || ".join(matchers)
+    yield f"traefik.http.routers.{router}.service", service
+    yield f"traefik.http.routers.{router}.middlewares", f"{service}-retry"
+
+
+def _wildcard_matcher(wildcard: str) -> str:
+    """Match one label, as the certificate does. The pattern ends without `$`, which Compose would interpolate."""
+    zone = wildcard.removeprefix("*").replace(".", r"\.")
+    return rf"HostRegexp(`^[^.]+{zone}\z`)"
 
 
 def _secure_domains(labels: Mapping[str, str]) -> Iterator[str]:

@@ -11,6 +11,8 @@ from metalswarm.compose.digest import digest_with
 from metalswarm.compose.document import entries, read_document
 from metalswarm.compose.source import Source
 from metalswarm.compose.variables import substitute
+from metalswarm.features.https.credentials import with_method
+from metalswarm.features.https.plan import FEATURE as HTTPS
 from metalswarm.features.notify.plan import FEATURE as NOTIFY
 from metalswarm.features.notify.spec import read_urls
 from metalswarm.features.schedules.plan import FEATURE as SCHEDULES
@@ -39,7 +41,7 @@ def with_timers(fleet: Fleet, scheduling: Collection[str], credentials: Credenti
     """Return the fleet from which the inputs of `HostReady` are made.
 
     :param scheduling: ids of the clusters with scheduled jobs.
-    :raises SettingsError: a secret of `notify` is missing, or is no URL.
+    :raises SettingsError: a secret of `notify` or `https.dns` is missing or malformed.
     """
     hosts = {}
     for name, host in fleet.hosts.items():
@@ -49,5 +51,7 @@ def with_timers(fleet: Fleet, scheduling: Collection[str], credentials: Credenti
         if spec := NOTIFY.spec(fleet, name):
             digest = digest_with(credentials.seed(), ["metalswarm/notify", *read_urls(spec, credentials)])
             features[NOTIFY.name] = encode(replace(spec, digest=digest))
+        if role := HTTPS.spec(fleet, name):
+            features[HTTPS.name] = encode(with_method(role, credentials))
         hosts[name] = replace(host, features=features)
     return replace(fleet, hosts=hosts)

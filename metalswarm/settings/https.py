@@ -6,10 +6,11 @@ import re
 from dataclasses import dataclass
 from typing import Annotated
 
+from metalswarm.settings.artifact import Download
 from metalswarm.settings.fields import Cidr, Line, Profile, Url
 from metalswarm.settings.rules import Rules, Setting, as_written, problem
 
-__all__ = ["LETS_ENCRYPT", "HttpsSpec", "OwnCertificate"]
+__all__ = ["LETS_ENCRYPT", "DnsChallenge", "HttpsSpec", "OwnCertificate"]
 
 LETS_ENCRYPT = "https://acme-v02.api.letsencrypt.org/directory"
 
@@ -49,6 +50,27 @@ def _port(value: str) -> str:
     return port[1] + (port[2] or "/tcp")
 
 
+def _provider(name: str) -> str:
+    if not re.fullmatch(r"[a-z0-9][a-z0-9-]*", name):
+        raise problem("is not the code of a DNS provider", "a code from lego's list, like cloudflare or rfc2136")
+    if name == "manual":
+        raise problem("needs a person for each renewal", "a provider with an API, or exec with your own script")
+    return name
+
+
+def _zone(name: str) -> str:
+    if not re.fullmatch(r"[a-z0-9-]+(\.[a-z0-9-]+)*\.?", name, re.ASCII | re.IGNORECASE):
+        raise problem("is not a DNS zone", "a name like example.net, which includes its subdomains and wildcards")
+    return name.lower().removesuffix(".")
+
+
+def _resolver(value: str) -> str:
+    server = re.fullmatch(r"([A-Za-z0-9][A-Za-z0-9.-]*|\[[0-9A-Fa-f:.]+\])(?::([1-9][0-9]{0,4}))?", value)
+    if not server or int(server[2] or 53) > 65535:
+        raise problem("is not a DNS server", "like 192.0.2.53, ns1.example.net:5353 or [2001:db8::53]")
+    return f"{server[1]}:{server[2] or 53}"
+
+
 _Port = Annotated[str, Rules(_port, before=as_written, schema={"type": ["integer", "string"]})]
 
 
@@ -65,6 +87,22 @@ class OwnCertificate(Setting):
 
 
 @dataclass(frozen=True)
+class DnsChallenge(Setting):
+    """Validation of domains by DNS records, for wildcards and for sites that the internet cannot reach.
+
+    :ivar provider: code of one of lego's DNS providers, like `cloudflare` or `rfc2136`.
+    :ivar credentials: profile of the secret with that provider's variables, as lines like `NAME=value`.
+    :ivar zones: only the domains in these zones are validated by DNS, and all others on port 80; default: all domains.
+    :ivar resolvers: DNS servers that lego asks for the zone and its new record; default: the managers' resolvers.
+    """
+
+    provider: Annotated[str, Rules(_provider)]
+    credentials: Profile
+    zones: tuple[Annotated[str, Rules(_zone)], ...] = ()
+    resolvers: tuple[Annotated[str, Rules(_resolver)], ...] = ()
+
+
+@dataclass(frozen=True)
 class HttpsSpec(Setting):
     """Traefik on the managers, with automatic certificates.
 
@@ -77,6 +115,8 @@ class HttpsSpec(Setting):
     :ivar ports: more ports to publish on the managers, for entry points in `options`, like `5432` or `443/udp`.
     :ivar subnet: subnet of the proxy's network; default: one from `swarm.address_pool`. A change stops the proxies and
         all routed services, then starts them again.
+    :ivar dns: validate domains by DNS records instead of requests to port 80.
+    :ivar lego: download of the ACME client lego, version 4 or 5; default: the distribution's package.
     """
 
     email: Annotated[str, Rules(_email)]
@@ -87,3 +127,5 @@ class HttpsSpec(Setting):
     options: tuple[Annotated[Line, Rules(_option)], ...] = ()
     ports: tuple[_Port, ...] = ()
     subnet: Cidr | None = None
+    dns: DnsChallenge | None = None
+    lego: Download | None = None

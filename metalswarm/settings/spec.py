@@ -298,7 +298,8 @@ class ClusterSpec:
         declared = self.workloads.get("secrets", {})
         of_workloads = (name for name in declared if isinstance(declared, list) or not declared[name])
         keys = (own.key for own in self.https.certificates) if self.https else ()
-        return frozenset(filter(None, (*of_workloads, *in_files, *its_own, *keys)))
+        dns = self.https.dns.credentials if self.https and self.https.dns else ""
+        return frozenset(filter(None, (*of_workloads, *in_files, *its_own, *keys, dns)))
 
 
 @dataclass(frozen=True)

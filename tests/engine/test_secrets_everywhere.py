@@ -23,6 +23,7 @@ from pathlib import Path
 
 from metalswarm.debug_log import logged
 from metalswarm.deployment.deploy import read_stacks
+from metalswarm.features.https.host import Host
 from metalswarm.providers import hook
 from metalswarm.runtime.provider.process import process
 from tests.engine.fakemetal import links  # replaces all hosts
@@ -42,6 +43,7 @@ class Hook(hook.HookProvider):
 
 
 hook.HookProvider = Hook
+Host.after_return = lambda self: None  # the hosts have no SSH
 """
 
 

@@ -54,7 +54,7 @@ def test_status_shows_no_secret_in_the_error_or_the_output_of_a_task(ctx, monkey
 
 
 def test_no_message_log_report_or_comment_has_a_secret(ctx, tmp_path, log, capsys):
-    assert len(leaks(PRINTED)) == 16
+    assert len(leaks(PRINTED)) == 17
     read_stacks(ctx)
     Session().progress(PRINTED)
     Session().warn(PRINTED)
@@ -90,7 +90,7 @@ def test_no_notification_has_a_secret(world, watch):
 
 
 def test_no_image_gets_a_secret(ctx):
-    (build,) = read_stacks(ctx)[0].builds
+    (build,) = (build for source in read_stacks(ctx) for build in source.builds)
     build.recipe.context.copy_to(ctx.folder / "context")
     files = [file for file in (ctx.folder / "context").rglob("*") if file.is_file()]
     assert files

@@ -16,6 +16,18 @@ trap 'exit 130' HUP INT TERM
 
 installed() { [ "$(dpkg-query --show --showformat '${db:Status-Status}' "$1" 2>/dev/null)" = installed ]; }
 
+# Tests start servers of their own. The mask keeps the package from starting one.
+want_server() {
+    wanted="$wanted $1"
+    shift
+    for unit; do
+        if [ "$(systemctl show --value --property LoadState "$unit" 2>/dev/null)" = not-found ]; then
+            masked="$masked $unit"
+            systemctl mask --runtime "$unit"
+        fi
+    done
+}
+
 installed dnsmasq-base || wanted="$wanted dnsmasq-base"
 installed rsync || wanted="$wanted rsync"
 installed nftables || wanted="$wanted nftables"
@@ -23,16 +35,8 @@ installed python3-venv || wanted="$wanted python3-venv"
 installed restic || wanted="$wanted restic"
 # Ubuntu has Chromium only as a snap, which a container cannot install.
 if ! installed chromium && grep -qs '^ID=debian' /etc/os-release; then wanted="$wanted chromium fonts-dejavu-core"; fi
-if ! installed openssh-server; then
-    wanted="$wanted openssh-server"
-    # Tests start servers of their own. The mask keeps the package from starting one.
-    for unit in ssh.service ssh.socket; do
-        if [ "$(systemctl show --value --property LoadState "$unit" 2>/dev/null)" = not-found ]; then
-            masked="$masked $unit"
-            systemctl mask --runtime "$unit"
-        fi
-    done
-fi
+installed openssh-server || want_server openssh-server ssh.service ssh.socket
+installed knot || want_server knot knot.service
 if [ -n "$wanted" ]; then
     echo "installing Debian packages:$wanted"
     apt-get -qq update

@@ -14,6 +14,7 @@ from metalswarm.compose.routes import (
     NETWORK,
     is_domain,
     is_routed,
+    is_wildcard,
     parse_routes,
     service_labels,
     split_list,
@@ -22,7 +23,7 @@ from metalswarm.compose.schedules import is_scheduled
 from metalswarm.compose.traefik_labels import is_definition
 from metalswarm.features.firewall.published import firewalls_of
 from metalswarm.features.https.collisions import check_collisions
-from metalswarm.features.https.program.settings import CHALLENGE_PORT
+from metalswarm.features.https.program.settings import CHALLENGE_PORT, is_in_zones
 from metalswarm.features.https.proxy_checks import check_proxy
 from metalswarm.features.https.router_checks import certificates_of, check_routers
 from metalswarm.settings.https import LETS_ENCRYPT, HttpsSpec
@@ -45,7 +46,7 @@ def check_services(checked: CheckedCluster) -> Iterator[str]:
     for service in routed:
         _check_reachable(service)
         _check_entry_points(service, https)
-        yield from _certificates(service)
+        yield from _certificates(service, checked.cluster.name, https)
     yield from check_routers(routed, https)
     yield from check_collisions(routed)
     yield from check_proxy(checked, https, routed)
@@ -90,7 +91,7 @@ def _check_domains(services: Sequence[CheckedService]) -> None:
         if label is None:
             continue
         if not (routes := parse_routes(label)):
-            allowed = "shop.example.net:8000 with the container's port, or several with commas; no wildcards"
+            allowed = "shop.example.net:8000 with the container's port, *.example.net:8000, or several with commas"
             service.refuse((*_LABELS, DOMAIN), "is not a domain with a port", allowed, value=label)
         for route in routes:
             if owner := owners.get(route.domain):
@@ -136,17 +137,30 @@ def _check_entry_points(service: CheckedService, https: HttpsSpec) -> None:
             service.refuse((*_LABELS, key), "is not an entry point of the proxy", allowed, value=value)
 
 
-def _certificates(service: CheckedService) -> Iterator[str]:
+def _certificates(service: CheckedService, cluster: str, https: HttpsSpec) -> Iterator[str]:
     domains = certificates_of(service)
     for domain in domains:
-        if not is_domain(domain):
-            service.refuse((*_LABELS, CERTIFICATES), "is not a domain", "domains without wildcards", value=domain)
+        if not (is_domain(domain) or is_wildcard(domain)):
+            service.refuse((*_LABELS, CERTIFICATES), "is not a domain", "domains and wildcards", value=domain)
+        # The user's own certificates may cover any domain.
+        elif is_wildcard(domain) and not (_uses_dns(https, domain) or https.certificates):
+            label = DOMAIN if domain in service_labels(service.settings).get(DOMAIN, "").lower() else CERTIFICATES
+            key = f"clusters.{cluster}.https.dns"
+            allowed = f"its zone in `{key}.zones`" if https.dns else f"a DNS provider in `{key}`"
+            service.refuse((*_LABELS, label), "is a wildcard, which only DNS can validate", allowed, value=domain)
     if domains:
         yield f"{service.stack.name}: {service.name} asks for HTTPS on {', '.join(domains)}"
 
 
+def _uses_dns(https: HttpsSpec, domain: str) -> bool:
+    return https.dns is not None and is_in_zones(domain, https.dns.zones)
+
+
 def _closed_to_issuer(checked: CheckedCluster, https: HttpsSpec) -> Iterator[str]:
     if https.server != LETS_ENCRYPT or https.certificates:
+        return
+    domains = (domain for service in checked.services for domain in certificates_of(service))
+    if https.dns and all(_uses_dns(https, domain) for domain in domains):
         return
     firewalls = firewalls_of(checked.fleet, checked.cluster.id)
     if closed := [name for name in checked.cluster.managers if name in firewalls and firewalls[name].limits("80/tcp")]:

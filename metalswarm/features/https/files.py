@@ -10,15 +10,19 @@ from metalswarm.host.script import HostScript
 
 HOME = "/var/lib/metalswarm-https"
 SETTINGS = f"{HOME}/settings.json"
+LEGO_FOLDER = f"{HOME}/lego"
 COMMAND = HostScript(
     "metalswarm-https",
     f'#!/bin/sh\nexec python3 -IS {HOME} "$@"\n',
     installed="/usr/local/sbin/metalswarm-https",
 )
-_MODULES = ("consul", "inspection", "main", "orders", "plan", "proxy", "routes", "settings", "store", "swarm")
+_MODULES = (
+    *("consul", "inspection", "lego", "main", "orders", "plan"),
+    *("proxy", "rehearsal", "routes", "settings", "store", "swarm"),
+)
 PROGRAM = program_files(
     HOME,
-    (*ENGINE_MODULES, *(f"features/https/program/{name}" for name in _MODULES)),
+    (*ENGINE_MODULES, "masking", *(f"features/https/program/{name}" for name in _MODULES)),
     main="features.https.program.main",
 )
 _API_ROUTER = {"rule": "PathPrefix(`/api`)", "entryPoints": ["metalswarm"], "service": "api@internal"}

@@ -3,27 +3,42 @@
 from __future__ import annotations
 
 import json
-from dataclasses import asdict
+from collections.abc import Collection
+from dataclasses import asdict, dataclass, field
 
 from metalswarm.compose.names import HTTPS, PROXY_DIRECTORY
 from metalswarm.consul import spec as consul
+from metalswarm.context import Context
 from metalswarm.errors import HostError
 from metalswarm.features.contract import OnHost
 from metalswarm.features.demotion import postpone_until_demotion
+from metalswarm.features.https.client import lego_path, missing_programs, provide_lego, remove_other_downloads
+from metalswarm.features.https.credentials import read_variables, with_method
 from metalswarm.features.https.files import COMMAND, HOME, PROGRAM, PROXY_FILES, SETTINGS, TIMERS, UNITS
-from metalswarm.features.https.plan import State
-from metalswarm.features.https.program.settings import Settings
+from metalswarm.features.https.managers import connect, usable_managers
+from metalswarm.features.https.plan import FEATURE, State
+from metalswarm.features.https.program.settings import DNS_VARIABLES, Settings
 from metalswarm.features.https.spec import HttpsRole
-from metalswarm.host.package_managers import packages_of
 from metalswarm.host.script import HostScript
 from metalswarm.host.service import UNIT_FOLDER, ensure_active, ensure_units, observe_units, remove_unit
+from metalswarm.parallel import in_parallel
 from metalswarm.pki.secrets import derive
-from metalswarm.ssh.session import File, Ssh
+from metalswarm.settings.credentials import Credentials
+from metalswarm.settings.https import HttpsSpec
+from metalswarm.settings.spec import Fleet
+from metalswarm.ssh.session import File
 from metalswarm.wait import Deadline
 
 # The proxy's directory itself stays: a proxy that still runs would not see a new one.
 _EMPTY_PROXY = f"rm -rf {PROXY_DIRECTORY}/*"
 _AFTER_DEMOTION = HostScript.load(__package__, "after_demotion.sh")
+
+
+@dataclass
+class Unprepared:
+    """The managers that have refused the settings in this run. A release need not wait for them."""
+
+    errors: dict[str, HostError] = field(default_factory=dict)
 
 
 class Host(OnHost[HttpsRole, State]):
@@ -37,20 +52,37 @@ class Host(OnHost[HttpsRole, State]):
             return State.MISSING
         if contents != [text.encode() for text in wanted.values()]:
             return State.OTHER_FILES
-        if missing_programs(self.ssh):
+        if missing_programs(self.ssh, self.spec):
             return State.NO_PROGRAM
         units = observe_units(self.ssh, *TIMERS).values()
         return State.INSTALLED if all(unit.up and unit.enabled for unit in units) else State.STOPPED
 
-    def prepare(self) -> None:
-        deadline = self.ctx.run.deadline(self.ctx.fleet.deadlines.packages)
-        for name in missing_programs(self.ssh) if self.spec else ():
+    @classmethod
+    def before_update(cls, ctx: Context, old: Fleet, erased: Collection[str]) -> None:
+        """Refuse another lego or provider on the running managers. All others are tested when they are prepared."""
+
+        def test(host: str) -> None:
+            role = FEATURE.spec(ctx.fleet, host)
+            assert role is not None
             try:
-                packages_of(self.ssh).ensure(name, "*", deadline, pin=False)
-            except HostError as error:
-                if name == "lego":
-                    error.next_step += ". If the distribution has no such package, install lego 4 as /usr/bin/lego"
-                raise
+                ssh = connect(ctx, host)
+            except HostError:
+                return
+            provide_lego(ctx, ssh, role, settings_of(role))
+
+        for cluster in ctx.fleet.clusters.values():
+            former = old.clusters.get(cluster.id)
+            if cluster.https and former and _method_of(former.https) != _method_of(cluster.https):
+                in_parallel(test, sorted({*usable_managers(ctx, cluster)} & {*former.hosts} - {*erased}))
+
+    def prepare(self) -> None:
+        if self.spec is None:
+            return
+        try:
+            provide_lego(self.ctx, self.ssh, self.spec, settings_of(self.spec))
+        except HostError as error:
+            self.ctx.shared(Unprepared).errors[self.host] = error
+            raise
 
     def apply(self) -> str:
         if self.spec:
@@ -78,6 +110,7 @@ class Host(OnHost[HttpsRole, State]):
         ensure_units(ssh, UNITS, files, enabled=TIMERS)
         for unit in TIMERS:
             ensure_active(ssh, unit, deadline=self._deadline(), restarted=True)
+        remove_other_downloads(ssh, role)
 
     def _remove(self) -> None:
         remove_unit(self.ssh, *UNITS, deadline=self._deadline())
@@ -97,7 +130,9 @@ class Host(OnHost[HttpsRole, State]):
     def _files(self, role: HttpsRole) -> dict[str, str]:
         return {
             COMMAND.installed: COMMAND.text,
-            SETTINGS: render_settings(role),
+            # The credentials come first, because a release begins as soon as it finds the new settings.
+            f"{HOME}/{DNS_VARIABLES}": json.dumps(read_variables(role, self.ctx.credentials)),
+            SETTINGS: render_settings(role, self.ctx.credentials),
             f"{HOME}/key": derive(self.ctx.credentials.seed(role.seed_number), role.cluster, "https").hex(),
             **PROGRAM,
             **PROXY_FILES,
@@ -107,14 +142,12 @@ class Host(OnHost[HttpsRole, State]):
         return self.ctx.run.deadline(self.ctx.fleet.deadlines.ready)
 
 
-def missing_programs(ssh: Ssh) -> list[str]:
-    return ssh.script(
-        "for name in lego openssl python3; do command -v $name >/dev/null || echo $name; done"
-    ).stdout.split()
+def _method_of(https: HttpsSpec | None) -> object:
+    return https and (https.dns, https.lego)
 
 
-def render_settings(role: HttpsRole) -> str:
-    return json.dumps(asdict(settings_of(role)), indent=2)
+def render_settings(role: HttpsRole, credentials: Credentials) -> str:
+    return json.dumps(asdict(settings_of(with_method(role, credentials))), indent=2)
 
 
 def settings_of(role: HttpsRole) -> Settings:
@@ -132,4 +165,9 @@ def settings_of(role: HttpsRole) -> Settings:
         consul_port=consul.HTTPS_PORT,
         consul_ca=f"{consul.TLS_FOLDER}/ca.pem",
         token_header=consul.TOKEN_HEADER,
+        lego=lego_path(role),
+        dns_provider=role.dns.provider if role.dns else "",
+        dns_zones=list(role.dns.zones if role.dns else ()),
+        dns_resolvers=list(role.dns.resolvers if role.dns else ()),
+        method=role.method,
     )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
 from enum import StrEnum
 from urllib.parse import urlsplit
@@ -33,18 +34,34 @@ class Https(Feature[HttpsRole, State]):
             return Line("the HTTPS certificates and their keys are deleted, and their renewal is removed")
         issuer = f"{urlsplit(new.server).netloc} (account {new.email})"
         if old is None:
-            return Line(f"lego, openssl and python3 are installed, to obtain HTTPS certificates from {issuer}")
+            lego = f"lego {new.lego.version} is downloaded, and" if new.lego else "lego,"
+            how = f", by DNS records at {new.dns.provider}" if new.dns else ""
+            return Line(f"{lego} openssl and python3 are installed, to obtain HTTPS certificates from {issuer}{how}")
+        changes = [*_method_changes(old, new)]
         if old.server != new.server:
-            return Line(f"the HTTPS certificates are replaced with new ones from {issuer}")
-        if old.seed_number != new.seed_number:
-            return Line(f"the HTTPS certificates are replaced with new ones from {issuer}, which have new keys")
-        if replace(old, proxies=new.proxies) == new:
-            return Line("the list of HTTPS proxies is updated")
-        return Line(f"the renewal of HTTPS certificates from {issuer} is updated")
+            changes.append(f"the HTTPS certificates are replaced with new ones from {issuer}")
+        elif old.seed_number != new.seed_number:
+            changes.append(f"the HTTPS certificates are replaced with new ones from {issuer}, which have new keys")
+        elif replace(old, proxies=new.proxies) == new:
+            changes.append("the list of HTTPS proxies is updated")
+        return Line("; ".join(changes) or f"the renewal of HTTPS certificates from {issuer} is updated")
 
     def plan(self, spec: HttpsRole | None, seen: State) -> Plan:
         wanted = State.INSTALLED if spec else State.MISSING
         return Plan(() if seen is wanted else (Difference(NAME, f"its certificate service {seen}"),))
+
+
+def _method_changes(old: HttpsRole, new: HttpsRole) -> Iterator[str]:
+    if old.lego != new.lego:
+        yield f"lego {new.lego.version} is downloaded" if new.lego else "the distribution's lego is installed and used"
+    if new.dns is None:
+        if old.dns:
+            yield "HTTPS certificates are validated on port 80 again, and the DNS provider's credentials are deleted"
+    elif old.dns != new.dns:
+        which = f" in {', '.join(new.dns.zones)}" if new.dns.zones else ""
+        yield f"HTTPS certificates{which} are validated by DNS records at {new.dns.provider}; valid ones stay"
+    elif old.method != new.method and old.lego == new.lego:
+        yield f"the DNS provider {new.dns.provider} gets the new value of secret {new.dns.credentials}"
 
 
 FEATURE = Https()

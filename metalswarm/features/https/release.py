@@ -9,9 +9,9 @@ from functools import partial
 
 from metalswarm.compose.own_certificates import KeyPair, read_own_certificates
 from metalswarm.context import Context
-from metalswarm.errors import HostError
+from metalswarm.errors import HostError, MetalError
 from metalswarm.features.https.files import COMMAND, HOME, SETTINGS
-from metalswarm.features.https.host import render_settings
+from metalswarm.features.https.host import Unprepared, render_settings
 from metalswarm.features.https.managers import ask_managers, connect, read_log, usable_managers
 from metalswarm.features.https.plan import FEATURE
 from metalswarm.features.https.program.plan import Certificate
@@ -42,13 +42,15 @@ def _obstacle(ctx: Context, host: str) -> str:
     """Return why a manager is not ready. A dead one does not hold up a release, and gets a warning after it."""
     role = FEATURE.spec(ctx.fleet, host)
     assert role is not None
+    if refused := ctx.shared(Unprepared).errors.get(host):
+        raise MetalError(f"the release has stopped, because {refused.what}", host=host, next_step=refused.next_step)
     try:
         ssh = connect(ctx, host)
     except HostError:
         return ""
     try:
         settings, joined = ssh.read_all(SETTINGS, f"{HOME}/{JOINED}")
-        if settings != render_settings(role).encode():
+        if settings != render_settings(role, ctx.credentials).encode():
             return "its certificate service is missing or has other settings"
         if joined is None:
             COMMAND.run(ssh, "join")

@@ -22,6 +22,7 @@ def assign_roles(fleet: Fleet, problems: Problems) -> Fleet:
         proxies = tuple(sorted(addresses.values()))
         for name, address in addresses.items():
             role = HttpsRole(cluster.id, https.email, https.server, https.ca or "", address, proxies, fleet.seed_number)
+            role = replace(role, dns=https.dns, lego=https.lego)
             hosts[name] = replace(hosts[name], features={**hosts[name].features, NAME: encode(role)})
     problems.raise_if_any()
     return replace(fleet, hosts=hosts)

@@ -12,6 +12,7 @@ from metalswarm.compose.checked import CheckedService
 from metalswarm.compose.names import WARNING
 from metalswarm.compose.routes import CERTIFICATES, is_domain, service_labels, split_list
 from metalswarm.compose.traefik_labels import Definition, definitions_in, hosts_in, without_values
+from metalswarm.features.https.program.plan import wildcard_for
 from metalswarm.settings.https import HttpsSpec
 
 _SEVERAL_VALUES = re.compile(r"\b(Host|HostRegexp|HostSNI|Path|PathPrefix|Method|ClientIP)\s*\(\s*``\s*,\s*``", re.I)
@@ -113,7 +114,7 @@ def _missing_certificates(service: CheckedService, router: Definition, certified
     ]
     domains = dict.fromkeys(filter(is_domain, [*hosts_in(router.rule), *map(str.lower, listed)]))
     begin = f"{service.stack.name}: {WARNING}the router {router.name} of {service.name} gets no certificate"
-    if missing := [domain for domain in domains if domain not in certified]:
+    if missing := [domain for domain in domains if not {domain, wildcard_for(domain)} & {*certified}]:
         yield f"{begin} for {', '.join(missing)}. List all domains in `{CERTIFICATES}` of `deploy.labels`"
     elif not certificates_of(service) and not domains and "host" in without_values(router.rule).lower():
         yield f"{begin}, because its rule names no domain. List its domains in `{CERTIFICATES}` of `deploy.labels`"

@@ -4,15 +4,20 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from metalswarm.settings.artifact import Artifact
+from metalswarm.settings.https import DnsChallenge
+
 NAME = "https"
 
 
 @dataclass(frozen=True)
 class HttpsRole:
-    """`email`, `server` and `ca` are those of the configuration.
+    """`email`, `server`, `ca`, `dns` and `lego` are those of the configuration.
 
     :ivar cluster: its id.
     :ivar proxies: addresses of all its managers.
+    :ivar method: digest of `dns`, its secret and `lego`; empty without them. The configuration lacks it, and
+        `with_method` adds it, so that a new secret starts an update.
     """
 
     cluster: str
@@ -22,3 +27,6 @@ class HttpsRole:
     address: str
     proxies: tuple[str, ...]
     seed_number: int
+    dns: DnsChallenge | None = None
+    lego: Artifact | None = None
+    method: str = ""

@@ -40,8 +40,14 @@ class DomainStatus:
             step = f"replace its file and key in `clusters.{cluster}.https.certificates`, and run `pulumi up`"
             return Problem(f"{cluster}: {report.fault}", step)
         if report.fault or not report.expires:
-            renew = on_host(self.host, f"{COMMAND.installed} renew {domain}")
+            word = f'"{domain}"' if "*" in domain else domain
+            renew = on_host(self.host, f"{COMMAND.installed} renew {word}")
             step = f"when {domain} leads to port 80 of the managers, run {renew}. The cluster also retries by itself"
+            if report.by_dns:
+                step = (
+                    f"when the DNS provider publishes records for {domain}, run {renew}. If the fault is in "
+                    f"`clusters.{cluster}.https.dns` or its secret, correct it and run `pulumi up` instead"
+                )
             return Problem(f"{cluster}: {report.fault or f'{domain} has no certificate yet'}", step)
         if self.lagging:
             what = f"{cluster}: the current certificate for {domain} is not served by {', '.join(self.lagging)}"

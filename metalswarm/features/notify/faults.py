@@ -44,6 +44,8 @@ _ORDER_ERRORS = (
     r"the orders under Consul's lock did not finish|metalswarm-https has failed with \w+",
     r"no proxy forwards challenges on port 80|no certificates for reserved names",
     r"lego cannot be started|lego ended with status \d+|did not finish within \d+ s",
+    r"lego is neither version 4 nor 5|a wildcard needs `https\.dns`|unrecognized DNS provider",
+    r"credentials information are missing|error presenting token|time limit exceeded",
     r"could not resolve",
     r"\b(rateLimited|unauthorized|rejectedIdentifier|invalidContact|connection|caa|dns|tls|serverInternal)(?= ::)",
     r"connection refused|no such host|timeout|certificate signed by unknown authority",

@@ -252,6 +252,7 @@ class Machine:
             "features.floating.host.resume": None,
             "features.https.host.ensure_active": None,
             "features.https.host.missing_programs": [],
+            "features.https.host.provide_lego": None,
             "features.https.host.observe_units": {},
             "features.network.host.observe_facts": SimpleNamespace(nics=()),
             "features.network.trial.refuse_removal": None,

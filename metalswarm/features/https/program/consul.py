@@ -15,6 +15,8 @@ from pathlib import Path
 from .settings import HttpsError, Settings
 
 _LOCK_TIMEOUT = "5m"
+# The holder waits for the DNS records of one domain after the other.
+_LOCK_TIMEOUT_WITH_DNS = "50m"
 
 
 @dataclass(frozen=True)
@@ -54,7 +56,8 @@ class Consul:
             "CONSUL_CACERT": settings.consul_ca,
             "CONSUL_HTTP_TOKEN": self._token(),
         }
-        options = ["-shell=false", "-child-exit-code", f"-timeout={_LOCK_TIMEOUT}"]
+        timeout = _LOCK_TIMEOUT_WITH_DNS if settings.dns_provider else _LOCK_TIMEOUT
+        options = ["-shell=false", "-child-exit-code", f"-timeout={timeout}"]
         locked = [settings.consul_binary, "lock", *options, f"{settings.prefix}lock", *command]
         if subprocess.run(locked, env=environment, check=False).returncode:
             raise HttpsError("the orders under Consul's lock did not finish")

@@ -16,6 +16,7 @@ from urllib.parse import quote, urlsplit
 
 from metalswarm.features.timers.engine import Engine, EngineError
 
+from .plan import example_of
 from .routes import (
     API_PORT,
     PROXY_SERVICE,
@@ -164,6 +165,7 @@ def _visit_all(address: str, services: list[RoutedService], report: RouteReport)
 def _visit(address: str, url: str) -> tuple[int, bytes, bool] | None:
     """Return the status, the start of a server error's body, and whether it has a type; None without a response."""
     parts = urlsplit(url)
+    name = example_of(parts.netloc)
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE  # `report` checks the certificates
     try:
@@ -171,8 +173,8 @@ def _visit(address: str, url: str) -> tuple[int, bytes, bool] | None:
     except OSError as error:
         raise HttpsError(f"the proxy does not accept connections on port 443 of {address}: {error}") from error
     try:
-        with link, closing(HTTPConnection(parts.netloc)) as proxy:
-            proxy.sock = tls.wrap_socket(link, server_hostname=parts.netloc)
+        with link, closing(HTTPConnection(name)) as proxy:
+            proxy.sock = tls.wrap_socket(link, server_hostname=name)
             proxy.request("GET", parts.path, headers={"User-Agent": "metalswarm"})
             answer = proxy.getresponse()
             body = answer.read(64) if answer.status > 500 else b""

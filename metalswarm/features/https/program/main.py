@@ -9,6 +9,7 @@ join             prove that this host may share certificates, and fetch them
 sync             exchange certificates with Consul
 follow           do that every 5 seconds until it fails; a timer starts this again
 own              replace the user's own certificates with those on standard input
+rehearse         test lego and its DNS provider with the variables on standard input, and print the result as JSON
 forget           delete everything in Consul
 """
 
@@ -23,8 +24,9 @@ from pathlib import Path
 
 from .inspection import inspect_routes
 from .orders import await_proxies, due_domains, order
-from .plan import OWN, DomainReport, day
+from .plan import OWN, DomainReport, day, wildcard_for
 from .proxy import serves_another
+from .rehearsal import rehearse
 from .settings import JOINED, HttpsError, Settings
 from .store import Store, write_file
 from .swarm import wanted_domains
@@ -35,9 +37,9 @@ _FOLLOW_SECONDS = 5
 
 
 def renew(store: Store, *forced: str) -> None:
-    domains = wanted_domains(store.settings)
+    domains = _subjects(store)
     if unknown := sorted({*forced} - {*domains}):
-        raise HttpsError(f"no service has the domain {unknown[0]}; known: {', '.join(domains) or 'none'}")
+        raise HttpsError(f"no service needs a certificate for {unknown[0]}; known: {', '.join(domains) or 'none'}")
     obstacle = ""
     try:
         store.sync()
@@ -61,33 +63,41 @@ def renew(store: Store, *forced: str) -> None:
 
 def order_under_lock(store: Store, *forced: str) -> None:
     store.sync()  # the last holder of the lock may have done the work
-    domains = forced or due_domains(store.records(), wanted_domains(store.settings))
+    domains = forced or due_domains(store.records(), _subjects(store))
     if not domains:
         return
-    if not await_proxies(store):
-        raise HttpsError("no proxy forwards challenges on port 80, so nothing was ordered")
-    for domain in domains:
+    possible = [*filter(store.settings.uses_dns, domains)]
+    if len(possible) < len(domains) and await_proxies(store):
+        possible = [*domains]
+    for domain in possible:
         _log(f"{domain}: {order(store, domain) or 'has a new certificate'}")
+    if len(possible) < len(domains):
+        raise HttpsError("no proxy forwards challenges on port 80, so nothing was ordered there")
     await_proxies(store)
 
 
 def report(store: Store) -> None:
     records, reports = store.records(), []
-    for domain in wanted_domains(store.settings):
+    for domain in _subjects(store):
         fault = records.fault(domain, time.time(), _read_obstacle(store))
+        by_dns = store.settings.uses_dns(domain)
         if certificates := records.certificates(domain):
             expires = day(min(certificate.ends for certificate in certificates))
             is_stale = serves_another(store.settings.address, domain, certificates)
-            has_ipv6 = records.attempt(domain).has_ipv6
-            reports.append(DomainReport(domain, expires, bool(records.own(domain)), is_stale, fault, has_ipv6))
+            is_own, has_ipv6 = bool(records.own(domain)), records.attempt(domain).has_ipv6
+            reports.append(DomainReport(domain, expires, is_own, is_stale, fault, has_ipv6, by_dns))
         else:
-            reports.append(DomainReport(domain, fault=fault))
+            reports.append(DomainReport(domain, fault=fault, by_dns=by_dns))
     sys.stdout.write(json.dumps([*map(asdict, reports)], indent=2) + "\n")
 
 
 def routes(store: Store, *services: str) -> None:
     records, wanted = store.records(), wanted_domains(store.settings)
-    result = inspect_routes(store.settings, services, lambda domain: domain in wanted or bool(records.own(domain)))
+
+    def is_certified(domain: str) -> bool:
+        return domain in wanted or wildcard_for(domain) in wanted or bool(records.own(domain))
+
+    result = inspect_routes(store.settings, services, is_certified)
     sys.stdout.write(json.dumps(result and asdict(result), indent=2) + "\n")
 
 
@@ -110,6 +120,15 @@ def replace_own(store: Store) -> None:
     store.sync()
     if certificates != store.records().entries.get(OWN):
         store.save(OWN, certificates)
+
+
+def print_verdict(store: Store) -> None:
+    sys.stdout.write(json.dumps(asdict(rehearse(store.settings, json.load(sys.stdin)))) + "\n")
+
+
+def _subjects(store: Store) -> list[str]:
+    """Return the domains that each have a certificate for themselves."""
+    return store.records().without_covered(wanted_domains(store.settings), store.settings.uses_dns)
 
 
 def _write_faults(store: Store, domains: list[str]) -> None:
@@ -141,6 +160,7 @@ _COMMANDS: dict[str, Callable[..., object]] = {
     "sync": Store.sync,
     "follow": follow,
     "own": replace_own,
+    "rehearse": print_verdict,
     "forget": lambda store: store.consul.delete_all(),
 }
 

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import os
-import re
+import json
 import secrets
 import socket
 import ssl
@@ -13,13 +12,14 @@ import time
 from dataclasses import asdict, replace
 from pathlib import Path
 
-from .plan import CHALLENGE, Attempt, Certificate, Records, is_refused_by
+from .lego import Lego
+from .plan import CHALLENGE, Attempt, Certificate, Records, example_of, is_refused_by
 from .proxy import has_marker
-from .settings import HttpsError, Settings
+from .settings import DNS_VARIABLES, HttpsError
 from .store import Store, write_file
 
 _PROXY_SECONDS = 40
-_LEGO_SECONDS = 120
+_HTTP_SECONDS, _DNS_SECONDS = 120, 1200
 
 
 def due_domains(records: Records, domains: list[str]) -> list[str]:
@@ -66,41 +66,33 @@ def _obtain(store: Store, domain: str) -> None:
     settings, records = store.settings, store.records()
     if is_refused_by(settings.server, domain):
         raise HttpsError("Let's Encrypt issues no certificates for reserved names")
-    account = records.account(settings.email)
+    if domain.startswith("*.") and not settings.uses_dns(domain):
+        raise HttpsError("a wildcard needs `https.dns` for its zone")
+    by_dns = settings.uses_dns(domain)
+    lego = Lego.find(settings, json.loads(Path(settings.home, DNS_VARIABLES).read_text()) if by_dns else {})
+    account = records.account(settings.email, lego.major)
     with tempfile.TemporaryDirectory(dir=settings.home) as directory:
         work = Path(directory)
         for path, text in records.entries.get(account, {}).items():
             write_file(work / path, text)
         try:
-            _run_lego(settings, work, domain)
+            lego.order(work, domain, _DNS_SECONDS if by_dns else _HTTP_SECONDS)
             store.save(records.name("certificate", domain), asdict(_read_certificate(work, domain)))
             store.save(records.name("seed", domain), {"number": settings.seed_number})
         finally:  # servers also limit the number of new accounts
-            files = filter(Path.is_file, work.glob("accounts/**/*"))
-            store.save(account, {str(file.relative_to(work)): file.read_text() for file in files})
+            if _is_registered(work):
+                files = filter(Path.is_file, work.glob("accounts/**/*"))
+                store.save(account, {str(file.relative_to(work)): file.read_text() for file in files})
 
 
-def _run_lego(settings: Settings, work: Path, domain: str) -> None:
-    environment = dict(os.environ)
-    if settings.ca:
-        write_file(work / "ca.pem", settings.ca)
-        environment["LEGO_CA_CERTIFICATES"] = str(work / "ca.pem")
-    account = ["--accept-tos", f"--email={settings.email}", f"--server={settings.server}", f"--path={work}"]
-    command = ["lego", *account, f"--domains={domain}", "--http", f"--http.port={settings.challenge_address}", "run"]
-    try:
-        subprocess.check_output(command, env=environment, stderr=subprocess.STDOUT, text=True, timeout=_LEGO_SECONDS)
-    except subprocess.CalledProcessError as error:
-        last_line = error.output.strip().rpartition("\n")[2].strip()
-        reason = re.sub(r"^[\d/]+ [\d:]+ |^\[\S+\] |acme: error: \d+ :: |urn:ietf:params:acme:error:", "", last_line)
-        raise HttpsError(reason[:400] or f"lego ended with status {error.returncode}") from error
-    except subprocess.TimeoutExpired as error:
-        raise HttpsError(f"the order at {settings.server} did not finish within {_LEGO_SECONDS} s") from error
-    except OSError as error:
-        raise HttpsError(f"lego cannot be started: {error.strerror}") from error
+def _is_registered(work: Path) -> bool:
+    """lego 5 writes an account before it registers it. If that fails, it never tries again with these files."""
+    return any(json.loads(file.read_text()).get("registration") for file in work.glob("accounts/*/*/account.json"))
 
 
 def _read_certificate(work: Path, domain: str) -> Certificate:
-    chain, key = ((work / "certificates" / f"{domain}.{kind}").read_text() for kind in ("crt", "key"))
+    name = domain.replace("*", "_")
+    chain, key = ((work / "certificates" / f"{name}.{kind}").read_text() for kind in ("crt", "key"))
     dates = subprocess.check_output(["openssl", "x509", "-noout", "-dates"], input=chain, text=True)
     begins, ends = (ssl.cert_time_to_seconds(line.partition("=")[2]) for line in dates.splitlines())
     return Certificate(chain, key, [domain], begins, ends)
@@ -108,6 +100,6 @@ def _read_certificate(work: Path, domain: str) -> Certificate:
 
 def _resolve(domain: str) -> str:
     try:
-        return " ".join(sorted({str(row[4][0]) for row in socket.getaddrinfo(domain, 80)}))
+        return " ".join(sorted({str(row[4][0]) for row in socket.getaddrinfo(example_of(domain), 80)}))
     except (OSError, UnicodeError):
         return ""

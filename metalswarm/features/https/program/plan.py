@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import re
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import urlsplit
@@ -31,7 +31,7 @@ class Certificate:
     ends: float
 
     def covers(self, domain: str) -> bool:
-        return domain in self.names or f"*.{domain.partition('.')[2]}" in self.names
+        return domain in self.names or wildcard_for(domain) in self.names
 
     @property
     def renews(self) -> float:
@@ -72,15 +72,18 @@ class Records:
     """The entries that the managers share, as one with this ACME server reads them.
 
     :ivar seed_number: whoever had an earlier seed could read the private keys of its time.
+    :ivar method: each has its own attempts, so that corrected credentials are tried at once.
     """
 
     entries: Mapping[str, Any]
     server: str
     seed_number: int = 1
+    method: str = ""
 
     def name(self, kind: str, subject: str) -> str:
         """Return an entry's name. Managers that disagree about the server must not undo each other's work."""
-        return f"{kind}/{subject}/{hashlib.sha256(self.server.encode()).hexdigest()[:12]}"
+        scope = self.server + (self.method if kind == "attempt" else "")
+        return f"{kind}/{subject}/{hashlib.sha256(scope.encode()).hexdigest()[:12]}"
 
     def attempt(self, domain: str) -> Attempt:
         return Attempt(**self.entries.get(self.name("attempt", domain), {}))
@@ -89,26 +92,45 @@ class Records:
         return [certificate for certificate in self._all_own() if certificate.covers(domain)]
 
     def certificates(self, domain: str) -> list[Certificate]:
-        """Return those that a proxy may serve. That of a former server stays until it has a successor."""
+        """Return those that a proxy may serve. That of a former server stays until it has a successor.
+
+        A newer wildcard replaces the domain's own certificate, which is then no longer renewed.
+        """
         if own := self.own(domain):
             return own
-        if issued := self._issued(domain):
-            return [issued]
-        former = [entry for name, entry in self.entries.items() if name.startswith(f"certificate/{domain}/")]
-        return sorted((Certificate(**entry) for entry in former), key=lambda certificate: certificate.begins)[-1:]
+        subjects = (domain, wildcard_for(domain))
+        prefixes = tuple(f"certificate/{subject}/" for subject in subjects)
+        usable = [*filter(None, map(self._issued, subjects))] or [
+            Certificate(**entry) for name, entry in self.entries.items() if name.startswith(prefixes)
+        ]
+        return [max(usable, key=lambda certificate: certificate.begins)] if usable else []
 
     def served(self) -> list[Certificate]:
         domains = sorted({name.split("/")[1] for name in self.entries if name.startswith("certificate/")})
-        return self._all_own() + [self.certificates(domain)[0] for domain in domains if not self.own(domain)]
+        issued = {domain: self.certificates(domain)[0] for domain in domains if not self.own(domain)}
+        return self._all_own() + [certificate for domain, certificate in issued.items() if domain in certificate.names]
+
+    def without_covered(self, domains: list[str], uses_dns: Callable[[str], bool]) -> list[str]:
+        """Leave out the domains for which one of the wildcards is ordered."""
+        wildcards = {domain for domain in domains if domain.startswith("*.") and uses_dns(domain)}
+        return [
+            domain
+            for domain in domains
+            if domain in wildcards or wildcard_for(domain) not in wildcards or self.own(domain)
+        ]
 
     def needs_order(self, domain: str, now: float) -> bool:
         issued = self._issued(domain)
         has_old_key = self.entries.get(self.name("seed", domain), {"number": 1})["number"] < self.seed_number
         return not self.own(domain) and (issued is None or now >= issued.renews or has_old_key)
 
-    def account(self, email: str) -> str:
-        """Return the name of the ACME account's entry. Its key can order certificates, so each seed has its own."""
-        return self.name("account", email.encode().hex() + (f"-{self.seed_number}" if self.seed_number > 1 else ""))
+    def account(self, email: str, lego_major: int = 4) -> str:
+        """Return the name of the ACME account's entry. Its key can order certificates, so each seed has its own.
+
+        The versions of lego cannot read each other's files.
+        """
+        seed, lego = f"-{self.seed_number}" if self.seed_number > 1 else "", "-lego5" if lego_major == 5 else ""
+        return self.name("account", email.encode().hex() + seed + lego)
 
     def fault(self, domain: str, now: float, obstacle: str = "") -> str:
         """Return an empty text if all is well, or if the first order has no result yet.
@@ -140,6 +162,7 @@ class DomainReport:
     :ivar expires: the last day of its certificate; empty without one.
     :ivar is_stale: the host's proxy serves another certificate.
     :ivar has_ipv6: DNS gave an IPv6 address at its last order.
+    :ivar by_dns: its orders are validated by DNS.
     """
 
     domain: str
@@ -148,6 +171,16 @@ class DomainReport:
     is_stale: bool = False
     fault: str = ""
     has_ipv6: bool = False
+    by_dns: bool = False
+
+
+def wildcard_for(domain: str) -> str:
+    return f"*.{domain.partition('.')[2]}"
+
+
+def example_of(domain: str) -> str:
+    """Return a name that a request can have. For a wildcard, it is one that no other route is likely to claim."""
+    return domain.replace("*", "metalswarm-check")
 
 
 def is_refused_by(server: str, domain: str) -> bool:

@@ -9,7 +9,7 @@ from contextlib import closing
 from http.client import HTTPConnection, HTTPException
 from typing import Any
 
-from .plan import CHALLENGE, Certificate, Records
+from .plan import CHALLENGE, Certificate, Records, example_of
 
 _CHALLENGES = "/.well-known/acme-challenge/"
 _PRIORITY = 1_000_000
@@ -55,8 +55,9 @@ def serves_another(address: str, domain: str, certificates: list[Certificate]) -
     """Return True if a proxy presents none of these certificates. A drained host has no proxy."""
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE  # it is compared byte for byte
+    name = example_of(domain)
     try:
-        with socket.create_connection((address, 443), 5) as link, tls.wrap_socket(link, server_hostname=domain) as safe:
+        with socket.create_connection((address, 443), 5) as link, tls.wrap_socket(link, server_hostname=name) as safe:
             presented = safe.getpeercert(binary_form=True)
     except ConnectionRefusedError:
         return False

@@ -19,7 +19,9 @@ REJECTED, CLOSED, PARTLY_CLOSED, UNANSWERED = "rejected", "closed", "partly clos
 _ROUTER_SECTIONS = {"http": "routers", "tcp": "tcpRouters", "udp": "udpRouters"}
 _SERVICE_SECTIONS = {"http": "services", "tcp": "tcpServices"}
 _HOSTS = re.compile(r"(?<![!\w])host(?:sni|header)?\(([^)]*)\)", re.IGNORECASE)
-_DOMAIN = re.compile(r"""[`"]([a-z0-9][a-z0-9-]*(?:\.[a-z0-9-]+)+)[`"]""")
+_DOMAIN = re.compile(r"""[`"]((?:\*\.)?[a-z0-9][a-z0-9-]*(?:\.[a-z0-9-]+)+)[`"]""")
+# The matcher that `metalswarm.domain` writes for a wildcard.
+_WILDCARD = re.compile(r"HostRegexp\(`\^\[\^\.\]\+((?:\\\.[a-z0-9-]+)+)\\z`\)")
 _ONLY_A_PREFIX = re.compile(r"""[\s()|]*(?:&&\s*PathPrefix\([`"](/[!-~]*?)[`"]\))?[\s()]*""")
 # Traefik's own error pages. Unlike the same words from an application, the first two have no Content-Type.
 _PROXY_ERRORS = {(502, b"Bad Gateway", False), (504, b"Gateway Timeout", False), (503, b"no available server\n", True)}
@@ -133,7 +135,7 @@ class RoutedService:
         for _, router in self.routers():
             is_secure = router and router.get("tls") is not None and not router["tls"].get("passthrough")
             if router and is_secure and router.get("status") != "disabled":
-                yield router
+                yield {**router, "rule": _with_plain_wildcards(router.get("rule", ""))}
 
     def _entry(self, section: str, name: str) -> Entry | None:
         entries = self.traefik.get(section, {}).items()
@@ -194,6 +196,10 @@ def proxy_address(task: Entry) -> str:
 def is_proxy_error(status: int, body: bytes, has_type: bool) -> bool:
     """Tell Traefik's failure from an application's error. With the router in use, a 404 is the application's."""
     return (status, body, has_type) in _PROXY_ERRORS
+
+
+def _with_plain_wildcards(rule: str) -> str:
+    return _WILDCARD.sub(lambda matcher: "Host(`*{}`)".format(matcher[1].replace("\\", "")), rule)
 
 
 def _domains(rule: str) -> list[str]:

@@ -2,11 +2,19 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Sequence
+from dataclasses import dataclass, field
 
 CHALLENGE_PORT = 8402
 JOINED = "joined"
 """File of a manager that has had access to the certificates in Consul."""
+DNS_VARIABLES = "dns.json"
+"""File with the credentials of the DNS provider."""
+
+
+def is_in_zones(domain: str, zones: Sequence[str]) -> bool:
+    """Without zones, each domain counts."""
+    return not zones or any(f".{domain}".endswith(f".{zone}") for zone in zones)
 
 
 class HttpsError(Exception):
@@ -22,6 +30,9 @@ class Settings:
     :ivar seed_number: of the key that encrypts the entries in Consul.
     :ivar prefix: of those entries and of the lock.
     :ivar token_header: file with the host's Consul token, which a rotation rewrites.
+    :ivar lego: its path, or its name for the installed one.
+    :ivar dns_zones: empty for all domains.
+    :ivar method: differs for another lego, DNS provider or secret.
     """
 
     email: str
@@ -38,6 +49,14 @@ class Settings:
     consul_ca: str
     token_header: str
     docker_socket: str = "/run/docker.sock"
+    lego: str = "lego"
+    dns_provider: str = ""
+    dns_zones: list[str] = field(default_factory=list)
+    dns_resolvers: list[str] = field(default_factory=list)
+    method: str = ""
+
+    def uses_dns(self, domain: str) -> bool:
+        return bool(self.dns_provider) and is_in_zones(domain, self.dns_zones)
 
     @property
     def challenge_address(self) -> str:

@@ -35,7 +35,7 @@ class Store:
 
     def records(self) -> Records:
         entries = {name: entry.value for name, entry in self._load().items()}
-        return Records(entries, self.settings.server, self.settings.seed_number)
+        return Records(entries, self.settings.server, self.settings.seed_number, self.settings.method)
 
     def save(self, name: str, value: Any) -> None:
         """Write to the disk first, so that a new certificate outlasts a failure of Consul."""

@@ -10,7 +10,7 @@ from .settings import HttpsError, Settings
 
 _LABEL = "metalswarm.certificates"
 # Services that were deployed by other means have unchecked labels, and a domain becomes part of file names.
-_DOMAIN = re.compile(r"[a-z0-9][a-z0-9-]*(\.[a-z0-9-]+)+")
+_DOMAIN = re.compile(r"(\*\.)?[a-z0-9][a-z0-9-]*(\.[a-z0-9-]+)+")
 
 
 def wanted_domains(settings: Settings) -> list[str]:

@@ -32,7 +32,7 @@ from metalswarm.features.https.program.store import Store, write_file
 from metalswarm.features.https.spec import HttpsRole
 from metalswarm.features.notify.tick import CERTIFICATE_FAULTS
 from metalswarm.settings.https import HttpsSpec
-from tests.acme import Page, Pebble, listens, running, self_signed, visit
+from tests.acme import Knot, Page, Pebble, listens, running, self_signed, visit
 from tests.waiting import wait_for
 from tools.acme import traefik
 
@@ -185,13 +185,13 @@ class Manager:
         while not stopped.wait(1):
             subprocess.run([*self._command, "sync"], check=False)
 
-    def restart_proxy(self) -> None:
+    def restart_proxy(self, *options: str) -> None:
         self._proxy.close()
-        self._proxy.enter_context(self.cluster.swarm.proxy(self.address, self.home))
+        self._proxy.enter_context(self.cluster.swarm.proxy(self.address, self.home, *options))
 
     def run(self, *arguments: str, stdin: str = "", fails: bool = False) -> str:
         environment = os.environ | {"PATH": f"{self.cluster.programs.lego}:{os.environ['PATH']}"}
-        command = [*self._command, *arguments]
+        command = [*self.cluster.wrapper, *self._command, *arguments]
         done = subprocess.run(
             command, cwd=self.home, env=environment, input=stdin, capture_output=True, text=True, timeout=300
         )
@@ -218,12 +218,18 @@ class Manager:
 
 
 class Cluster(ExitStack):
-    def start(self, folder: Path, programs: SimpleNamespace) -> Cluster:
-        self.folder, self.programs = folder, programs
+    def start(self, folder: Path, programs: SimpleNamespace, dns: Knot | None = None) -> Cluster:
+        """Start all servers. With `dns`, that is the only resolver of Pebble and of the managers' program."""
+        self.folder, self.programs, self.dns, self.wrapper = folder, programs, dns, []
         self.enter_context(own_network())
+        if dns:
+            self.enter_context(dns).start(f"*.public A {ADDRESSES[1]}")
+            (folder / "resolv.conf").write_text(f"nameserver {dns.server.partition(':')[0]}\n")
+            script = 'mount --bind "$0" /etc/resolv.conf && exec "$@"'
+            self.wrapper = ["unshare", "--mount", "sh", "-c", script, str(folder / "resolv.conf")]
         self.swarm = self.enter_context(serving(Swarm(folder)))
         self.enter_context(serving(ThreadingHTTPServer(("127.0.0.1", APP_PORT), _Application)))
-        self.pebble = self.enter_context(Pebble(folder / "pebble", "127.0.0.1")).start()
+        self.pebble = self.enter_context(Pebble(folder / "pebble", "127.0.0.1")).start(dns.server if dns else "")
         certificate, _ = self_signed(folder, "consul", "DNS:localhost")
         tls, headers = ssl.create_default_context(cafile=certificate), {"X-Consul-Token": _MANAGEMENT}
         client = httpx.Client(

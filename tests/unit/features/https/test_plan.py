@@ -75,7 +75,8 @@ def test_status_warns_of_a_domain_whose_order_found_an_aaaa_record(monkeypatch, 
     monkeypatch.setattr(main, "wanted_domains", lambda settings: ["shop.test"])
     monkeypatch.setattr(main, "serves_another", lambda *given: False)
     monkeypatch.setattr(main, "_read_obstacle", lambda store: "")
-    main.report(SimpleNamespace(records=lambda: Records(entries, "ca"), settings=SimpleNamespace(address="")))
+    settings = SimpleNamespace(address="", uses_dns=lambda domain: False)
+    main.report(SimpleNamespace(records=lambda: Records(entries, "ca"), settings=settings))
     status = HttpsStatus("blue", {"n1": [DomainReport(**row) for row in json.loads(capsys.readouterr().out)]})
     assert any("AAAA record for shop.test" in line for line in status.lines()) == is_named
 

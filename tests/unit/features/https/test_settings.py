@@ -85,7 +85,10 @@ services: {web: {image: nginx}, front: {image: nginx, deploy: {labels: {metalswa
 @pytest.mark.parametrize(
     ("stacks", "words"),
     [
-        *(([domain(bad)], "is not a domain with a port") for bad in ("a.test", "*.a.test:80", "a.test:70000", "")),
+        *(
+            ([domain(bad)], "is not a domain with a port")
+            for bad in ("a.test", "a.*.test:80", "*.test:80", "a.test:70000", "")
+        ),
         ([domain(), domain("SHOP.test:81")], "is already a domain of service a_web"),
         ([WEB % "labels: {metalswarm.domain: 'a.test:80'}"], "the same label in `deploy.labels`"),
         ([WEB % "ports: ['443:443']"], "is in use by service https_proxy"),
