@@ -17,8 +17,8 @@ from metalswarm.wait import Run
 _VARIABLE = "METALSWARM_LAB_KERNEL"
 # User-mode Linux starts processes slowly, so dpkg would take minutes there.
 _INSTALLED = {
-    System.DEBIAN_12: ("docker.io", "rsync", "python3", "lego"),
-    System.DEBIAN_13: ("docker.io", "docker-cli", "rsync", "python3", "lego"),
+    System.DEBIAN_12: ("docker.io", "rsync", "python3", "lego", "wireguard-tools"),
+    System.DEBIAN_13: ("docker.io", "docker-cli", "rsync", "python3", "lego", "wireguard-tools"),
 }
 
 # Arguments: ROOT REPOSITORY PACKAGE...

@@ -16,6 +16,7 @@ from tools.docker import build_docker_plugin, docker_plugin
 from tools.environment import python_environment
 from tools.gobuild import go_program
 from tools.jobs import run_jobs
+from tools.kernel import kernel
 from tools.machine import require
 from tools.prepare import preparation
 from tools.pulumi import newest_pulumi, pulumi
@@ -78,6 +79,7 @@ COMMANDS: Mapping[str, Callable[[], Path | None]] = {
     "gitea-runner": gitea_runner,
     "dockerd": dockerd,
     "uutils": uutils,
+    "kernel": kernel,
     "consul": consul,
     "previous-consul": consul,  # its name in release 0.2
     "stackengine": stackengine,

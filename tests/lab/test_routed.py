@@ -7,6 +7,7 @@ from subprocess import check_output
 
 import pytest
 
+from lab.mirror import ensure_program
 from lab.router import ROUND_TRIP, Visitor
 from tests.lab.fleets import reinstall_all
 from tests.lab.internet import Capture, open_ports, public_address
@@ -14,7 +15,7 @@ from tests.lab.labs import small_lab, ssh, traces
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.full]
-COVERS = ("lab/router.py",)
+COVERS = ("lab/router.py", "tools/kernel.py")
 
 HOSTS = ("n1", "n2", "n3")
 SERVE = "systemd-run systemd-socket-activate --accept --inetd --listen 0.0.0.0:81 ss -Htn sport = :81"
@@ -44,3 +45,16 @@ def test_hosts_are_far_apart_and_one_is_behind_nat() -> None:
         assert "default" not in check_output(["ip", "-netns", spec.switch, "route"], text=True), "a way out of the lab"
         assert not lab.up()
     assert not any(traces(spec.name)[kind] for kind in ("namespaces", "links", "processes"))
+
+
+@pytest.mark.job("own_kernel")
+def test_the_built_kernel_has_what_a_private_network_needs(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("METALSWARM_LAB_KERNEL", str(ensure_program("kernel")))
+    with small_lab(hosts=1, routed=True, own_kernel=True) as lab:
+        reinstall_all(lab, ["n1"])
+        assert open_ports(lab.spec, Visitor.STRANGER, "n1", [22, 81]) == {22}
+        assert ssh(lab, "n1", "ip link add wg0 type wireguard && wg show interfaces") == "wg0"
+        ssh(lab, "n1", "apt-get -qq update && apt-get -qq install --yes --no-install-recommends nftables")
+        chain = "chain arrive { type filter hook prerouting priority 0; fib daddr type local ct state new counter; }"
+        assert "fib daddr" in ssh(lab, "n1", f"nft 'table inet check {{ {chain}; }}' && nft list table inet check")
+        assert "IP Virtual Server" in ssh(lab, "n1", "docker info >/dev/null && cat /proc/net/ip_vs")

@@ -14,6 +14,7 @@ from tools.cache import CACHE, ROOT, SHARED, ToolError, is_cached, say, usable
 from tools.gobuild import COMPILER_FLAGS
 from tools.golang import go_variables
 from tools.jobs import Job, run_jobs
+from tools.kernel import FOLDER as KERNEL_FOLDER
 from tools.machine import install_advice, missing_packages
 from tools.prepare import LOGS, PYTHON, preparation, tool
 from tools.testing.checkout import changed_files, commit_day, fingerprint, written_within
@@ -182,6 +183,10 @@ def _long(run: Run, folder: str | None, minutes: float | None, since: float | No
     else:
         os.environ.pop("METALSWARM_TEST_MODERN", None)
         jobs += [tool(name, name, seconds=300) for name in _MODERN]
+    if minutes and not is_cached(f"{KERNEL_FOLDER}/linux"):
+        groups = _without_built_kernel(run, groups)
+    elif any(group.needs_built_kernel for group in groups):
+        jobs.append(tool("kernel", "kernel", seconds=900))
     if _prepared(run, jobs):
         checks = [_of_group(group) for group in groups]
         until = (since or time.monotonic()) + minutes * 60 if minutes else None
@@ -203,6 +208,15 @@ def _without_modern_hosts(run: Run, groups: Sequence[Group]) -> list[Group]:
         if group.needs_modern_hosts:
             run.record(group.name, Result(left_out=group.size))
     return [group for group in groups if not group.needs_modern_hosts]
+
+
+def _without_built_kernel(run: Run, groups: Sequence[Group]) -> list[Group]:
+    """Return the groups that need no build of a kernel, and record the others as left out."""
+    for group in groups:
+        if group.needs_built_kernel:
+            say(f"{group.name} is left out. It needs `.venv/bin/python -m tools kernel`, which takes 25 CPU minutes.")
+            run.record(group.name, Result(left_out=group.size))
+    return [group for group in groups if not group.needs_built_kernel]
 
 
 def _groups(run: Run, suite: str, *paths: str) -> list[Group]:

@@ -24,13 +24,15 @@ _INGRESS, _APPLICATION_INGRESS = "lab/ingress (long)", "lab/application_ingress 
 """Jobs on hosts with their own kernel, which start processes slowly. Three such hosts fill both processors."""
 _TUTORIAL = "lab/tutorial (long)"
 """Job whose idle cluster needs up to one processor. Beside another job, it has too little left for its updates."""
+_THREE_SERVERS, _THREE_KERNELS = "lab/three_servers ordinary (long)", "lab/three_servers own_kernel (long)"
+"""Jobs in which one cluster goes through all steps of a guide, with a reboot of each host and a replacement."""
 _EMULATED = ("boot_host", "boot_parts", "console", "first_rack", "media", "netboot", "over_ssh", "production")
 _OWN_KERNEL = ("application_ingress", "own_kernel", "power_cut")
 
 
 def is_too_long(job: str, seconds: float) -> bool:
     exempt = (_PRODUCTION, _OVER_SSH, _ENVIRONMENTS, _APPLICATIONS, _INGRESS, _APPLICATION_INGRESS)
-    return seconds > _LONGEST and job not in exempt
+    return seconds > _LONGEST and job not in (*exempt, _THREE_SERVERS, _THREE_KERNELS)
 
 
 @dataclass(frozen=True)
@@ -59,7 +61,11 @@ class Group:
 
     @property
     def runs_alone(self) -> bool:
-        return self.name in (_PRODUCTION, _TUTORIAL, _INGRESS)
+        return self.name in (_PRODUCTION, _TUTORIAL, _INGRESS, _THREE_KERNELS)
+
+    @property
+    def needs_built_kernel(self) -> bool:
+        return self.name in (_THREE_KERNELS, "lab/routed own_kernel (long)")
 
     @property
     def needs_modern_hosts(self) -> bool:

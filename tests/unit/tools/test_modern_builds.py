@@ -1,4 +1,4 @@
-"""Which runs of the long tests build the programs of modern hosts."""
+"""Which runs of the long tests build the programs of modern hosts, and the kernel."""
 
 import os
 
@@ -10,6 +10,7 @@ from tools.testing.results import is_success
 from tools.testing.run import Run
 
 GROUPS = [Group("long", f"lab/{name}", f"tests/lab/test_{name}.py") for name in ("modern_host", "releases")]
+GROUPS += [Group("long", "lab/routed own_kernel", "tests/lab/test_routed.py")]
 
 
 @pytest.mark.parametrize(("minutes", "cached", "modern"), [(15, False, False), (15, True, True), (None, False, True)])
@@ -26,6 +27,7 @@ def test_a_time_budget_is_not_spent_on_builds(tmp_path, monkeypatch, minutes, ca
     commands._long(run, None, minutes, None)
 
     assert is_success(run.results)
-    assert ("dockerd" in prepared, "uutils" in prepared) == (modern, modern)
+    assert ("dockerd" in prepared, "uutils" in prepared, "kernel" in prepared) == (modern, modern, modern)
+    assert run.results["lab/routed own_kernel (long)"].left_out == (not modern)
     assert run.results["lab/modern_host (long)"].left_out == (not modern)
     assert (tmp_path / "kind").read_text() == ("yes\n" if modern else "no\n")
