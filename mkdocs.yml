@@ -25,6 +25,7 @@ nav:
   - index.md
   - Start:
       - tutorial.md
+      - rented-servers.md
       - concepts.md
       - demo.md
       - operations/project.md

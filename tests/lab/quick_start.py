@@ -12,6 +12,7 @@ import yaml
 from lab.api import Lab
 from lab.mirror import ensure_packages
 from lab.registry import busybox_root, write_image
+from lab.spec import LabSpec
 from metalswarm.settings.initial import first_fleet
 from metalswarm.settings.load import load_fleet
 from metalswarm.wait import Run
@@ -46,16 +47,20 @@ def add_site(stack: LabStack) -> dict[str, Any]:
     readme = Document(CHECKOUT / "README.md", (CHECKOUT / "README.md").read_text(encoding="utf-8"))
     (text,) = [block.text for block in readme.blocks if block.text.startswith("# site.yml")]
     services = yaml.safe_load(text)["services"]
-    name, _, tag = services["web"]["image"].partition(":")
-    spec = stack.lab.spec
+    offer_web_server(stack.lab.spec, services["web"]["image"])
+    stack.fleet["clusters"]["blue"]["stacks"] = {"site": "site.yml"}
+    write_site(stack, services)
+    return services
+
+
+def offer_web_server(spec: LabSpec, reference: str) -> None:
+    """Add a stand-in for a web server's image to the lab's mirror. It serves the container's root directory."""
+    name, _, tag = reference.partition(":")
     offer_images(spec)
     image = spec.directory / "mirror/images/library" / name
     if not image.exists():
         busybox = next(ensure_packages(spec.cache, spec.system, Run()).glob("busybox-static_*.deb"))
         write_image(image, [tag], [busybox_root(busybox)], {"Cmd": ["sh", "-c", _SERVE], "Env": ["PATH=/bin"]})
-    stack.fleet["clusters"]["blue"]["stacks"] = {"site": "site.yml"}
-    write_site(stack, services)
-    return services
 
 
 def write_site(stack: LabStack, services: dict[str, Any]) -> None:
