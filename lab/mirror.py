@@ -89,18 +89,19 @@ _INDEX_FORMAT = 2
 
 
 def ensure_packages(
-    cache: Path, system: System, run: Run, *, boot_host: bool = False, more: tuple[str, ...] = ()
+    cache: Path, system: System, run: Run, *, boot_host: bool = False, more: tuple[str, ...] = (), base: bool = True
 ) -> Path:
     """Return the folder with an apt repository for hosts of a system; a missing one is downloaded, about 60 MB.
 
     Packages of the hosts' image are left out.
 
     :param more: names of more packages.
+    :param base: with Docker Engine and the other packages that Metalswarm installs.
     :param boot_host: with all packages for a boot host, and those of the image, 250 MB more. RAM systems and emulated
         machines are not made of that image.
     """
     image = ensure_image(cache, system, run)
-    packages = _PACKAGES[system] + (_BOOT_HOST if boot_host else ()) + more
+    packages = (_PACKAGES[system] if base else ()) + (_BOOT_HOST if boot_host else ()) + more
 
     def make(partial: Path) -> None:
         run.progress(f"packages: fetching {', '.join(packages)} for {system}, and what they need")

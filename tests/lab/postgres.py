@@ -34,7 +34,8 @@ SERVICE = {
 def postgres_root(spec: LabSpec, folder: Path) -> Path:
     """Return a root file system for `docker import`, with only the libraries that the programs need."""
     base, tree = ensure_image(spec.cache, spec.system, Run()), folder / "tree"
-    for package in ensure_packages(spec.cache, spec.system, Run(), more=("postgresql-17",)).glob("*.deb"):
+    packages = ensure_packages(spec.cache, spec.system, Run(), more=("postgresql-17", "busybox-static"), base=False)
+    for package in packages.glob("*.deb"):
         if re.match("postgresql-|busybox|lib(?!llvm|perl|z3)", package.name):
             check_output(["dpkg-deb", "-x", package, tree])
     loader = next(base.glob("usr/lib/*-linux-gnu/ld-linux*"))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import ssl
 import subprocess
 import threading
@@ -73,10 +74,19 @@ class Clients(threading.Thread):
             self.rounds += 1
 
 
+def test_stackengine_has_every_node_and_every_node_knows_the_admins(stack: LabStack) -> None:
+    assert sorted(node["name"] for node in stack.stackengine("/api/nodes")) == HOSTS
+    for host in HOSTS:
+        admins = [node["name"] for node in stack.stackengine("/api/nodes", host=host) if node["role"] == "admin"]
+        assert sorted(admins) == MANAGERS, host
+    seen = json.loads(stack.metalswarm("status", "--json", "--stack", "dev").stdout)
+    assert seen["hosts"]["n4"]["manager"]["state"] == "member"
+
+
 def test_one_up_rotates_everything_under_clients_and_what_was_given_out_before_is_void(
     stack: LabStack, tmp_path: Path
 ) -> None:
-    stack.project.environment["METALSWARM_MANAGER_NEXT"] = NEXT_KEY
+    stack.project.environment |= {"METALSWARM_MANAGER_NEXT": NEXT_KEY, "METALSWARM_LOG": "debug"}
     old = context(stack, tmp_path / "old")
     assert all(answers(stack, host, old) for host in MANAGERS)
     tokens = set(stack.docker("/swarm")["JoinTokens"].values())
@@ -119,7 +129,8 @@ def test_one_up_rotates_everything_under_clients_and_what_was_given_out_before_i
     assert [stack.ssh(host, "systemctl show -P InvocationID consul") for host in HOSTS] == agents
     held = [MANAGER_KEY, NEXT_KEY, *tokens, *stack.docker("/swarm")["JoinTokens"].values(), *stack.derived_secrets()]
     state, said = stack.project.state_text(), "".join(stack.said)
-    assert not [secret for secret in held if secret in state or secret in said]
+    log = (stack.project.folder / ".metalswarm" / "debug.log").read_text()
+    assert not [secret for secret in held if secret in state or secret in said or secret in log]
     for host in HOSTS:
         processes = stack.ssh(host, "cat /proc/[0-9]*/cmdline 2>/dev/null | tr '\\0' ' '")
         assert not [secret for secret in held if secret in processes]

@@ -26,26 +26,33 @@ _C_LIBRARIES = ("ld-linux*", "lib[cmz].so.*", "libdl.*", "libpthread.*", "libres
 _START = {"Cmd": ["sh"], "Env": ["PATH=/usr/local/bin:/usr/bin:/bin"]}
 
 
-def offer_base_images(spec: LabSpec) -> Path:
-    """Add the images to the lab's mirror. Return a directory with Wagtail's new project and Miniflux's program."""
+def offer_base_images(spec: LabSpec, application: str) -> Path:
+    """Add an application's images to the lab's mirror. Return Wagtail's new project, or Miniflux's program."""
     key = hashlib.sha256(Path(__file__).read_bytes()).hexdigest()[:12]
-    made = made_once(spec.cache / f"applications-{key}", lambda directory: _make(spec, directory))
+    make = {"miniflux": _make_miniflux, "wagtail": _make_wagtail}[application]
+    made = made_once(spec.cache / f"{application}-{key}", lambda directory: make(spec, directory))
     offer_images(spec, "traefik", "postgres")
-    for name in ("debian", "python"):
-        put_link(spec.directory / "mirror/images/library" / name, made / "images" / name)
-    return made
+    for image in (made / "images").iterdir():
+        put_link(spec.directory / "mirror/images/library" / image.name, image)
+    return made / "project"
 
 
-def _make(spec: LabSpec, directory: Path) -> None:
+def _make_miniflux(spec: LabSpec, directory: Path) -> None:
+    system, root = ensure_image(spec.cache, spec.system, Run()), directory / "root"
+    _add_debian(root, system, ensure_packages(spec.cache, spec.system, Run()))
+    write_image(directory / "images/debian", ["trixie-slim"], [_archive(root)], _START)
+    shutil.rmtree(root)
+    _copy_miniflux(spec, directory / "project")
+
+
+def _make_wagtail(spec: LabSpec, directory: Path) -> None:
     system, root = ensure_image(spec.cache, spec.system, Run()), directory / "root"
     packages = ensure_packages(spec.cache, spec.system, Run())
     _add_debian(root, system, packages)
-    write_image(directory / "images/debian", ["trixie-slim"], [_archive(root)], _START)
     _add_python(root, system, packages)
-    _start_wagtail_project(root, directory / "wagtail")
+    _start_wagtail_project(root, directory / "project")
     write_image(directory / "images/python", ["3.13-slim"], [_archive(root)], _START)
     shutil.rmtree(root)
-    _copy_miniflux(spec, directory / "miniflux")
 
 
 def _add_debian(root: Path, system: Path, packages: Path) -> None:
@@ -92,8 +99,8 @@ def _start_wagtail_project(root: Path, project: Path) -> None:
 
 
 def _copy_miniflux(spec: LabSpec, project: Path) -> None:
-    package = next(ensure_packages(spec.cache, spec.system, Run(), more=("miniflux",)).glob("miniflux_*.deb"))
-    check_output(["dpkg-deb", "--extract", package, project])
+    packages = ensure_packages(spec.cache, spec.system, Run(), more=("miniflux",), base=False)
+    check_output(["dpkg-deb", "--extract", next(packages.glob("miniflux_*.deb")), project])
     (project / "usr/bin/miniflux").rename(project / "miniflux")
     for directory in filter(Path.is_dir, [*project.iterdir()]):
         shutil.rmtree(directory)

@@ -11,6 +11,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 import httpx
 
@@ -36,15 +37,19 @@ class Sites:
     pebble: Pebble
 
     def prepare(self) -> None:
-        """Make all hosts a cluster that finds the base images. The workstation gets buildx, but no engine."""
+        """Make all hosts a cluster that can build the applications."""
         fleet, hosts = self.stack.fleet, [machine.name for machine in self.stack.lab.spec.machines]
         fleet["pools"] = {"core": fleet["pools"]["core"] | {"hosts": hosts}}
         fleet["clusters"]["blue"] |= {"managers": ["n1"], "manager": {"driver": "none"}, "safe_updates": True}
-        spec, directory = self.stack.lab.spec, self.stack.project.folder / "buildx"
+        self.prepare_builds()
+
+    def prepare_builds(self) -> None:
+        """Let the hosts find the base images. The workstation gets buildx, but no engine."""
+        fleet, spec, directory = self.stack.fleet, self.stack.lab.spec, self.stack.project.folder / "buildx"
         # BuildKit uses a mirror without TLS only if it is named as insecure.
         mirror = {"registry-mirrors": [spec.mirror_url], "insecure-registries": [spec.mirror_url.split("/")[2]]}
         fleet["docker"].setdefault("daemon", {}).update(mirror)
-        packages = ensure_packages(spec.cache, System.DEBIAN_13, Run(), more=("docker-buildx",))
+        packages = ensure_packages(spec.cache, System.DEBIAN_13, Run(), more=("docker-buildx",), base=False)
         subprocess.run(["dpkg-deb", "--extract", next(packages.glob("docker-buildx_*.deb")), directory], check=True)
         self.stack.project.environment |= {
             "DOCKER_CONFIG": f"{directory}/usr/libexec/docker",
@@ -61,8 +66,8 @@ class Sites:
 
     def add(self, name: str, *, ipvs: bool = False) -> None:
         directory, application = self.stack.project.folder / name, APPLICATIONS[name]
-        for source in (offer_base_images(self.stack.lab.spec), Path(__file__).parent):
-            shutil.copytree(source / application, directory, dirs_exist_ok=True)
+        for source in (offer_base_images(self.stack.lab.spec, application), Path(__file__).parent / application):
+            shutil.copytree(source, directory, dirs_exist_ok=True)
         files = [f"{name}/compose.yaml"]
         if not ipvs:
             (self.stack.project.folder / "without-ipvs.yaml").write_text(json.dumps(_WITHOUT_IPVS))
@@ -113,10 +118,15 @@ class Sites:
                 yield bytes(1000)
                 time.sleep(1)
 
-        headers = {"Host": "cms.test", "Content-Length": str(1000 * parts)}
-        url, name = f"https://{self.stack.address('n1')}/upload", {"sni_hostname": "cms.test"}
-        with httpx.Client(verify=trusting(self.pebble.root), trust_env=False, timeout=60) as client:
-            return client.post(url, content=slowly(), headers=headers, extensions=name).raise_for_status().text
+        headers = {"Content-Length": str(1000 * parts)}
+        return self.request("cms", "POST", "/upload", content=slowly(), headers=headers).text
+
+    def request(self, name: str, method: str, path: str, **options: Any) -> httpx.Response:
+        """Send a site a request that must succeed."""
+        url, domain = f"https://{self.stack.address('n1')}{path}", f"{name}.test"
+        with httpx.Client(verify=trusting(self.pebble.root), headers={"Host": domain}, trust_env=False) as client:
+            answer = client.request(method, url, extensions={"sni_hostname": domain}, timeout=60, **options)
+        return answer.raise_for_status()
 
     def update_state(self, service: str) -> str:
         return self.stack.docker(f"/services/{service}").get("UpdateStatus", {}).get("State", "")
