@@ -38,7 +38,7 @@ def find_surface() -> dict[str, Any]:
     """Return the names of each kind, as a list or as lists by their owner."""
     schemas = {name: json.loads((ROOT / f"schema/{name}.json").read_text()) for name in ("fleet", "inventory")}
     settings = {name: setting_values(schema) for name, schema in schemas.items()}
-    commands = dict(_commands(typer.main.get_command(app)))
+    commands = dict(commands_of(typer.main.get_command(app)))
     values = {f"{file}: {path}": found for file in settings for path, found in settings[file].items()}
     choices = {f"{name} {word}": found for name in commands for word, found in commands[name].items() if found}
     return {
@@ -59,14 +59,14 @@ def _sorted(groups: dict[str, Any]) -> dict[str, list[Any]]:
     return {name: sorted(groups[name], key=str) for name in sorted(groups)}
 
 
-def _commands(command: Any, name: str = "metalswarm") -> Iterator[tuple[str, dict[str, list[str]]]]:
+def commands_of(command: Any, name: str = "metalswarm") -> Iterator[tuple[str, dict[str, list[str]]]]:
     """List each command with its flags and arguments, and the choices of each."""
     context = command.make_context(name, [], resilient_parsing=True)
     parameters = {word: one for one in command.get_params(context) for word in (*one.opts, *one.secondary_opts)}
     yield name, {word: _choices(one.type_descriptor.annotation) for word, one in parameters.items()}
     if hasattr(command, "list_commands"):
         for below in command.list_commands(context):
-            yield from _commands(command.get_command(context, below), f"{name} {below}")
+            yield from commands_of(command.get_command(context, below), f"{name} {below}")
 
 
 def _choices(annotation: Any) -> list[str]:

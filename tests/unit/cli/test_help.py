@@ -8,7 +8,7 @@ from typer.testing import CliRunner
 
 from metalswarm.cli.help import EXAMPLES, GROUPS
 from metalswarm.cli.main import app
-from tests.unit.test_released_surface import commands
+from tests.surface import commands_of
 
 ROOT = typer.main.get_command(app)
 
@@ -27,7 +27,7 @@ def test_each_command_has_one_line_in_its_group() -> None:
     assert "<bool>" not in text
 
 
-@pytest.mark.parametrize("name", [name for name, _ in commands(ROOT)][1:])
+@pytest.mark.parametrize("name", [name for name, _ in commands_of(ROOT)][1:])
 def test_a_subcommand_shows_an_example_and_no_noise(name: str) -> None:
     text = help_of(*name.split()[1:])
     assert name in text.partition("Example")[2]

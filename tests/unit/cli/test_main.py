@@ -14,7 +14,7 @@ from metalswarm.advice import naming_stack
 from metalswarm.cli import start
 from metalswarm.cli.main import app, main
 from metalswarm.errors import MetalError
-from tests.unit.test_released_surface import commands
+from tests.surface import commands_of
 
 
 def said(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], *arguments: str) -> str:
@@ -85,7 +85,7 @@ def test_an_installed_package_offers_no_commands_of_the_checkout(monkeypatch) ->
 
 def test_a_hint_names_the_stack_in_every_command_that_has_the_option() -> None:
     """`adopt` and `init` are left out: their option names a new stack."""
-    names = {name for name, flags in commands(typer.main.get_command(app)) if "--stack" in flags}
+    names = {name for name, flags in commands_of(typer.main.get_command(app)) if "--stack" in flags}
     names -= {"metalswarm adopt", "metalswarm init"}
     assert "metalswarm heal" in names
     assert {naming_stack(f"`{name}`", "acme/prod") for name in names} == {
