@@ -47,7 +47,11 @@ def wait_formed(ctx: Context, cluster: str) -> FormedResult:
     failures = FailedHosts(f"the Consul cluster {cluster}", ctx.slots, ctx.run.clock)
 
     def probe() -> FormedResult | Pending:
-        leader = find_leader(ctx, spec, deadline=deadline)
+        try:
+            leader = find_leader(ctx, spec, deadline=deadline)
+        except HostError:  # a disabled login also forbids forwarding
+            failures.among(wanted)
+            raise
         if isinstance(leader, Pending):
             failures.among(wanted)
             return leader

@@ -15,6 +15,7 @@ from metalswarm.consul.plan import Voters
 from metalswarm.context import Context
 from metalswarm.errors import ClusterError
 from metalswarm.settings.credentials import Credentials
+from metalswarm.ssh.forwarding import ForwardingForbidden
 from metalswarm.stackengine import ring
 from metalswarm.swarm import gates as swarm
 from metalswarm.swarm.managers import ReachableManagers
@@ -90,6 +91,18 @@ def test_a_barrier_ends_when_its_hosts_have_failed(ctx: Context, answers, layer,
             layer.wait_formed(ctx, "blue")
 
     assert seconds(ctx, wait) < SOON
+
+
+def test_consuls_barrier_also_ends_if_the_failed_hosts_forbid_forwarding(ctx: Context, monkeypatch) -> None:
+    def forbidden(*_, **__):
+        raise ForwardingForbidden("root", "127.0.0.1:8501", "administratively prohibited", host="n1")
+
+    monkeypatch.setattr(consul, "find_leader", forbidden)
+    for name in MANAGERS:
+        ctx.slots.fail(name, "the login is disabled")
+    with pytest.raises(ClusterError, match="blue cannot form: n1, n2, n3 failed in this run"):
+        consul.wait_formed(ctx, "blue")
+    assert ctx.run.clock() < SOON
 
 
 @pytest.mark.parametrize("layer", [consul, swarm, ring])
