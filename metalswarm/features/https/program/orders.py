@@ -26,7 +26,11 @@ def due_domains(records: Records, domains: list[str]) -> list[str]:
     """Return the domains to order now. Those that keep failing come last."""
     now = time.time()
     attempts = {domain: records.attempt(domain) for domain in domains if records.needs_order(domain, now)}
-    due = [domain for domain, attempt in attempts.items() if now >= attempt.next_time(_resolve(domain))]
+    due = [
+        domain
+        for domain, attempt in attempts.items()
+        if now >= attempt.next_time(_resolve(domain)) or any(map(_answers, records.missed_proxies(domain)))
+    ]
     return sorted(due, key=lambda domain: attempts[domain].failures)
 
 
@@ -52,6 +56,7 @@ def order(store: Store, domain: str) -> str:
     name, last = records.name("attempt", domain), records.attempt(domain)
     attempt = Attempt(time.time(), last.failures + 1, _resolve(domain), last.error)
     store.save(name, asdict(attempt))
+    _record_silent_proxies(store, domain)
     try:
         _obtain(store, domain)
     except HttpsError as error:
@@ -60,6 +65,18 @@ def order(store: Store, domain: str) -> str:
         attempt = replace(attempt, failures=0, error="")
     store.save(name, asdict(attempt))
     return attempt.error
+
+
+def _record_silent_proxies(store: Store, domain: str) -> None:
+    """Use an entry of its own, because a manager with an earlier release could not read a longer attempt."""
+    settings, records = store.settings, store.records()
+    silent = [] if settings.uses_dns(domain) else [address for address in settings.proxies if not _answers(address)]
+    if silent != records.entries.get(name := records.name("silent", domain), []):
+        store.save(name, silent)
+
+
+def _answers(proxy: str) -> bool:
+    return has_marker(proxy, "metalswarm-check") is not None
 
 
 def _obtain(store: Store, domain: str) -> None:

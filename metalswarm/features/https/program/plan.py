@@ -88,6 +88,11 @@ class Records:
     def attempt(self, domain: str) -> Attempt:
         return Attempt(**self.entries.get(self.name("attempt", domain), {}))
 
+    def missed_proxies(self, domain: str) -> list[str]:
+        """Return the proxies that did not answer at a first failed order. DNS may name one that was still starting."""
+        attempt = self.attempt(domain)
+        return self.entries.get(self.name("silent", domain), []) if attempt.error and attempt.failures == 1 else []
+
     def own(self, domain: str) -> list[Certificate]:
         return [certificate for certificate in self._all_own() if certificate.covers(domain)]
 

@@ -93,3 +93,22 @@ def test_one_process_follows_consul_and_new_settings_until_consul_fails(tmp_path
         main.follow(follower)
     assert seeds == [1, 1, 2, 2]
     assert [certificate.key for certificate in follower.records().certificates(DOMAIN)] == [PRIVATE_KEY]
+
+
+def test_an_order_that_has_failed_before_a_proxy_ran_is_repeated_at_once_but_only_once(tmp_path, monkeypatch):
+    store, running = manager(tmp_path / "n1", MemoryConsul()), {"n1"}
+    store.settings.proxies.extend(["n1", "n2", "n3"])
+
+    def refuse(store, domain):
+        raise HttpsError("connection refused")
+
+    monkeypatch.setattr(orders, "_obtain", refuse)
+    monkeypatch.setattr(orders, "_resolve", lambda domain: "")
+    monkeypatch.setattr(orders, "has_marker", lambda address, marker: False if address in running else None)
+    orders.order(store, DOMAIN)
+    assert orders.due_domains(store.records(), [DOMAIN]) == []
+    running.add("n2")
+    assert orders.due_domains(store.records(), [DOMAIN]) == [DOMAIN]
+    orders.order(store, DOMAIN)
+    running.add("n3")
+    assert orders.due_domains(store.records(), [DOMAIN]) == []
