@@ -174,20 +174,12 @@ def _long(run: Run, folder: str | None, minutes: float | None, since: float | No
     if folder:
         groups = _about(folder, groups)
     say("Missing Debian packages are installed and stay: those of `make test-integration`, QEMU and its firmware.")
+    groups, builds = _with_builds(run, groups, has_budget=bool(minutes))
     jobs = preparation(for_tests=True, emulated=True)
     if not (minutes or folder):
         # A test would otherwise spend the minutes of its job on these builds.
         jobs += [tool(name, name, seconds=300) for name in ("gitea", "gitea-runner", "docker-plugin", "newest-pulumi")]
-    if minutes and not all(is_cached(f"{name}-*/*") for name in _MODERN):
-        groups = _without_modern_hosts(run, groups)
-    else:
-        os.environ.pop("METALSWARM_TEST_MODERN", None)
-        jobs += [tool(name, name, seconds=300) for name in _MODERN]
-    if minutes and not is_cached(f"{KERNEL_FOLDER}/linux"):
-        groups = _without_built_kernel(run, groups)
-    elif any(group.needs_built_kernel for group in groups):
-        jobs.append(tool("kernel", "kernel", seconds=900))
-    if _prepared(run, jobs):
+    if _prepared(run, [*jobs, *builds]):
         checks = [_of_group(group) for group in groups]
         until = (since or time.monotonic()) + minutes * 60 if minutes else None
         if not until:
@@ -197,6 +189,21 @@ def _long(run: Run, folder: str | None, minutes: float | None, since: float | No
             checks.sort(key=lambda check: (check.alone, -check.seconds))
         run.check(checks, lanes=2, until=until)
         run.retry(checks, until=until and until + _RETRY)
+
+
+def _with_builds(run: Run, groups: list[Group], *, has_budget: bool) -> tuple[list[Group], list[Job]]:
+    """Return the groups that can run, and the builds of their hosts. A run with a time budget starts no long build."""
+    builds = []
+    if has_budget and not all(is_cached(f"{name}-*/*") for name in _MODERN):
+        groups = _without_modern_hosts(run, groups)
+    else:
+        os.environ.pop("METALSWARM_TEST_MODERN", None)
+        builds += [tool(name, name, seconds=300) for name in _MODERN]
+    if has_budget and not is_cached(f"{KERNEL_FOLDER}/linux"):
+        groups = _without_built_kernel(run, groups)
+    elif any(group.needs_built_kernel for group in groups):
+        builds.append(tool("kernel", "kernel", seconds=900))
+    return groups, builds
 
 
 def _without_modern_hosts(run: Run, groups: Sequence[Group]) -> list[Group]:
