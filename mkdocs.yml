@@ -45,6 +45,7 @@ nav:
       - applications/stackengine.md
   - Data:
       - data/volumes.md
+      - data/replicas.md
       - data/move-database.md
       - data/volume-backups.md
       - data/repositories.md

@@ -11,6 +11,7 @@ from metalswarm.actions import Line, Verb, named
 from metalswarm.cluster.preview import names_in_short
 from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
 from metalswarm.compose.first_start import warn_of_ignored_passwords
+from metalswarm.compose.min_replicas import describe_hosts, describe_release
 from metalswarm.compose.names import WORKLOADS
 from metalswarm.compose.routes import NETWORK
 from metalswarm.compose.safe_updates import UNGUARDED
@@ -72,10 +73,22 @@ class StacksUpdate:
             keys = _changed(old["networks"][network], new["networks"][network])
             yield Line(f"network {network} is replaced ({', '.join(keys)})")
         yield from self._outages()
+        yield from self._guarded_releases()
         yield from self._ignored_passwords()
         for volume, options in old["volumes"].items():
             if options != new["volumes"].get(volume, options):
                 yield Line(f"volume {volume} keeps its old options on hosts that have it, until you remove it there")
+
+    def _guarded_releases(self) -> Iterator[Line]:
+        moved = [service.name for service in self._kept_services if _CONSTRAINTS.intersection(service.keys)]
+        for service, minimum in _minimums(self.now).items():
+            if service in {*self.restarted, *self.drifted, *moved}:
+                yield Line(describe_release(service, minimum, is_recreated=service in self.recreated))
+
+    def guarded_hosts(self) -> Iterator[Line]:
+        """Describe what the hosts of services with a minimum wait for. A host may change before the deployment."""
+        for service, minimum in sorted({**_minimums(self.last), **_minimums(self.now)}.items()):
+            yield Line(describe_hosts(service, minimum))
 
     def _removals(self) -> Iterator[Line]:
         old, new = self._old, self._new
@@ -426,6 +439,10 @@ def _data_by_service(plans: Plans) -> dict[str, set[str]]:
     """Return the volumes and directories that each service writes."""
     consumers = (consumer for plan in plans.values() for consumer in plan.get("data", ()))
     return {data["name"]: {*data.get("written", ()), *data.get("other_data", ())} for data in consumers}
+
+
+def _minimums(plans: Plans) -> dict[str, int]:
+    return {service: minimum for plan in plans.values() for service, minimum in plan.get("minimums", {}).items()}
 
 
 def _several(kind: str, names: Sequence[str]) -> str:

@@ -13,6 +13,7 @@ from metalswarm.compose.conversion_checks import check_conversion
 from metalswarm.compose.definition_checks import check_files, check_objects, check_service
 from metalswarm.compose.following_checks import check_followers
 from metalswarm.compose.label_checks import find_unknown_labels
+from metalswarm.compose.min_replicas import check_minimum
 from metalswarm.compose.names import HTTPS
 from metalswarm.compose.objects import object_name
 from metalswarm.compose.overlay_size import check_overlay_sizes
@@ -56,6 +57,7 @@ def check_stacks(
     for service in services:
         check_service(service)
         check_conversion(service)
+        notes += check_minimum(service)
         if label := _awaited_label(service):
             notes.append(f"{service.stack.name}: {service.name} runs on no host until one gets the label {label}")
         elif _check_constraints(service):

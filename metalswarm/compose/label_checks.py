@@ -8,6 +8,7 @@ from difflib import get_close_matches
 from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
 from metalswarm.compose.checked import CheckedStack
 from metalswarm.compose.document import entries
+from metalswarm.compose.min_replicas import MIN_REPLICAS
 from metalswarm.compose.names import BUILT_LABEL, WARNING
 from metalswarm.compose.routes import CERTIFICATES, DOMAIN
 from metalswarm.compose.volumes import DISPOSABLE, PINNED, SHARED, STAYS_WITH
@@ -16,6 +17,7 @@ _KNOWN = {
     "services": (
         CERTIFICATES,
         DOMAIN,
+        MIN_REPLICAS,
         PINNED,
         "metalswarm.rebalance",
         SCHEDULE_LABEL,

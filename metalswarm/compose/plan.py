@@ -10,6 +10,7 @@ from metalswarm.cluster.scheduled_job import SCHEDULE_LABEL
 from metalswarm.compose.deployment import IGNORED, deployment_of
 from metalswarm.compose.digest import digest_with
 from metalswarm.compose.document import entries, read_document
+from metalswarm.compose.min_replicas import minimums_in
 from metalswarm.compose.notes import SILENTLY
 from metalswarm.compose.objects import networks_in, object_name, used_networks
 from metalswarm.compose.source import Source
@@ -28,7 +29,7 @@ def plan_stack(source: Source, normal: Mapping[str, Any] | None, seed: bytes) ->
     `digest` is that of the files. `services`, `networks`, `volumes`, `secrets` and `configs` have the settings of each
     object by its name in Docker, as text or lists of texts. External objects are left out. `data` lists the
     services that keep data on their hosts, and `awaited` the jobs that others depend on, if there are any.
-    `built` describes each build.
+    `built` describes each build, and `minimums` has the healthy replicas that services keep.
 
     :param normal: result of `docker stack config`. Without it, the plan has only `digest`, and `mounts` if a
         service has some.
@@ -41,7 +42,8 @@ def plan_stack(source: Source, normal: Mapping[str, Any] | None, seed: bytes) ->
         }
     plan = _Plan(source, normal, seed)
     data = list(plan.data())
-    optional = {"data": data, "awaited": sorted(Dependencies.of(source, normal).awaited_jobs)}
+    optional: dict[str, Any] = {"data": data, "awaited": sorted(Dependencies.of(source, normal).awaited_jobs)}
+    optional["minimums"] = minimums_in(source.name, normal)
     optional["built"] = [source.masked(build.describe(source.builder)) for build in source.builds]
     return {"digest": source.digest(seed), **plan.objects(), **{key: value for key, value in optional.items() if value}}
 

@@ -24,6 +24,7 @@ from metalswarm.deployment.gate import Gate
 from metalswarm.deployment.ingress import closed_services
 from metalswarm.deployment.late_defaults import with_late_defaults
 from metalswarm.deployment.manager import newest_manager
+from metalswarm.deployment.minimum import recreated_with_minimum
 from metalswarm.deployment.objects import Entry, labels_of, name_of
 from metalswarm.deployment.outcome import cancelled, combined, still_stopped
 from metalswarm.deployment.paused import diagnosed, with_versions
@@ -179,7 +180,8 @@ def _plan(
             wanted = [replace(stack, document=with_mtu(stack.document, mtu)) for stack in wanted]
         wanted = with_late_defaults(wanted, prepared.late_defaults, contents.services, api.nodes(), scope.restarts)
         plan = plan_stacks(wanted, contents, ctx.fleet.owner, manager=api.host, deployed=scope.recorded)
-    if refused := [*plan.refused, *unasked_adaptations(prepared, contents.services, scope.recorded)]:
+    adaptations = unasked_adaptations(prepared, contents.services, scope.recorded)
+    if refused := [*plan.refused, *adaptations, *recreated_with_minimum(plan)]:
         raise PlanRefused(
             f"the Docker stacks of {cluster} cannot be deployed:\n  " + "\n  ".join(one.what for one in refused),
             next_step="\n    ".join(one.next_step for one in refused),

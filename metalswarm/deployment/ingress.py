@@ -25,6 +25,7 @@ from metalswarm.swarm.advice import STAYS_CLOSED, PortProblem
 from metalswarm.swarm.forwarding import Forwarding, Gap, describe_gaps, find_gaps, ingress_ports, read_forwarding
 from metalswarm.swarm.images import connect
 from metalswarm.swarm.listing import read_candidates
+from metalswarm.swarm.redundancy.observe import minimum_of
 from metalswarm.swarm.service_state import Phase, ServiceState, is_job
 from metalswarm.swarm.services import Managers
 from metalswarm.wait import Pending, wait_until
@@ -119,7 +120,8 @@ def open_ports(
         failures = Restart(ctx, cluster, managers, replaced).in_turn()
         survey = ask_nodes(replaced)
     # An interruption cannot help a node that only does not hear of the tasks of other nodes.
-    if stuck := (survey.locally_wrong & replaced) - failures.keys():
+    with_minimum = {name_of(entry) for entry in entries if minimum_of(entry)}
+    if stuck := (survey.locally_wrong & replaced) - failures.keys() - with_minimum:
         failures |= Restart(ctx, cluster, managers, stuck).all_at_once()
         survey = ask_nodes(replaced)
     await_rollbacks(ctx, managers, replaced)

@@ -18,6 +18,7 @@ from metalswarm.deployment.gate import Gate
 from metalswarm.deployment.images import resolve_rule
 from metalswarm.deployment.ingress import open_ports
 from metalswarm.deployment.manager import deploy_stack, forget_hand_image, services_named, update_service
+from metalswarm.deployment.minimum import ReleaseGuard
 from metalswarm.deployment.objects import Entry, id_of, name_of
 from metalswarm.deployment.paused import await_recovery, find_paused
 from metalswarm.deployment.plan import StackPlan, external_objects
@@ -223,6 +224,7 @@ class _StackSteps:
         if release.has_failed:
             return
         stage = release.stages[0]
+        self._guard_of(stage).await_catch_up()
         scheduled = [entry for entry in self._steps.before if name_of(entry) in stage.services]
         # A run may begin while the stage waits for its turn. The stage then waits again.
         while release.stages and release.stages[0] is stage:
@@ -230,6 +232,9 @@ class _StackSteps:
             self._steps.turn.deploy(self._ctx, release.name, partial(self._deploy, stage, scheduled, cuts_runs))
         if release.continues:
             self._await(stage.awaited, self._unchanged)
+
+    def _guard_of(self, stage: Stage) -> ReleaseGuard:
+        return ReleaseGuard(self._ctx, self._managers, self._release.part(stage.services), self._steps.scope)
 
     def _guard_paused_updates(self) -> None:
         """Resume an update to the same version only if its new task works. The other services may be the cure."""
@@ -279,6 +284,7 @@ class _StackSteps:
         with holding_runs(self._ctx, self._cluster, scheduled) as is_idle:
             if not (is_idle or cuts_runs):
                 return
+            self._guard_of(stage).check()
             if release.waiting <= self._last_stage:
                 make_way(self._ctx, self._cluster, self._managers, self._late_removals)
                 self._late_removals = StackPlan()

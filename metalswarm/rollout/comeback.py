@@ -15,6 +15,7 @@ from metalswarm.rollout.node import RolledNode
 from metalswarm.rollout.note import DrainNote, read_drain, write_drain
 from metalswarm.swarm.drain import await_whole
 from metalswarm.swarm.plan import LocalState
+from metalswarm.swarm.redundancy.guard import await_started
 
 
 def check_and_return(node: RolledNode, *, served: bool, had_engine: bool) -> None:
@@ -149,6 +150,8 @@ def _reactivate(node: RolledNode, manager: DockerApi, note: DrainNote) -> None:
         if not tasks_first:
             await_container(node.ctx, node.health.ssh())
         node.set_availability(manager, note.availability)
+        if active and node.layer is Layer.INSTALL:  # the installation may have repaired a replica
+            await_started(node.ctx, manager, node.host)
         if active and note.services:
             _await_tasks(node, manager, note.services, ended)
         if tasks_first:
@@ -161,6 +164,7 @@ def _reactivate(node: RolledNode, manager: DockerApi, note: DrainNote) -> None:
 
 
 def _await_tasks(node: RolledNode, manager: DockerApi, services: tuple[str, ...], ended: Collection[str]) -> None:
+    await_started(node.ctx, manager, node.host, services)
     try:
         await_tasks(node.ctx, manager, node.health.node or "", services, ended=ended, host=node.host)
     except Unhealthy as error:

@@ -23,6 +23,7 @@ from metalswarm.swarm.drain import (
     services_whole_on,
 )
 from metalswarm.swarm.prefetch import images_before_drain
+from metalswarm.swarm.redundancy.guard import ReplicaGuard
 from metalswarm.swarm.scheduled import await_runs_on
 from metalswarm.swarm.state import View
 from metalswarm.swarm.steady import read_steady
@@ -100,6 +101,8 @@ def _drain_by(node: RolledNode, manager: DockerApi, view: View) -> None:
 
 def _empty(node: RolledNode, manager: DockerApi, id_: str, whole: tuple[str, ...], steady: Collection[str]) -> None:
     ctx, cluster, host = node.ctx, node.health.cluster, node.host
+    if not node.is_forced():
+        ReplicaGuard(ctx, manager, host).await_catch_up()
     await_runs_on(ctx, cluster, manager, id_)
     deadline = ctx.run.deadline(ctx.fleet.deadlines.drain)
     drain_replaced(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
+from metalswarm.cluster.rollout_state.plan import Quota
 from metalswarm.cluster.rollout_state.slots import Neighbours, Slot, WaveStopped
 from metalswarm.cluster.rollout_state.trials import Layer
 from metalswarm.context import Context
@@ -14,11 +15,16 @@ from metalswarm.errors import HostError
 from metalswarm.rollout.note import read_drain
 from metalswarm.rollout.unchecked import end_trial
 from metalswarm.swarm.plan import Role
+from metalswarm.swarm.redundancy.count import Health, Redundancy
+from metalswarm.swarm.redundancy.observe import read_redundancy
 from metalswarm.swarm.state import Node, View
 from metalswarm.swarm.steady import read_replicas
 from metalswarm.wait import LOOK_SECONDS, Pending, wait_until
 
 __all__ = ["await_slot", "away_hosts", "read_neighbours"]
+
+# Time in which a host with a broken replica asks for its slot, if this update changes it.
+_REPAIR_SECONDS = 30.0
 
 
 def await_slot(ctx: Context, slot: Slot, look: Callable[[], Neighbours | Pending]) -> None:
@@ -28,7 +34,7 @@ def await_slot(ctx: Context, slot: Slot, look: Callable[[], Neighbours | Pending
     :raises WaveStopped: an earlier host is not healthy.
     """
     deadline = ctx.run.deadline(_timeout(ctx))
-    idle = _Idle(ctx, slot)
+    idle, patience = _Idle(ctx, slot), ctx.run.deadline(_REPAIR_SECONDS)
 
     def probe() -> bool | Pending:
         asked = ctx.slots.take(slot, really=False)
@@ -39,6 +45,9 @@ def await_slot(ctx: Context, slot: Slot, look: Callable[[], Neighbours | Pending
         if isinstance(found, Pending):
             idle.wait(found.seen)
             return found
+        if found.ailing and not patience.passed:
+            ctx.slots.take(slot, found, really=False)  # gives up its place in the order
+            return Pending(f"{', '.join(sorted(found.ailing))} may be changed first, for an unhealthy replica")
         taken = ctx.slots.take(slot, found)
         if isinstance(taken, Pending):
             idle.check(found.away - {slot.host})
@@ -95,7 +104,14 @@ def read_neighbours(ctx: Context, host: str, manager: DockerApi, view: View) -> 
         for node in own
         for each in read_replicas(manager, node.id)
     }
-    return Neighbours(away_hosts(ctx, host, view), services, leads=any(node.leader for node in own))
+    counts = (count for count in read_redundancy(ctx, manager) if host in count.hosts(Health.HEALTHY, Health.UNKNOWN))
+    quotas = {count.service.name: _quota(count, host) for count in counts}
+    return Neighbours(away_hosts(ctx, host, view), services, any(node.leader for node in own), quotas)
+
+
+def _quota(count: Redundancy, host: str) -> Quota:
+    healthy = count.hosts(Health.HEALTHY, without=host)
+    return Quota(count.minimum, healthy, frozenset(count.replicas) - healthy - {host})
 
 
 def away_hosts(ctx: Context, host: str, view: View) -> frozenset[str]:

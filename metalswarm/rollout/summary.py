@@ -134,6 +134,7 @@ class _Summary:
         yield from describe_due(self._old, self._new, self._built, self._leaving.switched_off)
         yield from self._restarts()
         yield from self._repairs
+        yield from self._guarded_replicas()
         yield from self._removed()
         yield from self._taken_engines()
         yield from self._first_engines(new_systems)
@@ -265,6 +266,15 @@ class _Summary:
         restarts = plan_restarts(self._new, self._changes, self._drains)
         self._name(host for restart in restarts for host in restart.hosts)
         return describe_restarts(self._new, restarts)
+
+    def _guarded_replicas(self) -> Iterator[Line]:
+        """Name the minimums of the clusters in which a replica may stop with its host."""
+        drained = {change.host for change in self._changes if change.disrupts or self._drains(change)}
+        changed = self._hosts_with("SwarmNode", Operation.UPDATE, Operation.REPLACE) | self._repaired_by(Verb.DRAIN)
+        for name, cluster in self._new.clusters.items():
+            members = {*self._old.clusters[name].hosts} if name in self._old.clusters else set()
+            if members & {*drained, *changed, *self._reinstalled} or members - {*cluster.hosts}:
+                yield from (Line(f"{cluster.name}: {line}") for line in self._stacks[name].guarded_hosts())
 
     def _power(self) -> Iterator[Line]:
         certain = {change.host: change.power for change in self._changes if change.power}

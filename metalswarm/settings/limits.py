@@ -91,7 +91,7 @@ class Deadlines(Setting):
     :ivar manager: the container manager.
     :ivar evict: the answer of a leaving host; then, for at least 60 s, its cluster's report that it is down.
     :ivar job: the jobs of a release; also each build of an image.
-    :ivar move: a volume move.
+    :ivar move: a volume move, or the wait for a replica of a service with `metalswarm.min-replicas`.
     :ivar network: confirmation of a network or firewall change, after which the host rolls back.
     """
 

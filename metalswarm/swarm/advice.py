@@ -17,6 +17,7 @@ from metalswarm.settings.spec import Availability, ClusterSpec, Fleet, HostSpec
 from metalswarm.settings.validate import natural
 from metalswarm.swarm.listing import read_candidates, service_of
 from metalswarm.swarm.placement import NodeCandidate, Service, Task, fits
+from metalswarm.swarm.redundancy.count import Redundancy
 from metalswarm.swarm.spec import NAMESPACE
 
 __all__ = [
@@ -68,7 +69,7 @@ class SwarmServices:
     :ivar files: first Compose file of each Docker stack, by the stack's name.
     :ivar manager: host of the manager that was asked.
     :ivar unsupplied: hosts that lack the built image of a service, by its name.
-    :ivar closed_ports: by the service's name.
+    :ivar closed_ports, redundancy: by the service's name.
     """
 
     entries: Sequence[Mapping[str, Any]] = ()
@@ -80,6 +81,7 @@ class SwarmServices:
     manager: str = ""
     unsupplied: Mapping[str, Sequence[str]] = field(default_factory=dict)
     closed_ports: Mapping[str, PortProblem] = field(default_factory=dict)
+    redundancy: Mapping[str, Redundancy] = field(default_factory=dict)
 
 
 def read_swarm(api: DockerApi, fleet: Fleet | None = None, cluster: str = "") -> SwarmServices:

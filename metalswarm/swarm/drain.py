@@ -28,6 +28,7 @@ from metalswarm.swarm.placement import (
     only_here,
     stuck_policy,
 )
+from metalswarm.swarm.redundancy.guard import ReplicaGuard
 from metalswarm.swarm.replicas import Replicas
 from metalswarm.swarm.services import replace_tasks
 from metalswarm.swarm.spec import DRAINED_LABEL, HOST_LABEL, NodeSpec, SwarmRecord
@@ -309,18 +310,22 @@ def drain_replaced(
 ) -> None:
     """Drain a node as soon as every global service, and each with several replicas, also runs on another node.
 
-    If all replicas of a service are on this node, Swarm first places them again.
+    If all replicas of a service are on this node, Swarm first places them again. A service with a minimum needs that
+    many healthy replicas on other nodes.
 
     :param drain: sets the availability of the node.
     :raises WorkLeft: not in time; names the services. The node is not drained.
     """
     placed: set[str] = set()
     last: list[Replicas] = []
+    guard = ReplicaGuard(ctx, manager, host)
 
     def probe() -> bool | Pending:
         nonlocal last
         # One at a time, because two nodes in parallel could each count on the other one for their services.
         with cluster_lock("drain", cluster, host=host, deadline=deadline):
+            if pending := guard.obstacle():
+                return pending
             found = read_replicas(manager, node)
             changing = {name for each in found for name in each.closed if ctx.slots.holds(name)}
             closed = {name for each in found if not each.others for name in each.closed}
@@ -343,6 +348,8 @@ def drain_replaced(
         return Pending("; ".join(f"{each.service.name} runs on no other node" for each in last))
 
     def late(what: str, seen: str) -> WorkLeft:
+        if guard.needed:
+            return WorkLeft(f"not drained: {what}", seen=seen, next_step=guard.next_step)
         stuck = [Stuck(seen, service=each.service.name, error=_cause(manager, each.service.id)) for each in last]
         return WorkLeft(
             f"not drained: {what}",

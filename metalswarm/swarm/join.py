@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
+from dataclasses import replace
 
 from metalswarm.actions import Action, Verb
 from metalswarm.advice import on_host, restart_docker
@@ -19,6 +20,7 @@ from metalswarm.docker.data import refuse_lost_membership
 from metalswarm.errors import ClusterError, PlanRefused
 from metalswarm.locks import cluster_lock, timeout
 from metalswarm.settings.access import with_port
+from metalswarm.settings.spec import OnStuck
 from metalswarm.swarm.addresses import advertise_address, observe_move
 from metalswarm.swarm.autolock import unlock
 from metalswarm.swarm.engine import await_local, initialise, join, join_addresses, leave
@@ -28,6 +30,7 @@ from metalswarm.swarm.ingress import fit_ingress
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.mtu import admit_card, first_labels, read_card
 from metalswarm.swarm.nodes import ask_role, await_node, change, prune
+from metalswarm.swarm.placement import stuck_policy
 from metalswarm.swarm.plan import (
     ERROR_LASTS,
     Adopt,
@@ -44,6 +47,7 @@ from metalswarm.swarm.plan import (
     decide_join,
 )
 from metalswarm.swarm.prefetch import images_before_drain
+from metalswarm.swarm.redundancy.guard import ReplicaGuard
 from metalswarm.swarm.spec import NodeResult, NodeSpec, SwarmRecord, merged_labels
 from metalswarm.swarm.state import Local, Node, OwnEngine, View, observe_view, read_node
 from metalswarm.swarm.steady import read_steady_globals
@@ -279,6 +283,9 @@ class _Member:
             return self._join(manager, observe_view(manager), deadline)
         assert local.node is not None
         assert isinstance(move, Promote | Demote)
+        # A service may be constrained to the old role.
+        guard = ReplicaGuard.for_change(self.ctx, manager, local.node, lambda now: replace(now, role=self.spec.role))
+        guard.carry_out(self.spec.cluster, lambda: None, is_forced=self._is_forced)
         self._record(Verb.PROMOTE if isinstance(move, Promote) else Verb.DEMOTE)
         limit = deadline.within(self.ctx.fleet.deadlines.swarm)
         changed = change_role(self.own, manager, local.node, self.spec.role, deadline=limit)
@@ -360,14 +367,7 @@ class _Member:
             fit_ingress(self.ctx, manager, self.spec.cluster, host=self.host, deadline=deadline)
         copy_recorded(self.ctx, self.ssh, self.api, view, self.record.images())
         labels = merged_labels(node.labels, self.spec.labels, self.host)
-        if self.spec.availability == "drain" and node.availability != "drain":
-            images_before_drain(self.ctx, self.spec.cluster, manager, node.id, host=self.host)
-        elif node.labels and labels != node.labels:
-            images_before_drain(self.ctx, self.spec.cluster, manager, node.id, host=self.host, labels=labels)
-        # Copying may have taken longer than the rest of the time.
-        deadline = self.ctx.run.deadline(self.ctx.fleet.deadlines.swarm)
-        wanted = {"Labels": dict(labels), "Availability": self.spec.availability}
-        change(manager, node.id, wanted, deadline=deadline, host=self.host)
+        self._apply(manager, node, labels)
         endpoint = ""
         port = self.ctx.run.deadline(self.ctx.fleet.deadlines.engine)
         # A kept engine has our TLS port only if Metalswarm configured it before.
@@ -380,6 +380,29 @@ class _Member:
             start_stopped(self.ctx, self.ssh)
             return Pending("Consul reports it as down, or does not list its swarm port")
         return NodeResult(local.swarm, node.id, self.spec.role, node.address, endpoint)
+
+    def _apply(self, manager: DockerApi, node: Node, labels: Mapping[str, str]) -> None:
+        """Give the node its labels and availability, after the services that it loses can do without it."""
+        ctx, cluster = self.ctx, self.spec.cluster
+
+        def write() -> None:
+            # The steps before may have taken longer than the rest of the time.
+            wanted = {"Labels": dict(labels), "Availability": self.spec.availability}
+            change(manager, node.id, wanted, deadline=ctx.run.deadline(ctx.fleet.deadlines.swarm), host=self.host)
+
+        if self.spec.availability == "drain" and node.availability != "drain":
+            images_before_drain(ctx, cluster, manager, node.id, host=self.host)
+            ReplicaGuard(ctx, manager, self.host).carry_out(cluster, write, is_forced=self._is_forced)
+        elif node.labels and labels != node.labels:
+            images_before_drain(ctx, cluster, manager, node.id, host=self.host, labels=labels)
+            guard = ReplicaGuard.for_change(ctx, manager, node.id, lambda now: replace(now, labels=labels))
+            guard.carry_out(cluster, write, is_forced=self._is_forced)
+        else:
+            write()
+
+    @property
+    def _is_forced(self) -> bool:
+        return stuck_policy(self.ctx.fleet.facts(self.host), self.spec.cluster, self.spec.on_stuck) is OnStuck.FORCE
 
     def _passes_consul_check(self) -> bool:
         """Wait for the agent's next check of the swarm port, because its last one may be older than the join."""

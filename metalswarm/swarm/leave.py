@@ -18,14 +18,17 @@ from metalswarm.errors import Cancelled, ClusterError, MetalError, PlanRefused
 from metalswarm.host.service import observe_unit
 from metalswarm.locks import cluster_lock, timeout
 from metalswarm.machine.fencing import connect_or_fence
+from metalswarm.settings.spec import OnStuck
 from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.drain import await_failed, await_parting, take_work
 from metalswarm.swarm.engine import leave
 from metalswarm.swarm.gates import before_demotion
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.nodes import await_down, demote, remove
+from metalswarm.swarm.placement import stuck_policy
 from metalswarm.swarm.plan import BirthRecord, LeaveAct, LeaveState, LeaveStep, ListedNode, LocalState, Role, plan_leave
 from metalswarm.swarm.prefetch import images_before_drain
+from metalswarm.swarm.redundancy.guard import ReplicaGuard
 from metalswarm.swarm.scheduled import await_runs_on
 from metalswarm.swarm.services import end_all
 from metalswarm.swarm.spec import WITNESS_FILE, NodeSpec, SwarmRecord
@@ -163,7 +166,7 @@ class _Leaver:
             if found and until_manager:
                 self.swarm = found[1].swarm
                 if local and local.node and found[1].node(local.node) and not self.destroying_cluster:
-                    self._fetch_images(found[0], local.node)  # before a move of volumes stops a service
+                    self._prepare_drain(found[0], local.node)  # before a move of volumes stops a service
                 return False
             planned = self._plan(record, local, found)
             if isinstance(planned, Pending) or not planned:
@@ -282,7 +285,7 @@ class _Leaver:
             elif step.act is LeaveAct.AWAIT_WORKER:
                 self._await_worker(api, deadline=whole.within(limits.swarm))
             elif step.act is LeaveAct.DRAIN:
-                self._fetch_images(manager, node)
+                self._prepare_drain(manager, node)
                 await_runs_on(self.ctx, self.spec.cluster, manager, node)
                 self.emptying = self.emptying or run.deadline(limits.drain)
                 take_work(self.ctx, self.spec, manager, node, deadline=self.emptying)
@@ -306,9 +309,13 @@ class _Leaver:
             else:
                 remove(manager, node, deadline=run.deadline(limits.down), host=self.host)
 
-    def _fetch_images(self, manager: DockerApi, node: str) -> None:
-        if self.engine:  # otherwise its tasks have stopped already
-            images_before_drain(self.ctx, self.spec.cluster, manager, node, host=self.host, on_stuck=self.spec.on_stuck)
+    def _prepare_drain(self, manager: DockerApi, node: str) -> None:
+        ctx, spec = self.ctx, self.spec
+        if not self.engine:  # its tasks have stopped already
+            return
+        images_before_drain(ctx, spec.cluster, manager, node, host=self.host, on_stuck=spec.on_stuck)
+        if stuck_policy(ctx.fleet.facts(self.host), spec.cluster, spec.on_stuck) is not OnStuck.FORCE:
+            ReplicaGuard(ctx, manager, self.host).await_catch_up()
 
     def _await_worker(self, api: DockerApi | None, *, deadline: Deadline) -> None:
         assert api is not None

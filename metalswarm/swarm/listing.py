@@ -93,6 +93,7 @@ def _candidate(entry: Mapping[str, Any], leaving: Collection[str]) -> NodeCandid
         engine_labels=dict((description.get("Engine") or {}).get("Labels") or {}),
         cpus=int(resources.get("NanoCPUs") or 0),
         memory=int(resources.get("MemoryBytes") or 0),
+        keeps_tasks=status.get("State") == "ready" and spec.get("Availability") != "drain",
     )
 
 

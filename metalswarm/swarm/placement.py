@@ -46,6 +46,7 @@ class NodeCandidate:
     :ivar engine_labels: of its engine.
     :ivar cpus: billionths of a processor, as in the API.
     :ivar memory: bytes.
+    :ivar keeps_tasks: the node is ready, and active or paused.
     """
 
     id: str
@@ -60,6 +61,7 @@ class NodeCandidate:
     engine_labels: Mapping[str, str] = field(default_factory=dict)
     cpus: int = 0
     memory: int = 0
+    keeps_tasks: bool = field(default=True, compare=False)
 
     def meets(self, constraint: Constraint) -> bool:
         """Return True if the node meets a placement constraint. No node meets one with an unknown key."""

@@ -21,6 +21,7 @@ from metalswarm.swarm.jobs import stop_job
 from metalswarm.swarm.listing import read_candidates, read_services, service_of, task_of
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.placement import MONITOR_SECONDS, NodeCandidate, Task, fits, has_exited, update_seconds
+from metalswarm.swarm.redundancy.observe import minimum_of
 from metalswarm.swarm.returning import is_global
 from metalswarm.swarm.service_state import (
     ATTEMPTS,
@@ -389,6 +390,7 @@ def await_services(
         wait_until(what, probe, deadline=deadline, fail=lambda late, seen: _Late(late, seen=seen), passing=_PASSING)
 
     limits = ctx.fleet.deadlines
+    whole += limits.move if any(map(minimum_of, entries)) else 0  # a new replica may have to copy all data
     await_result = partial(wait, "the result of the deployment is known", is_stable, limits.swarm + whole)
     try:
         wait("the services need no further node", has_workers, timeout(ctx, cluster))

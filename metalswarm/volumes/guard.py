@@ -20,6 +20,7 @@ from metalswarm.volumes.census_spec import Census, Kind, Stock
 from metalswarm.volumes.copies import off_limits, other_owner, read_stock
 from metalswarm.volumes.doubts import Doubt
 from metalswarm.volumes.hosts import RunNotes, list_hosts, loses_member, read_declared
+from metalswarm.volumes.last_copies import last_copies
 from metalswarm.volumes.lock import lock_for_update
 from metalswarm.volumes.observe import Seen, observe
 from metalswarm.volumes.placing import stranded
@@ -187,7 +188,11 @@ def before_erase(ctx: Context, host: str, access: Access | None) -> None:
     :param access: None if the host is off or silent. Then only the swarms can be asked.
     :raises PlanRefused: `limits.abandon` does not name that data.
     """
-    if host in ctx.shared(RunNotes).cleared:
+    notes = ctx.shared(RunNotes)
+    if host in notes.replicated:
+        stock = _ask_host(ctx, host, access) if access else None
+        refuse(ctx, _last_copies(ctx, host, stock, [seen for _, seen in _swarms(ctx).values()]))
+    if host in notes.cleared:
         return
     swarms = _swarms(ctx)
     for cluster, (_, seen) in swarms.items():
@@ -232,6 +237,7 @@ def erased_data(
         census = _with_other_ends_of_moves(ctx, host, stock)
         wanted = _wanted(ctx) if stock.copies else []
         doubts = at_risk(Erasure(host, census, swarms, wanted, leaving), ctx.fleet)
+        doubts += _last_copies(ctx, host, stock, swarms)
         if doubts and (owner := other_owner(ctx, access, stock)):
             why = f"belongs to the stack {owner}, which has left it on {host}. An installation would erase it"
             cure = f"save the data if {owner} needs it. To delete it for good, run `metalswarm volume purge {host}`"
@@ -242,7 +248,11 @@ def erased_data(
     for swarm in swarms:
         if host in swarm.unasked:
             doubts += unseen_copies(host, swarm, _wanted(ctx) or (), ctx.fleet.limits)
-    return doubts
+    return doubts + _last_copies(ctx, host, None, swarms)
+
+
+def _last_copies(ctx: Context, host: str, stock: Stock | None, swarms: Collection[Seen]) -> list[Doubt]:
+    return [doubt for seen in swarms for doubt in last_copies(ctx, host, stock, seen)]
 
 
 def _ask_host(ctx: Context, host: str, access: Access) -> Stock | None:

@@ -46,6 +46,7 @@ class RunNotes:
     :ivar placed_early: clusters in which a service has got its new placement before its deployment.
     :ivar refused: clusters whose deployment was refused, so that their services keep their placement.
     :ivar cleared: hosts that have left their swarm without data that an installation would destroy.
+    :ivar replicated: those of them whose swarm has services with a minimum, which may lose replicas meanwhile.
     :ivar silent: clusters whose managers did not answer before an installation.
     :ivar warn: shows a warning at the end of the update.
     """
@@ -59,6 +60,7 @@ class RunNotes:
     placed_early: set[str] = field(default_factory=set)
     refused: set[str] = field(default_factory=set)
     cleared: set[str] = field(default_factory=set)
+    replicated: set[str] = field(default_factory=set)
     silent: set[str] = field(default_factory=set)
     warn: Callable[[str], None] = lambda text: None
 

@@ -32,6 +32,7 @@ from metalswarm.volumes.guard import (
 )
 from metalswarm.volumes.hosts import RunNotes, is_busy, list_hosts, loses_member, read_declared
 from metalswarm.volumes.known import Known, write_known
+from metalswarm.volumes.last_copies import has_minimums
 from metalswarm.volumes.move import await_running
 from metalswarm.volumes.observe import Seen, read_bindings
 from metalswarm.volumes.placing import place_groups, place_new, prepare_restores
@@ -165,9 +166,12 @@ class ClusterVolumes:
         self._use(swarm, host)
         with self._placed(host, leaving=host):
             self._unpin(host)
-            self._notes.vacated.update(node.id for node in self._record.look().nodes if node.host == host)
+            seen = self._record.look()
+            self._notes.vacated.update(node.id for node in seen.nodes if node.host == host)
             if host in self._notes.erased:
                 self._notes.cleared.add(host)
+                if has_minimums(seen):
+                    self._notes.replicated.add(host)
             self._notes.erased.discard(host)
             if left := [what for what, hosts in self._remember().unbound.items() if host in hosts]:
                 self._warn(f"{host}: leaves the swarm, and this data does not move: {'; '.join(left)}")

@@ -60,6 +60,9 @@ def _local(world: World, host: Host, method: str, path: str, params: dict[str, A
                 }
                 for one in host.containers.values()
             ]
+        case "GET", "containers", id_, "json":
+            is_healthy = _found(host.containers.get(id_)).is_healthy(host, world.clock.now)
+            return {"State": {"Status": "running", "Health": {"Status": "healthy" if is_healthy else "starting"}}}
         case "POST", "containers", id_, "stop":
             if id_ in host.containers:
                 world.stop(host, host.containers[id_])

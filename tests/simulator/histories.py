@@ -118,6 +118,20 @@ _WITH_RELEASES = (
     (10, "roll-back, image S, up, status"),
     (5, "safe-updates, up"),
 )
+# For every fourth hundred of seeds, from 300.
+_WITH_REPLICAS = (
+    *_MOVES,
+    (25, "stall H"),
+    (10, "stall H, elect"),
+    (15, "pg-version, up"),
+    (10, "pg-version crashing, up, revert, up"),
+    (20, "reinstall H, up"),
+    (10, "reinstall H, reinstall n2, reinstall n3, up"),
+    (10, "reboot web, reboot core, up"),
+    (5, "force H, reinstall H, up"),
+    (10, "remove H, up"),
+    (5, "availability H drain, up"),
+)
 
 
 def generate(seed: int) -> list[str]:
@@ -126,9 +140,11 @@ def generate(seed: int) -> list[str]:
     steps = [f"start {pick.choice(['small'] * 5 + ['mixed'] * 2 + ['large'])} {seed}"]
     if pick.random() < 0.25:
         steps.append(f"release {pick.choice(['0.2', '0.3'])}")
-    moves = {1: _WITH_BACKUPS, 2: _WITH_RELEASES}.get(seed // 100 % 4, _MOVES)
+    moves = {1: _WITH_BACKUPS, 2: _WITH_RELEASES, 3: _WITH_REPLICAS}.get(seed // 100 % 4, _MOVES)
     if moves is _WITH_RELEASES:
         steps += [*pick.choice([["safe-updates"], []]), "version", "up"]
+    if moves is _WITH_REPLICAS:
+        steps += ["replicated", f"minimum {pick.choice('233')}", "up"]
     keeper = ""
     if moves is _WITH_BACKUPS:
         # No host backs up to itself. So if the first keeper has a volume, the second one has its only backup.

@@ -6,6 +6,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
+from tests.simulator.replicated import STALLED
+
 if TYPE_CHECKING:
     from tests.simulator.swarm import Swarm
 
@@ -39,6 +41,7 @@ class Container:
     :ivar single: it is the one replica of its service.
     :ivar stops_at: when it ends after its SIGTERM. It writes until then.
     :ivar was_cut_off: its host has lost the network. Swarm starts its successor without waiting for its end.
+    :ivar healthy_at: when its health check first passes; None if it has none.
     """
 
     task: str
@@ -48,6 +51,10 @@ class Container:
     single: bool
     stops_at: float | None = None
     was_cut_off: bool = False
+    healthy_at: float | None = None
+
+    def is_healthy(self, host: Host, now: float) -> bool:
+        return self.healthy_at is None or (self.healthy_at <= now and STALLED not in host.faults)
 
 
 @dataclass(eq=False)
@@ -135,5 +142,6 @@ class Host:
 
     def erase(self) -> None:
         self.system += 1
+        self.faults.discard(STALLED)
         self.files, self.volumes, self.volume_labels, self.volume_options, self.images = {}, {}, {}, {}, set()
         self.engine, self.consul, self.swarm, self.node, self.manager, self.broken = False, False, None, "", False, ""

@@ -17,6 +17,7 @@ from metalswarm.deployment.objects import mounts_of
 from metalswarm.volumes.census_spec import series_of
 from metalswarm.volumes.snapshots import restored_from
 from tests.simulator.hosts import DATA, Container, Directory, Host
+from tests.simulator.replicated import check_minimum
 from tests.simulator.swarm import Node, replicas_of
 
 if TYPE_CHECKING:
@@ -63,6 +64,7 @@ class Command:
     :ivar drained: hosts that were in service until its rollout drained them.
     :ivar changed: hosts that it has upgraded or restarted.
     :ivar evicted: by service, the last container that a drain or a move has stopped, until another one starts.
+    :ivar healthy: hosts with a healthy replica of the replicated database.
     """
 
     abandon: Collection[str] = ()
@@ -79,6 +81,7 @@ class Command:
     drained: set[str] = field(default_factory=set)
     changed: set[str] = field(default_factory=set)
     evicted: dict[str, Eviction] = field(default_factory=dict)
+    healthy: set[str] = field(default_factory=set)
 
     def says(self, words: re.Pattern[str], *names: str) -> bool:
         return any(
@@ -320,6 +323,7 @@ class Ledger:
                 self._restored.remove((volume, directory))
         if command is None or command.disturbed or not world.swarms:
             return
+        check_minimum(world)
         running = {one.service for host in world.hosts.values() if not host.cut for one in host.containers.values()}
         for service in sorted(command.serving - running - self.unknown):
             entry = world.swarm.service(service)

@@ -21,6 +21,7 @@ from tests.simulator.edits import WEB, EditSteps
 from tests.simulator.engine import Outcome
 from tests.simulator.hosts import DATA, MIB, Host
 from tests.simulator.ledger import Command
+from tests.simulator.replicated import ReplicatedSteps
 from tests.simulator.simulation import Simulation, database
 from tests.simulator.site import SiteSteps, check_applied
 from tests.simulator.swarm import replicas_of
@@ -57,7 +58,7 @@ def started(shape: str = "small") -> Simulation:
     return _started(shape).copy()
 
 
-class Operator(EditSteps, SiteSteps):
+class Operator(EditSteps, ReplicatedSteps, SiteSteps):
     """A person with a running simulation. Each public method but :meth:`do` is a step.
 
     :ivar outcome: of the last update.

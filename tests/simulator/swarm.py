@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from metalswarm.swarm.spec import OWNER_LABEL
 from tests.simulator.hosts import DATA, Container, Directory, Host
+from tests.simulator.replicated import CATCH_UP_SECONDS, CLONE_SECONDS, SERVICE, VOLUME
 from tests.simulator.site import CRASHING, UNMIGRATABLE, check_change, image_in, total_of
 from tests.simulator.watchdog import retire_removed
 
@@ -218,6 +219,9 @@ class Swarm:
         if leader != self.leader:
             self.leader = leader
             self.next()
+            for task in self.tasks.values():
+                if task.state == "starting":  # its agent does not wait for the health check again: moby, issue 35508
+                    self._set(task, state="running", updates=False)
         if self.leader and self.removed:
             retire_removed(self)
         before = 0
@@ -419,13 +423,16 @@ class Swarm:
         """Do what the node's agent does."""
         image = task.template["ContainerSpec"]["Image"]
         if task.id in host.containers:
-            if task.state != "running":  # the managers were restored
+            if task.state == "starting":
+                if host.containers[task.id].is_healthy(host, self.world.clock.now):
+                    self._note_running(task)
+            elif task.state != "running":  # the managers were restored
                 self._set(task, state="running")
         elif task.desired not in _LIVE:
             self._set(task, state="shutdown")
         elif task.done_at:
             self._finish_job(task)
-        elif task.state == "running":
+        elif task.state in ("starting", "running"):
             self._set(task, state="failed", error="task: non-zero exit (255)", failures=0)
         elif task.desired == "ready":
             if task.state != "ready":
@@ -439,11 +446,16 @@ class Swarm:
             self._set(task, state="failed", error="task: non-zero exit (1)")
         elif error := self._start(task, host):
             self._set(task, state="failed", error=f"starting container failed: {error}")
+        elif host.containers[task.id].healthy_at is not None:
+            self._set(task, state="starting")
         else:
-            self._set(task, state="running", updates=False, failures=0)
-            for old in task.ends:
-                self._set(old, desired="shutdown")
-            task.ends = ()
+            self._note_running(task)
+
+    def _note_running(self, task: Task) -> None:
+        self._set(task, state="running", updates=False, failures=0)
+        for old in task.ends:
+            self._set(old, desired="shutdown")
+        task.ends = ()
 
     def _finish_job(self, task: Task) -> None:
         if task.done_at > self.world.clock.now:
@@ -469,7 +481,10 @@ class Swarm:
                     return f"open /var/lib/docker/volumes/{name}/_data: no such file or directory"
                 if not mount.get("ReadOnly"):
                     mounts[name] = host.volumes[name][DATA]
-        self.world.start(host, Container(task.id, spec["Name"], task.template, mounts, replicas_of(spec) == 1))
+        container = Container(task.id, spec["Name"], task.template, mounts, replicas_of(spec) == 1)
+        if spec["Name"] == SERVICE:
+            container.healthy_at = self.world.clock.alarm(CATCH_UP_SECONDS if host.rows(VOLUME) else CLONE_SECONDS)
+        self.world.start(host, container)
         return ""
 
 

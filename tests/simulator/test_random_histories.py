@@ -24,7 +24,7 @@ def assert_histories_pass(first_seed: int, count: int) -> None:
     assert f"{count} histories passed" in done.stdout
 
 
-@pytest.mark.parametrize("seed", [0, 100, 200])
+@pytest.mark.parametrize("seed", [0, 100, 200, 300])
 def test_fixed_seeds(seed):
     assert_histories_pass(seed, 10)
 

@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from tests.simulator.clock import Clock, Killed
 from tests.simulator.hosts import Container, Host
 from tests.simulator.ledger import Ledger
+from tests.simulator.replicated import check_erased
 from tests.simulator.swarm import Swarm
 
 _BOOT_SECONDS, _INSTALL_SECONDS = 30.0, 60.0
@@ -147,6 +148,7 @@ class World:
             had = {volume: host.rows(volume) for volume in host.volumes}
             if [name for name, server in self.consul.items() if server] == [host.name]:
                 self.consul, self.keys = {}, {}
+            check_erased(self, host)
             host.erase()
             for volume, rows in had.items():
                 self.ledger.check_destroyed(host, volume, rows, "an installation")

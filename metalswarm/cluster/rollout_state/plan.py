@@ -45,6 +45,17 @@ class Slot:
         return (self.pool,) if self.voters is None else (self.voters, self.pool)
 
 
+class Quota(NamedTuple):
+    """The healthy replicas that a service must keep on other hosts.
+
+    :ivar healthy, ailing: the other hosts with and without a healthy replica.
+    """
+
+    minimum: int
+    healthy: frozenset[str]
+    ailing: frozenset[str]
+
+
 @dataclass(frozen=True)
 class Neighbours:
     """Other hosts, as the swarm sees them before a host is changed.
@@ -53,11 +64,19 @@ class Neighbours:
     :ivar substitutes: by service of the host, other hosts that run the service or soon will. Empty for a service that
         runs nowhere else.
     :ivar leads: the host is the leader of the swarm.
+    :ivar quotas: of the services that have a minimum and a working replica on the host, by name.
     """
 
     away: frozenset[str] = frozenset()
     substitutes: Mapping[str, frozenset[str]] = field(default_factory=dict)
     leads: bool = False
+    quotas: Mapping[str, Quota] = field(default_factory=dict)
+
+    @property
+    def ailing(self) -> frozenset[str]:
+        """The hosts whose replicas must become healthy before this host can be spared."""
+        short = (quota for quota in self.quotas.values() if len(quota.healthy) < quota.minimum)
+        return frozenset(host for quota in short for host in quota.ailing)
 
 
 @dataclass(frozen=True)
@@ -130,6 +149,7 @@ def decide_slot(
         or _stop_for_failed_neighbour(slot, neighbours, failed)
         or _keep_max_unavailable(slot, others, neighbours)
         or _keep_a_replica(others, neighbours, stopped)
+        or _keep_minimum(others, neighbours, stopped)
         or _keep_order(slot, held, waiting, is_held_up)
         or Go()
     )
@@ -169,6 +189,19 @@ def _keep_a_replica(
             if failures := sorted(hosts & stopped.keys()):
                 return Stop(failures[0], stopped[failures[0]])
             return Wait(f"{_describe(hosts, others)}; no other host runs {service}")
+    return None
+
+
+def _keep_minimum(others: Mapping[str, Slot], neighbours: Neighbours, stopped: Mapping[str, str]) -> Wait | Stop | None:
+    """Wait for the hosts that this run changes. Any other shortage is left to the drain, which follows `on_stuck`."""
+    for service, quota in neighbours.quotas.items():
+        if len(quota.healthy - others.keys()) >= quota.minimum:
+            continue
+        if failures := sorted((quota.healthy | quota.ailing) & others.keys() & stopped.keys()):
+            return Stop(failures[0], stopped[failures[0]])
+        # A host that is reinstalled has left the swarm, so any of these may bring a replica back.
+        if changing := others.keys() - stopped.keys():
+            return Wait(f"{_describe(changing, others)}; {service} has no replica to spare")
     return None
 
 

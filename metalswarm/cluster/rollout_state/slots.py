@@ -115,6 +115,10 @@ class RolloutSlots:
                 # A new leader is elected in about 10 s. If the leader restarts last, this happens once.
                 slot = replace(slot, rank=slot.rank + _LAST)
                 self._waiting[slot.host] = slot
+            if neighbours.ailing:
+                # The change may repair the replicas that this host waits for.
+                slot = replace(slot, rank=slot.rank + 2 * _LAST)
+                self._waiting[slot.host] = slot
             verdict = self._trial(slot) or decide_slot(
                 slot,
                 held={name: one.slot for name, one in self._held.items()},

@@ -58,6 +58,7 @@ from metalswarm.stackengine.ring import read_nodes
 from metalswarm.swarm.advice import SwarmServices, read_swarm
 from metalswarm.swarm.managers import open_manager
 from metalswarm.swarm.plan import LocalState
+from metalswarm.swarm.redundancy.observe import read_redundancy
 from metalswarm.swarm.services import group_tasks
 from metalswarm.swarm.state import Node, SwarmState, View
 from metalswarm.swarm.steady import read_clock
@@ -320,7 +321,10 @@ def _read_services(
     seen = read_swarm(api, fleet, cluster.id)
     tasks = TaskErrors(ctx).explain(group_tasks(api, [str(entry["ID"]) for entry in seen.entries]), seen.nodes)
     closed_ports = port_problems(ctx, cluster.id, api, seen.entries)
-    seen = replace(seen, unsupplied=find_missing(ctx, cluster.id, api), closed_ports=closed_ports)
+    redundancy = {count.service.name: count for count in read_redundancy(ctx, api, seen.entries)}
+    seen = replace(
+        seen, unsupplied=find_missing(ctx, cluster.id, api), closed_ports=closed_ports, redundancy=redundancy
+    )
     return replace(seen, tasks=tasks, digests=digest_services(seen.entries, stacks, ctx.credentials.seed()))
 
 

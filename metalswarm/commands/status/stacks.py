@@ -169,7 +169,8 @@ def compare_stacks(
     for entry in sorted(seen.entries, key=_name):
         if stack := _stack_of(entry):
             status = _with_restarts(_service(entry, seen, deployed), entry, seen, now or datetime.now(UTC))
-            found.setdefault(stack, []).append(_with_closed_ports(_with_missing_image(status, seen), seen))
+            status = _with_closed_ports(_with_missing_image(status, seen), seen)
+            found.setdefault(stack, []).append(_with_redundancy(status, seen))
     for name in sorted(deployed.keys() - {_name(entry) for entry in seen.entries}):
         # The name of a stack may have the character _ too.
         if owners := [stack for stack in wanted if name.startswith(f"{stack}_")]:
@@ -233,6 +234,16 @@ def _with_closed_ports(status: ServiceStatus, seen: SwarmServices) -> ServiceSta
     if problem.is_warning:
         return replace(status, warning=f"{problem.what}; {problem.next_step}")
     return replace(status, error=problem.what, next_step=problem.next_step)
+
+
+def _with_redundancy(status: ServiceStatus, seen: SwarmServices) -> ServiceStatus:
+    count = seen.redundancy.get(status.name)
+    if count is None or count.has_spare:
+        return status
+    lost = f"no replica to spare: {count.describe()}"
+    return replace(
+        status, error="; ".join(filter(None, (status.error, lost))), next_step=status.next_step or count.cure
+    )
 
 
 def _with_restarts(

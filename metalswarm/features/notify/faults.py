@@ -18,6 +18,7 @@ _CRASHES, _CRASH_SECONDS = 3, 600
 _FAILED = ("failed", "rejected")
 _BOUND = re.compile(r"node\.labels\.(metalswarm\.volume\.[^\s=]+)")
 _TRIAL_LABEL = "metalswarm.trial"
+_MINIMUM_LABEL = "metalswarm.min-replicas"
 
 # An error may quote a command with a password, and a host does not know which words are secret. So a message has only
 # the part of an error that one of these patterns matches. The first pattern that matches counts.
@@ -77,7 +78,8 @@ class Swarm:
         for service in self.services:
             is_trial = _TRIAL_LABEL in (service["Spec"].get("Labels") or {})  # its update reports the result
             if service["ID"] in tasks and not schedule_of(service["Spec"]) and not is_trial:
-                faults.update(_Service(self, service, tasks[service["ID"]], now).faults())
+                found = _Service(self, service, tasks[service["ID"]], now)
+                faults.update({**found.faults(), **found.lost_redundancy()})
         return faults
 
     def _of_nodes(self) -> Iterator[tuple[str, Fault | None]]:
@@ -123,6 +125,20 @@ class _Service:
         if self._is_starting():
             return planned(subject, "has been starting")
         return {subject: Fault(f"{subject} is down: {_cause(self.tasks)}", _PATIENCE)}
+
+    def lost_redundancy(self) -> Faults:
+        """Check a service with a minimum. A release or a reboot takes its spare replica for some minutes."""
+        name, label = self.entry["Spec"]["Name"], (self.entry["Spec"].get("Labels") or {}).get(_MINIMUM_LABEL, "")
+        ready = {node["ID"] for node in self.swarm.nodes if node["Status"]["State"] == "ready"}
+        running = (task for task in self.tasks if _state(task) == task["DesiredState"] == "running")
+        count, minimum = len({task.get("NodeID") for task in running} & ready), int(label) if label.isdecimal() else 0
+        if not minimum or count > minimum:
+            return {}
+        seen, advice = f"{count} running, and its minimum is {minimum}", "`metalswarm status` shows what to do"
+        faults = {f"spare of {name}": Fault(f"service {name} has no replica to spare: {seen}", _START_SECONDS, advice)}
+        if count < minimum:
+            faults[f"minimum of {name}"] = Fault(f"service {name} has too few replicas: {seen}", _PATIENCE, advice)
+        return faults
 
     def _of_job(self) -> Faults:
         """Check the latest run of a job of a release."""

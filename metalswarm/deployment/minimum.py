@@ -1,0 +1,123 @@
+"""The guard before the release of a service with a minimum of healthy replicas. Swarm's updates do not know it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+
+from metalswarm.compose.deployment import Deployment
+from metalswarm.compose.min_replicas import MIN_REPLICAS, minimums_in
+from metalswarm.context import Context
+from metalswarm.deployment.drift import is_as_recorded
+from metalswarm.deployment.manager import services_named
+from metalswarm.deployment.objects import Entry, id_of, labels_of, name_of
+from metalswarm.deployment.paused import has_version
+from metalswarm.deployment.plan import Refusal, StackPlan
+from metalswarm.deployment.record import Scope
+from metalswarm.errors import ClusterError
+from metalswarm.swarm.listing import read_candidates
+from metalswarm.swarm.placement import NodeCandidate, fits
+from metalswarm.swarm.redundancy.count import Health, Redundancy
+from metalswarm.swarm.redundancy.guard import changing_hosts
+from metalswarm.swarm.redundancy.observe import read_redundancy
+from metalswarm.swarm.services import Managers
+from metalswarm.wait import Pending, wait_until
+
+
+def recreated_with_minimum(plan: StackPlan) -> Iterator[Refusal]:
+    """Yield a refusal for each such service that Docker can only remove and create again."""
+    wanted = {name for stack in plan.stacks for name in minimums_in(stack.name, stack.document)}
+    for name in sorted(wanted.intersection(plan.services.values())):
+        yield Refusal(
+            f"service {name} would lose all replicas at once, because its mode or one of its networks changes",
+            f"undo that edit. To accept the outage, remove the label {MIN_REPLICAS} of {name} for one update",
+        )
+
+
+class ReleaseGuard:
+    """The services of one stage that have a minimum in their files."""
+
+    def __init__(self, ctx: Context, managers: Managers, stage: Deployment, scope: Scope) -> None:
+        self._ctx, self._managers, self._scope = ctx, managers, scope
+        self._minimums = minimums_in(stage.name, stage.document)
+        self._wanted = {f"{stage.name}_{name}": service for name, service in stage.document["services"].items()}
+
+    def await_catch_up(self) -> None:
+        """Wait while the missing replicas are on their way."""
+
+        def probe() -> bool | Pending:
+            short = self._without_spare()
+            is_worthwhile = short and all(count.is_catching_up(changing_hosts(self._ctx)) for count in short)
+            return Pending(_describe(short), last=False) if is_worthwhile else True
+
+        deadline = self._ctx.run.deadline(self._ctx.fleet.deadlines.move)
+        wait_until("its services have a replica to spare", probe, deadline=deadline)
+
+    def check(self) -> None:
+        """Raise an error if the release may stop a replica that is needed."""
+        if short := self._without_spare():
+            names = ", ".join(count.service.name for count in short)
+            raise ClusterError(
+                f"{names} was not released, because that may leave too few healthy replicas",
+                seen=_describe(short),
+                next_step=f"{'; '.join(map(_cure, short))}. To release it anyway, lower or remove its label "
+                f"{MIN_REPLICAS}",
+            )
+
+    def _without_spare(self) -> list[Redundancy]:
+        if not self._minimums:
+            return []
+        with self._managers() as api:
+            entries = {name_of(entry): entry for entry in services_named(api, self._minimums)}
+            counts = read_redundancy(self._ctx, api, map(self._with_minimum, entries.values()))
+            tasks = api.service_tasks([*map(id_of, entries.values())])
+            nodes = read_candidates(api)
+        return [count for count in counts if self._falls_short(count, entries[count.service.name], tasks, nodes)]
+
+    def _falls_short(
+        self, count: Redundancy, entry: Entry, tasks: Sequence[Entry], nodes: Sequence[NodeCandidate]
+    ) -> bool:
+        """New constraints stop all tasks on hosts that no longer fit at once. Other changes stop one at a time."""
+        placement = self._wanted[name_of(entry)]["deploy"].get("placement") or {}
+        wanted = replace(count.service, constraints=tuple(placement.get("constraints") or ()))
+        working = count.hosts(Health.HEALTHY, Health.UNKNOWN)
+        staying = working & {node.host for node in nodes if fits(wanted, node)}
+        restarts = bool(staying & self._replaced(entry, tasks, {node.id: node.host for node in nodes}))
+        return (restarts or staying != working) and len(
+            staying & count.hosts(Health.HEALTHY)
+        ) - restarts < count.minimum
+
+    def _with_minimum(self, entry: Entry) -> Entry:
+        """The label in the file counts, so that one edit can lower it and release the service."""
+        labels = {**labels_of(entry), MIN_REPLICAS: str(self._minimums[name_of(entry)])}
+        return {**entry, "Spec": {**entry["Spec"], "Labels": labels}}
+
+    def _replaced(self, entry: Entry, tasks: Sequence[Entry], hosts: Mapping[str, str]) -> set[str]:
+        """Return the hosts whose task is not known to have the wanted version, as it has after a failed release."""
+        kept = [_container(spec["TaskTemplate"]) for spec in self._wanted_specs(entry)]
+        running = (task for task in tasks if task["ServiceID"] == id_of(entry) and task["DesiredState"] == "running")
+        return {hosts.get(task.get("NodeID", ""), "") for task in running if _container(task["Spec"]) not in kept}
+
+    def _wanted_specs(self, entry: Entry) -> list[Entry]:
+        """Return the service's present or previous settings, if they have the containers that its file asks for."""
+        name, scope = name_of(entry), self._scope
+        specs = [entry[key] for key in ("Spec", "PreviousSpec") if key in entry]
+        wanted = [spec for spec in specs if has_version({"Spec": spec}, self._wanted[name])]
+        if is_as_recorded(entry, scope.recorded.get(name, ""), self._ctx.credentials.seed()):
+            return wanted if name in scope.restarts else specs[:1]
+        # A change by hand keeps the version label, so the label says nothing if both have it.
+        return wanted if len(wanted) == 1 else []
+
+
+def _container(template: Entry) -> Entry:
+    return dict(template["ContainerSpec"])
+
+
+def _cure(count: Redundancy) -> str:
+    if count.has_spare:
+        return f"change `placement` of {count.service.name} in several updates, first to add its new hosts"
+    return f"{count.cure}. After a failed release, first go back to the files that the healthy replicas run"
+
+
+def _describe(counts: Sequence[Redundancy]) -> str:
+    return "; ".join(f"{count.service.name} has {count.describe()}" for count in counts)

@@ -1,0 +1,1 @@
+"""The healthy replicas that services keep with the label `metalswarm.min-replicas`."""

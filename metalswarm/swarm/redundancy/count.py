@@ -1,0 +1,119 @@
+"""The replicas of a service with a minimum, and whether one of them can be spared. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+
+from metalswarm.compose.min_replicas import healthy_replicas
+from metalswarm.swarm.placement import NodeCandidate, Service, Task, fits, place_of
+from metalswarm.swarm.service_state import ATTEMPTS
+
+# Source: swarmkit, design/task_model.md: states between the choice of a node and the first passed health check.
+_UNDER_WAY = ("assigned", "accepted", "preparing", "ready", "starting")
+
+
+class Health(StrEnum):
+    """The state of the replica on one host, the best first."""
+
+    HEALTHY = "is healthy"
+    UNKNOWN = "cannot be checked"
+    STARTING = "is starting"
+    MISSING = "is not working"
+    AWAY = "is out of service with its host"
+
+
+@dataclass(frozen=True)
+class Redundancy:
+    """A service with a minimum.
+
+    :ivar replicas: by host, including the hosts that should have a replica.
+    :ivar is_updating: Swarm is replacing its tasks, and may stop one at any moment.
+    """
+
+    service: Service
+    minimum: int
+    replicas: Mapping[str, Health]
+    is_updating: bool = False
+
+    def hosts(self, *states: Health, without: str = "") -> frozenset[str]:
+        return frozenset(host for host, health in self.replicas.items() if health in states and host != without)
+
+    def holds_without(self, host: str) -> bool:
+        """Return True if the other hosts alone keep the minimum."""
+        return len(self.hosts(Health.HEALTHY, without=host)) >= self.minimum + self.is_updating
+
+    def needs(self, host: str) -> bool:
+        """Return True if the host's replica must not stop. A broken replica is never needed."""
+        return host in self.hosts(Health.HEALTHY, Health.UNKNOWN) and not self.holds_without(host)
+
+    @property
+    def has_spare(self) -> bool:
+        return len(self.hosts(Health.HEALTHY)) > self.minimum
+
+    def is_catching_up(self, changing: Collection[str] = ()) -> bool:
+        """Return True if more replicas may become healthy without anybody's help.
+
+        :param changing: hosts that this update is working on.
+        """
+        returning = {*changing} - self.hosts(Health.HEALTHY)
+        return self.is_updating or bool(returning or self.hosts(Health.STARTING))
+
+    def describe(self, *, without: str = "") -> str:
+        healthy = sorted(self.hosts(Health.HEALTHY, without=without))
+        where = (" on other hosts" if without else "") + (f" ({', '.join(healthy)})" if healthy else "")
+        parts = [f"{healthy_replicas(len(healthy))}{where}, and its minimum is {self.minimum}"]
+        parts += [
+            f"the replica on {host} {health}"
+            for host, health in sorted(self.replicas.items())
+            if health is not Health.HEALTHY and host != without
+        ]
+        return "; ".join([*parts, "Swarm is replacing its tasks"] if self.is_updating else parts)
+
+    @property
+    def cure(self) -> str:
+        """The way to more healthy replicas."""
+        name = self.service.name
+        if ailing := sorted(self.hosts(Health.STARTING, Health.MISSING)):
+            return (
+                f"repair the replica of {name} on {', '.join(ailing)}, or wait until it is healthy. "
+                f"`metalswarm logs {name}` shows its output"
+            )
+        away = sorted(self.hosts(Health.UNKNOWN, Health.AWAY))
+        return f"add a host that can run {name}" + (f", or return {', '.join(away)} to service" if away else "")
+
+
+def live_tasks(service: Service, tasks: Iterable[Task], nodes: Sequence[NodeCandidate]) -> dict[Task, str]:
+    """Return the host of each task that is meant to run. Swarm notices a drain or a lost label only a moment later."""
+    hosts = {node.id: node.host for node in nodes if node.keeps_tasks and fits(service, node)}
+    own = (task for task in tasks if task.service == service.id and task.wanted in ("ready", "running"))
+    return {task: hosts[task.node] for task in own if task.node in hosts}
+
+
+def replicas_by_host(
+    service: Service, tasks: Sequence[Task], nodes: Sequence[NodeCandidate], containers: Mapping[str, Health]
+) -> dict[str, Health]:
+    """Return the state of each replica.
+
+    :param containers: the answers of the hosts, by the ID of a running task.
+    """
+    is_global = service.replicas is None
+    found: dict[str, list[Health]] = {}
+    for node in (node for node in nodes if is_global and fits(service, node)):
+        found.setdefault(node.host, []).append(Health.MISSING if node.open else Health.AWAY)
+    for task, host in live_tasks(service, tasks, nodes).items():
+        if task.state == "running":
+            health = containers.get(task.id, Health.UNKNOWN)
+        else:
+            health = Health.STARTING if task.state in _UNDER_WAY else Health.MISSING
+        is_hopeless = health is Health.STARTING and _keeps_failing(task, tasks)
+        found.setdefault(host, []).append(Health.MISSING if is_hopeless else health)
+    return {host: min(states, key=list(Health).index) for host, states in found.items()}
+
+
+def _keeps_failing(task: Task, tasks: Iterable[Task]) -> bool:
+    """A single failure says little, because a power cut looks the same."""
+    same = (other for other in tasks if (other.service, place_of(other)) == (task.service, place_of(task)))
+    earlier = sorted((other for other in same if other.created < task.created), key=lambda other: other.created)
+    return [other.state in ("failed", "rejected") for other in earlier[-ATTEMPTS:]] == [True] * ATTEMPTS

@@ -1,0 +1,117 @@
+"""The waits before a replica stops on a host, and after it has started again."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import dataclass, replace
+
+from metalswarm.context import Context
+from metalswarm.docker.api import DockerApi
+from metalswarm.errors import ClusterError
+from metalswarm.locks import cluster_lock
+from metalswarm.swarm.listing import read_candidates
+from metalswarm.swarm.placement import NodeCandidate, fits
+from metalswarm.swarm.redundancy.count import Health, Redundancy
+from metalswarm.swarm.redundancy.observe import read_redundancy
+from metalswarm.wait import Pending, wait_until
+
+_WHAT = "its services have enough healthy replicas on other hosts"
+# Time in which Swarm gives a task to a node that has become active.
+_APPEAR_SECONDS = 15.0
+
+
+@dataclass
+class ReplicaGuard:
+    """The services that need the replica on one host.
+
+    :ivar after: the host's node with its new settings. Services that still fit it lose no replica. None if all do.
+    :ivar needed: the result of the last look.
+    """
+
+    ctx: Context
+    manager: DockerApi
+    host: str
+    after: NodeCandidate | None = None
+    needed: Sequence[Redundancy] = ()
+
+    @classmethod
+    def for_change(
+        cls, ctx: Context, manager: DockerApi, node: str, change: Callable[[NodeCandidate], NodeCandidate]
+    ) -> ReplicaGuard:
+        """Return the guard for new labels or a new role of a node."""
+        found = next((one for one in read_candidates(manager) if one.id == node), None)
+        return cls(ctx, manager, found.host, change(found)) if found else cls(ctx, manager, "")
+
+    def obstacle(self) -> Pending | None:
+        """Ask the swarm and the hosts. Return None if no service needs the host."""
+        counts = read_redundancy(self.ctx, self.manager)
+        self.needed = [
+            count for count in counts if count.needs(self.host) and not (self.after and fits(count.service, self.after))
+        ]
+        return Pending(self.seen) if self.needed else None
+
+    @property
+    def seen(self) -> str:
+        return "; ".join(f"{count.service.name} has {count.describe(without=self.host)}" for count in self.needed)
+
+    @property
+    def next_step(self) -> str:
+        cures = "; ".join(count.cure for count in self.needed)
+        return f"{cures}. To stop the replica anyway, set `hosts.{self.host}.on_stuck: force` in the stack file"
+
+    def await_catch_up(self) -> None:
+        """Wait while other replicas are on their way. A new one may have to copy all data first."""
+
+        def probe() -> bool | Pending:
+            pending = self.obstacle()
+            is_worthwhile = all(count.is_catching_up(changing_hosts(self.ctx) - {self.host}) for count in self.needed)
+            return replace(pending, last=False) if pending and is_worthwhile else True
+
+        wait_until(_WHAT, probe, deadline=self.ctx.run.deadline(self.ctx.fleet.deadlines.move), host=self.host)
+
+    def carry_out(self, cluster: str, change: Callable[[], None], *, is_forced: bool) -> None:
+        """Make a change that stops replicas, as soon as they can be spared.
+
+        :param is_forced: also make it after the deadline `drain`.
+        :raises ClusterError: they cannot be spared; nothing was changed.
+        """
+        if not is_forced:
+            self.await_catch_up()
+        deadline = self.ctx.run.deadline(self.ctx.fleet.deadlines.drain)
+
+        def probe() -> bool | Pending:
+            # Two hosts could otherwise each count on the other one.
+            with cluster_lock("drain", cluster, host=self.host, deadline=deadline):
+                if pending := self.obstacle():
+                    return replace(pending, last=False) if is_forced else pending
+                change()
+                return True
+
+        def late(what: str, seen: str) -> ClusterError:
+            return ClusterError(f"its node is not changed: {what}", seen=seen, next_step=self.next_step)
+
+        if not wait_until(_WHAT, probe, deadline=deadline, fail=late, host=self.host):
+            self.ctx.run.progress(f"{self.host}: stopping a needed replica (on_stuck: force): {self.seen}")
+            change()
+
+
+def changing_hosts(ctx: Context) -> set[str]:
+    """Return the hosts that this update has taken out of service, and will bring back."""
+    slots = ctx.slots
+    return {*slots.changing(ctx.fleet.hosts), *slots.reinstalling.copy()} - slots.failures()
+
+
+def await_started(ctx: Context, manager: DockerApi, host: str, services: Collection[str] | None = None) -> None:
+    """Wait while a replica of these services is starting on a host. The caller judges the result.
+
+    :param services: IDs; default: all.
+    """
+    appearing = ctx.run.deadline(_APPEAR_SECONDS)
+
+    def probe() -> bool | Pending:
+        counts = (one for one in read_redundancy(ctx, manager) if services is None or one.service.id in services)
+        awaited = (Health.STARTING,) if appearing.passed else (Health.STARTING, Health.MISSING)
+        names = [count.service.name for count in counts if host in count.hosts(*awaited)]
+        return Pending(f"not yet: {', '.join(names)}", last=False) if names else True
+
+    wait_until("its replicas are healthy", probe, deadline=ctx.run.deadline(ctx.fleet.deadlines.move), host=host)

@@ -1,0 +1,183 @@
+"""A replicated database on the three workers keeps two healthy replicas, whatever an update does."""
+
+import pytest
+
+from tests.simulator import test_guards
+from tests.simulator.replicated import SERVICE, VOLUME, healthy_hosts
+
+start = test_guards.start
+WORKERS = {"n2", "n3", "n4"}
+
+
+@pytest.fixture
+def user(start):
+    user = start("small")
+    user.succeeds("remove-stack a; replicated node.labels.tier == web; up")
+    assert healthy_hosts(user.world) == WORKERS
+    return user
+
+
+def images(user):
+    return {host.name: one.template["ContainerSpec"]["Image"] for host, one in user.world.containers(SERVICE)}
+
+
+def preview(user, edits):
+    user.play(edits)
+    return "\n".join(user.simulation.up(preview=True).report.lines)
+
+
+@pytest.mark.parametrize(
+    "edits",
+    ["reboot web", "daemon", "pg-version", "reinstall n2; reinstall n3; reinstall n4", "pg-version; reboot web"],
+)
+@pytest.mark.parametrize("at_once", [1, 3])
+def test_a_change_of_all_replicas_waits_for_each_one(user, edits, at_once):
+    user.simulation.fleet["pools"]["web"]["max_unavailable"] = at_once
+    before = {one.task for _, one in user.world.containers(SERVICE)}
+    user.succeeds(f"{edits}; up")
+    assert healthy_hosts(user.world) == WORKERS
+    assert before.isdisjoint(one.task for _, one in user.world.containers(SERVICE))
+
+
+def test_a_rollout_waits_for_a_replica_that_catches_up_after_a_power_cut(user):
+    user.play("off n4")
+    user.repair()
+    user.succeeds("reboot web; up")
+    assert healthy_hosts(user.world) == WORKERS
+
+
+@pytest.mark.parametrize("election", ["", "elect; "], ids=["starting", "called running"])
+@pytest.mark.parametrize("edit", ["daemon", "remove n2", "reinstall n2", "availability n2 drain", "label n2"])
+def test_no_healthy_replica_stops_beside_a_broken_one(user, edit, election):
+    errors = user.fails(f"stall n4; {election}{edit}; up")
+    assert "data_pg has 1 healthy replica on other hosts" in errors
+    assert "repair the replica of data_pg on n4" in errors
+    assert healthy_hosts(user.world) == {"n2", "n3"}
+
+
+def test_a_demotion_waits_like_a_drain(start):
+    user = start("large")
+    user.succeeds("replicated node.role == manager; up; stall n3")
+    user.simulation.fleet["clusters"]["blue"]["managers"] = ["n1", "n3", "n4"]
+    user.fail("replica", "n4")
+    assert "data_pg has 1 healthy replica on other hosts (n1)" in user.fails("up")
+    assert healthy_hosts(user.world) == {"n1", "n2"}
+
+
+def test_two_hosts_do_not_count_on_each_other(user):
+    assert "add a host that can run data_pg" in user.fails("label n2; label n3; up")
+    assert len(healthy_hosts(user.world)) == 2
+
+
+def test_a_label_that_the_service_does_not_need_changes_at_once(user):
+    user.simulation.fleet["hosts"]["n2"] = {"labels": {"tier": "web", "rack": "a"}}
+    user.succeeds("stall n4; up")
+
+
+def test_a_dead_replica_counts_for_nothing(user):
+    assert "data_pg has 1 healthy replica" in user.fails("die n4; remove n2; up")
+
+
+@pytest.mark.parametrize("edits", ["reinstall n4", "reinstall n2; reinstall n3; reinstall n4"])
+def test_the_host_of_the_broken_replica_is_repaired_first(user, edits):
+    user.succeeds(f"stall n4; {edits}; up")
+    assert healthy_hosts(user.world) == WORKERS
+
+
+def test_a_broken_replica_is_drained_although_the_minimum_is_missed(user):
+    user.succeeds("stall n3; stall n4; availability n4 drain; up")
+
+
+@pytest.mark.parametrize(
+    ("before", "host"), [("stall n3; stall n4", "n4"), ("stall n4; force n2", "n2"), ("stall n3; off n4", "n4")]
+)
+def test_one_of_the_last_copies_is_erased_only_with_consent(user, before, host):
+    errors = user.is_refused(f"{before}; reinstall {host}; up")
+    assert f"one of its last copies on {host}" in errors
+    assert f"`limits.abandon: [{host}/{VOLUME}]`" in errors
+    assert user.world.hosts[host].system == 1
+    user.succeeds("follow 1")
+    assert user.world.hosts[host].system == 2
+
+
+def test_a_copy_stays_if_the_others_break_after_its_host_has_left(user):
+    def break_another(change):
+        if not user.world.hosts["n2"].swarm:
+            user.world.on_change = None
+            user.stall("n4")
+
+    user.world.on_change = break_another
+    assert "one of its last copies on n2" in user.is_refused("reinstall n2; up")
+    assert user.world.hosts["n2"].rows(VOLUME)
+
+
+def test_force_stops_a_needed_replica(user):
+    user.succeeds("stall n4; force n2; availability n2 drain; up")
+    assert healthy_hosts(user.world) == {"n3"}
+
+
+def test_a_release_needs_a_spare_replica_or_a_lower_minimum(user):
+    errors = user.fails("stall n4; pg-version; up")
+    assert "data_pg was not released" in errors
+    assert "data_pg has 2 healthy replicas (n2, n3), and its minimum is 2; the replica on n4 is starting" in errors
+    assert set(images(user).values()) == {"pg:1"}
+    user.play("minimum 1; up")
+    assert "pg:2" in images(user).values()
+
+
+def test_a_new_placement_leaves_the_minimum(user):
+    constraints = user.pg["deploy"]["placement"]["constraints"]
+    constraints += ["node.hostname != n2", "node.hostname != n3"]
+    assert "data_pg must leave 2 healthy replicas" in preview(user, "workstation")
+    assert "change `placement` of data_pg in several updates" in user.fails("up")
+    constraints.pop()
+    user.succeeds("up")
+    assert healthy_hosts(user.world) == {"n3", "n4"}
+
+
+def test_the_repair_of_a_change_by_hand_is_a_release_too(user):
+    user.play(f"hotfix {SERVICE}; catch-up; stall n4")
+    assert "data_pg was not released" in user.fails("up refresh")
+
+
+def test_a_failed_release_can_be_taken_back_but_not_followed_by_another(user):
+    user.fails("pg-version crashing; up")
+    assert len(healthy_hosts(user.world)) == 2
+    assert "first go back to the files" in user.fails("pg-version; up")
+    user.succeeds("revert; up")
+    assert images(user) == dict.fromkeys(WORKERS, "pg:1")
+
+
+def test_another_service_of_the_stack_is_released_beside_a_broken_replica(user):
+    user.simulation.stacks["data"]["services"]["web"] = {"image": "web:1", "deploy": {"replicas": 1}}
+    user.play("stall n4; up")
+    assert user.world.containers("data_web")
+
+
+def test_a_service_is_not_created_again_with_its_minimum(user):
+    user.pg["deploy"] |= {"mode": "replicated", "replicas": 3}
+    user.pg["deploy"]["placement"]["max_replicas_per_node"] = 1
+    assert "data_pg would lose all replicas at once, so the update will refuse" in preview(user, "workstation")
+    assert "remove the label metalswarm.min-replicas" in user.is_refused("up")
+    assert healthy_hosts(user.world) == WORKERS
+
+
+@pytest.mark.parametrize("edit", ["reboot web", "remove n2", "reinstall n2", "label n2", "availability n2 drain"])
+def test_the_preview_names_the_wait_of_a_host(user, edit):
+    assert "service data_pg must have 2 healthy replicas on other hosts" in preview(user, edit)
+
+
+def test_the_preview_names_the_wait_of_a_release_only(user):
+    assert "healthy" not in preview(user, "add")
+    assert "the release of service data_pg must leave 2 healthy replicas" in preview(user, "pg-version")
+
+
+@pytest.mark.parametrize("fault", ["stall n4", "stall n4; elect"])
+def test_status_reports_the_lost_redundancy(user, fault):
+    assert user.simulation.status().good
+    user.play(fault)
+    status = user.simulation.status()
+    (problem,) = status.stacks[0].problems()
+    assert not status.good
+    assert "no replica to spare: 2 healthy replicas (n2, n3)" in problem.what
+    assert "the replica on n4 is starting" in problem.what
