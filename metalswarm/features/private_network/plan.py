@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from ipaddress import IPv4Network
 
@@ -14,6 +14,7 @@ from metalswarm.features.private_network.files import TABLE, UNITS, Survey
 from metalswarm.features.private_network.spec import NAME, TunnelSpec
 from metalswarm.host.script import revision_of
 from metalswarm.settings.private_network import INTERFACE
+from metalswarm.settings.spec import Fleet, OnLeave, Purpose
 
 _SUBJECT = "private network"
 # The headers of IP, UDP and WireGuard.
@@ -49,6 +50,22 @@ class PrivateNetworkFeature(Feature[TunnelSpec, Seen]):
             "the list of peers is updated": old.peers != new.peers,
         }
         return Line(f"private network: {'; '.join(text for text, due in changes.items() if due) or 'it is updated'}")
+
+    def refusals(self, old: Fleet, new: Fleet, erased: Collection[str]) -> Iterator[str]:
+        """Refuse a direct move into or out of a private network: a host gets its features before it leaves."""
+        for cluster in sorted(old.clusters.keys() & new.clusters.keys()):
+            for was in old.members(cluster):
+                name, now = was.name, new.hosts.get(was.name)
+                if now is None or now.cluster == cluster or not (was.access.outer or now.access.outer):
+                    continue
+                # In these cases, all resources of the host are deleted first.
+                restarts = now.purpose is Purpose.FREE or now.power is not was.power
+                if not (restarts or was.on_leave is OnLeave.REINSTALL or name in erased):
+                    yield (
+                        f"{name} cannot move from {new.clusters[cluster].name} to the pool {now.pool} in one update, "
+                        "because the change of its private network would cut it off before it is drained\n"
+                        f"  next: put {name} into a pool with `purpose: free` for one update, and then into {now.pool}"
+                    )
 
     def plan(self, spec: TunnelSpec | None, seen: Seen) -> Plan:
         if spec is None:

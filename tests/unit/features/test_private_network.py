@@ -106,6 +106,31 @@ def test_an_existing_cluster_gets_one_refusal_with_the_way(load, old, new):
 
 
 @pytest.mark.parametrize(
+    ("blue", "green", "pool", "refused"),
+    [
+        (True, True, {"cluster": "green"}, True),
+        (True, False, {"cluster": "green"}, True),
+        (False, True, {"cluster": "green"}, True),
+        (True, False, {"purpose": "ready"}, True),
+        (True, False, {"purpose": "docker"}, True),
+        (True, True, {"cluster": "blue"}, False),
+        (True, True, {"purpose": "free"}, False),
+        (False, False, {"cluster": "green"}, False),
+    ],
+)
+def test_a_tunnel_does_not_change_before_its_host_has_left_its_cluster(load, blue, green, pool, refused):
+    def with_b_in(pool):
+        wanted = {"blue": ("a", blue), "green": ("c", green)}
+        clusters = {name: {"managers": [host], "private_network": mesh} for name, (host, mesh) in wanted.items()}
+        pools = {name: {"cluster": name, "hosts": [host]} for name, (host, _) in wanted.items()}
+        return load(top={"clusters": clusters, "pools": pools | {"moved": {**pool, "hosts": ["b"]}}})
+
+    old, new, spare = with_b_in({"cluster": "blue"}), with_b_in(pool), with_b_in({"purpose": "free"})
+    assert ["`purpose: free`" in reason for reason in FEATURE.refusals(old, new, ())] == [True] * refused
+    assert [*FEATURE.refusals(spare, new, ()), *FEATURE.refusals(old, new, ["b"])] == []
+
+
+@pytest.mark.parametrize(
     ("survey", "words"),
     [
         (Survey(route=("198.18.0.0/16 metalswarm0", "128.0.0.0/1 tun0"), link=("eth0 1480",)), ""),
