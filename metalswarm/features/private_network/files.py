@@ -101,6 +101,7 @@ class Survey:
     :ivar link: interface and MTU on the way to each peer.
     :ivar swarm: the address that it advertises as a swarm node.
     :ivar port_taken: another program listens on the tunnel's port.
+    :ivar client: address of this SSH connection's client. Like `nameserver`, it is empty once the tunnel is up.
     """
 
     missing: tuple[str, ...] = ()
@@ -109,3 +110,5 @@ class Survey:
     link: tuple[str, ...] = ()
     swarm: str = ""
     port_taken: bool = False
+    client: str = ""
+    nameserver: tuple[str, ...] = ()

@@ -13,6 +13,7 @@ from metalswarm.features.contract import Feature, Plan
 from metalswarm.features.private_network.files import TABLE, UNITS, Survey
 from metalswarm.features.private_network.spec import NAME, TunnelSpec
 from metalswarm.host.script import revision_of
+from metalswarm.settings.networks import parse_address
 from metalswarm.settings.private_network import INTERFACE
 from metalswarm.settings.spec import Fleet, OnLeave, Purpose
 
@@ -94,6 +95,14 @@ def objections(cluster: str, spec: TunnelSpec, survey: Survey, *, first: bool) -
             yield (
                 f"the range {spec.range} overlaps its route to {network} on {link}",
                 f"remove that network from {host}; or, for a new cluster, choose an unused `{setting}.range`",
+            )
+    # The host may reach them by its default route. The rules would cut them off, and do not roll back.
+    needed = {**dict.fromkeys(survey.nameserver, "its name server"), survey.client: "the client of this SSH connection"}
+    for text, what in needed.items():
+        if (address := parse_address(text)) and address in IPv4Network(spec.range):
+            yield (
+                f"the range {spec.range} contains {what} ({address}), which would be cut off",
+                f"use an address outside the range for it; or, for a new cluster, choose an unused `{setting}.range`",
             )
     if survey.port_taken:
         yield (

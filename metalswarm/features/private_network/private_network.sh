@@ -38,7 +38,14 @@ survey) # argument: the port; standard input: the outer address of each peer
         while read -r name; do echo "link $name $(cat "/sys/class/net/$name/mtu")"; done
     if systemctl -q is-active docker; then echo "swarm $(timeout 20 docker info -f '{{.Swarm.NodeAddr}}')"; fi
     is_up || [ -z "$(ss -Hlun "sport = :$2")" ] || echo 'port_taken yes'
-    exit
+    is_up && exit # from now on, an address in the range may be that of a peer
+    cat /etc/resolv.conf /run/systemd/resolve/resolv.conf 2>/dev/null | awk '$1 == "nameserver" {print $1, $2}'
+    pid=$$ # sudo removes the variable, so look at the parents too
+    while [ "$pid" -gt 1 ]; do
+        tr '\0' '\n' <"/proc/$pid/environ" | sed -n 's/^SSH_CONNECTION=\([^ ]*\).*/client \1/p' | grep . && break
+        pid=$(sed -n 's/^PPid:[[:space:]]*//p' "/proc/$pid/status")
+    done
+    exit 0
     ;;
 unreached) # standard input: tunnel addresses. A refusal is an answer too. A handshake is repeated after 5 s.
     [ -e "$conf" ] || exit 0

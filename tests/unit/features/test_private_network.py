@@ -2,6 +2,7 @@
 
 import base64
 import re
+import subprocess
 from types import SimpleNamespace
 
 import pytest
@@ -15,7 +16,7 @@ from metalswarm.errors import HostError, HostFault, PlanRefused, SettingsError
 from metalswarm.features.contract import Member
 from metalswarm.features.firewall.plan import FEATURE as FIREWALL
 from metalswarm.features.private_network import peers
-from metalswarm.features.private_network.files import Survey
+from metalswarm.features.private_network.files import SCRIPT, Survey
 from metalswarm.features.private_network.plan import FEATURE, objections
 from metalswarm.features.private_network.status import MeshStatus
 from metalswarm.settings.checks import CONSUL
@@ -138,11 +139,26 @@ def test_a_tunnel_does_not_change_before_its_host_has_left_its_cluster(load, blu
         (Survey(link=("eth0 1500", "eth1 1450")), "private_network: {mtu: 1390}"),
         (Survey(swarm="203.0.113.1"), "in a swarm already"),
         (Survey(port_taken=True), "listens on 51820/udp"),
+        (Survey(client="192.0.2.9", nameserver=("127.0.0.53", "fe80::1%eth0")), ""),
+        (Survey(client="198.18.3.4"), "contains the client of this SSH connection (198.18.3.4)"),
+        (Survey(nameserver=("198.18.0.2",)), "contains its name server (198.18.0.2)"),
     ],
 )
 def test_a_host_that_cannot_carry_the_tunnel_is_refused(load, survey, words):
     found = list(objections("blue", FEATURE.spec(load(), "a"), survey, first=True))
     assert [words in " ".join(one) for one in found] == [True] * bool(words)
+
+
+@pytest.mark.parametrize(("wg", "client"), [("exit 1", "198.18.3.4"), ("exit 0", "")])
+def test_the_survey_names_the_ssh_client_unless_it_may_come_through_the_tunnel(tmp_path, wg, client):
+    programs = {"wg": wg, **dict.fromkeys(("ip", "ss", "unshare"), "exit 0"), "systemctl": "exit 1"}
+    for name, text in programs.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{text}\n")
+        (tmp_path / name).chmod(0o755)
+    environment = {"PATH": f"{tmp_path}:/usr/bin:/bin", "SSH_CONNECTION": "198.18.3.4 50000 203.0.113.1 22"}
+    command = ["sh", "-c", SCRIPT.text, "sh", "survey", "51820"]
+    said = subprocess.run(command, env=environment, input="", capture_output=True, text=True, check=True).stdout
+    assert "".join(re.findall(r"^client (.*)", said, re.MULTILINE)) == client
 
 
 @pytest.fixture
