@@ -9,9 +9,9 @@ import pytest
 
 from metalswarm.deployment.stopped import RETRY
 from tests.simulator import test_guards
-from tests.simulator.site import WEB
+from tests.simulator.site import WEB, image_in
 from tests.simulator.test_guards import Start, User
-from tests.simulator.test_releases import STACKS, last_run, running, states
+from tests.simulator.test_releases import STACKS, containers, last_run, running, states
 
 start = test_guards.start
 
@@ -97,3 +97,29 @@ def test_a_release_that_a_registry_has_failed_needs_no_edit(start: Start) -> Non
     assert running(user, "shop_front") == ["web:1"]
     user.succeeds("repair; up")
     assert running(user, "shop_front") == ["web:2"] * 2
+
+
+@pytest.mark.parametrize(
+    "error",
+    [
+        'exec: "gunicorn": executable file not found in $PATH',
+        'exec: "./start.sh": permission denied',
+        "unable to find user app: no matching entries in passwd file",
+    ],
+)
+def test_a_version_whose_command_cannot_start_stays_stopped(
+    start: Start, monkeypatch: pytest.MonkeyPatch, error: str
+) -> None:
+    user = start("small")
+    deploy = {"replicas": 1, "update_config": {"order": "stop-first"}}
+    front = user.simulation.stacks["shop"]["services"]["front"] = {"image": "web:1", "deploy": deploy}
+    user.succeeds("safe-updates; up")
+    swarm, start_task = user.world.swarm, user.world.swarm._start
+    monkeypatch.setattr(
+        swarm, "_start", lambda task, host: error if image_in(task.template) == "web:2" else start_task(task, host)
+    )
+    front["image"] = "web:2"
+    user.fails("up")
+    before = containers(user)
+    assert "stack shop was not deployed" in user.fails("up")
+    assert containers(user) == before
