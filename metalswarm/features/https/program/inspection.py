@@ -177,7 +177,7 @@ def _visit(address: str, url: str) -> tuple[int, bytes, bool] | None:
             proxy.sock = tls.wrap_socket(link, server_hostname=name)
             proxy.request("GET", parts.path, headers={"User-Agent": "metalswarm"})
             answer = proxy.getresponse()
-            body = answer.read(64) if answer.status > 500 else b""
+            body = answer.read(64) if answer.status >= 500 else b""
             return answer.status, body, answer.getheader("Content-Type") is not None
     except (OSError, HTTPException):  # a slow page, or a router that demands a client certificate
         return None

@@ -23,8 +23,13 @@ _DOMAIN = re.compile(r"""[`"]((?:\*\.)?[a-z0-9][a-z0-9-]*(?:\.[a-z0-9-]+)+)[`"]"
 # The matcher that `metalswarm.domain` writes for a wildcard.
 _WILDCARD = re.compile(r"HostRegexp\(`\^\[\^\.\]\+((?:\\\.[a-z0-9-]+)+)\\z`\)")
 _ONLY_A_PREFIX = re.compile(r"""[\s()|]*(?:&&\s*PathPrefix\([`"](/[!-~]*?)[`"]\))?[\s()]*""")
-# Traefik's own error pages. Unlike the same words from an application, the first two have no Content-Type.
-_PROXY_ERRORS = {(502, b"Bad Gateway", False), (504, b"Gateway Timeout", False), (503, b"no available server\n", True)}
+# Traefik's own error pages. Unlike the same words from an application, the first three have no Content-Type.
+_PROXY_ERRORS = {
+    (500, b"Internal Server Error", False),  # the port answers in another protocol, or its certificate is not trusted
+    (502, b"Bad Gateway", False),
+    (504, b"Gateway Timeout", False),
+    (503, b"no available server\n", True),
+}
 _LONGEST_REASON = 200
 
 Entry = Mapping[str, Any]

@@ -1,0 +1,28 @@
+"""The judgement of answers and configurations as Traefik 3.7 gives them."""
+
+from __future__ import annotations
+
+from io import BytesIO
+from unittest.mock import MagicMock
+
+import pytest
+
+from metalswarm.features.https.program import inspection
+from metalswarm.features.https.program.routes import UNANSWERED, RoutedService, RouteReport
+
+
+def routed(rule):
+    router = {"rule": rule, "status": "enabled", "using": ["websecure"], "tls": {}}
+    return RoutedService("shop_web", {"traefik.http.routers.web.rule": rule}, {"routers": {"web@swarm": router}})
+
+
+@pytest.mark.parametrize(("headers", "faults"), [({}, [UNANSWERED]), ({"Content-Type": "text/plain"}, [])])
+def test_traefiks_own_500_is_a_fault_and_that_of_an_application_is_none(monkeypatch, headers, faults):
+    """Traefik answers so if the port speaks SSH, or has a certificate that Traefik does not trust."""
+    answer = MagicMock(status=500, read=BytesIO(b"Internal Server Error").read, getheader=headers.get)
+    for module in ("socket", "ssl"):
+        monkeypatch.setattr(inspection, module, MagicMock())
+    monkeypatch.setattr(inspection, "HTTPConnection", lambda name: MagicMock(getresponse=lambda: answer))
+    report = RouteReport()
+    inspection._visit_all("127.0.0.1", [routed("Host(`shop.test`)")], report)
+    assert [fault.kind for fault in report.faults] == faults
