@@ -3,6 +3,7 @@
 import base64
 import re
 import subprocess
+from contextlib import nullcontext
 from types import SimpleNamespace
 
 import pytest
@@ -10,6 +11,7 @@ import yaml
 
 from metalswarm.cluster.quorum import judge, membership
 from metalswarm.components.internal import steps
+from metalswarm.compose.prepare import prepare_stacks
 from metalswarm.context import Context
 from metalswarm.docker.spec import EngineSpec
 from metalswarm.errors import HostError, HostFault, PlanRefused, SettingsError
@@ -98,6 +100,24 @@ def test_the_overlay_the_firewall_and_the_certificate_follow(load):
     assert (fleet.clusters["blue"].swarm.mtu, access.login_address) == (1380, HOSTS["a"])
     assert FIREWALL.spec(fleet, "a").admits("192.0.2.200", "5555/udp")
     assert {access.address, HOSTS["a"]} <= {*EngineSpec.of(fleet, "a").subjects()[1]}
+
+
+@pytest.mark.parametrize(
+    ("network", "port", "refused"),
+    [
+        (True, {"protocol": "udp"}, True),
+        (True, {"protocol": "udp", "mode": "host"}, True),
+        (True, {"protocol": "tcp"}, False),
+        ({"port": 5555}, {"protocol": "udp"}, False),
+        (False, {"protocol": "udp"}, False),
+    ],
+)
+def test_a_service_cannot_publish_the_port_of_the_tunnels(load, tmp_path, network, port, refused):
+    compose = {"services": {"vpn": {"image": "vpn:1", "ports": [{"published": 51820, "target": 51820, **port}]}}}
+    (tmp_path / "vpn.yml").write_text(yaml.safe_dump(compose))
+    fleet = load(private_network=network, stacks={"vpn": "vpn.yml"})
+    with pytest.raises(SettingsError, match="is in use by the private network") if refused else nullcontext():
+        prepare_stacks(fleet, "blue", tmp_path, {}, normalise=lambda _: compose)
 
 
 @pytest.mark.parametrize(("old", "new"), [(False, True), (True, False), (True, {"port": 5555})])

@@ -1,0 +1,17 @@
+"""The port of the tunnels, compared with those that the services publish. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from metalswarm.compose.checked import CheckedCluster
+
+
+def check_services(checked: CheckedCluster) -> Iterable[str]:
+    """Refuse the tunnels' port, because Docker would lead their packets to the service."""
+    if network := checked.cluster.private_network:
+        for service in checked.services:
+            udp = (int(port.get("published") or 0) for port in service.ports if port.get("protocol") == "udp")
+            if network.port in udp:
+                service.refuse(("ports",), "is in use by the private network", "a free port", value=network.port)
+    return ()
