@@ -22,7 +22,7 @@ _HOSTS = re.compile(r"(?<![!\w])host(?:sni|header)?\(([^)]*)\)", re.IGNORECASE)
 _DOMAIN = re.compile(r"""[`"]((?:\*\.)?[a-z0-9][a-z0-9-]*(?:\.[a-z0-9-]+)+)[`"]""")
 # The matcher that `metalswarm.domain` writes for a wildcard.
 _WILDCARD = re.compile(r"HostRegexp\(`\^\[\^\.\]\+((?:\\\.[a-z0-9-]+)+)\\z`\)")
-_ONLY_A_PREFIX = re.compile(r"""[\s()|]*(?:&&\s*PathPrefix\([`"](/[!-~]*?)[`"]\))?[\s()]*""")
+_ONLY_A_PREFIX = re.compile(r"""[\s()|&]*(?:PathPrefix\([`"](/[!#-_a-~]*)[`"]\))?[\s()|&]*""")
 # Traefik's own error pages. Unlike the same words from an application, the first three have no Content-Type.
 _PROXY_ERRORS = {
     (500, b"Internal Server Error", False),  # the port answers in another protocol, or its certificate is not trusted

@@ -26,3 +26,16 @@ def test_traefiks_own_500_is_a_fault_and_that_of_an_application_is_none(monkeypa
     report = RouteReport()
     inspection._visit_all("127.0.0.1", [routed("Host(`shop.test`)")], report)
     assert [fault.kind for fault in report.faults] == faults
+
+
+@pytest.mark.parametrize(
+    ("rule", "urls"),
+    [
+        ("Host(`shop.test`) && PathPrefix(`/api`)", ["https://shop.test/api"]),
+        ("PathPrefix(`/api`) && Host(`shop.test`)", ["https://shop.test/api"]),
+        ("PathPrefix(`/api`) && (Host(`a.test`) || Host(`b.test`))", ["https://a.test/api", "https://b.test/api"]),
+        ("!PathPrefix(`/api`) && Host(`shop.test`)", []),
+    ],
+)
+def test_a_prefix_is_asked_for_on_either_side_of_its_host(rule, urls):
+    assert routed(rule).urls() == urls
