@@ -147,7 +147,13 @@ class RoutedService:
         return next((entry for known, entry in entries if known.lower() == f"{name}@swarm"), None)
 
     def _is_used(self, section: str, name: str) -> bool:
-        return bool((self._entry(section, name) or {}).get("usedBy"))
+        return not all(map(self._is_default_router, (self._entry(section, name) or {}).get("usedBy") or ()))
+
+    def _is_default_router(self, router: str) -> bool:
+        """Traefik gives a service without routers a router for its bare name, for which no visitor asks."""
+        name = router.removesuffix("@swarm")
+        rule = self.traefik.get("routers", {}).get(router, {}).get("rule")
+        return rule == f"Host(`{name}`)" and not any(self.routers())
 
     def _logged_reason(self, router: str, log: Sequence[str]) -> str:
         container = re.sub(r"[^a-zA-Z0-9]+", "[-_.]+", self.name)

@@ -39,3 +39,17 @@ def test_traefiks_own_500_is_a_fault_and_that_of_an_application_is_none(monkeypa
 )
 def test_a_prefix_is_asked_for_on_either_side_of_its_host(rule, urls):
     assert routed(rule).urls() == urls
+
+
+@pytest.mark.parametrize(("rule", "ports"), [("Host(`shop-login`)", []), ("Host(`login.shop.test`)", [9999])])
+def test_the_dummy_port_of_a_service_that_only_defines_middlewares_need_not_be_open(rule, ports):
+    """Traefik gives a service without routers a router for its name, unless an option sets another default rule."""
+    labels = {
+        "traefik.http.middlewares.zip.compress": "true",
+        "traefik.http.services.dummy.loadbalancer.server.port": "9999",
+    }
+    traefik = {
+        "routers": {"shop-login@swarm": {"rule": rule}},
+        "services": {"dummy@swarm": {"usedBy": ["shop-login@swarm"]}},
+    }
+    assert RoutedService("shop_login", labels, traefik).used_ports() == ports
