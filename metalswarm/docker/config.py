@@ -190,7 +190,7 @@ def port_units(port: int, proxy: str, address: str, *, confined: bool = False) -
 def ensure_swarm_port(ssh: Ssh, port: int, *, deadline: Deadline) -> bool:
     """Forward `port` on all addresses to the engine's TLS port. Return True if anything changed."""
     confined = selinux.read_mode(ssh) is not selinux.Mode.DISABLED
-    socket, service = port_units(port, _proxy(ssh), ssh.access.address, confined=confined)
+    socket, service = port_units(port, _proxy(ssh), ssh.access.own_address, confined=confined)
     if confined:
         selinux.enable_booleans(deadline.run, ssh, paths.PROXY_BOOLEANS)
     units = {f"{_NAME}.service": service, f"{_NAME}.socket": socket}

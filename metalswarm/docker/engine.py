@@ -228,7 +228,7 @@ def _configured(
     deadline = run.deadline(deadlines.engine)
     seed = ctx.credentials.seeds()
     authority = Authority.of(seed, spec.authority_name, spec.ca)
-    unit = listening_drop_in(_fragment(ssh, spec.package), host=spec.host, address=spec.access.address)
+    unit = listening_drop_in(_fragment(ssh, spec.package), host=spec.host, address=spec.access.own_address)
     before, authorities, *files = map(
         as_text, ssh.read_all(paths.STARTED, AUTHORITIES, paths.DAEMON_JSON, f"{UNIT_FOLDER}/{paths.DROP_IN}")
     )
@@ -290,7 +290,7 @@ def _configured(
         certificate=certificate.fingerprint,
         not_after=certificate.not_after,
         authority=authority.fingerprint,
-        endpoint=f"tcp://{with_port(spec.access.address, TLS_PORT)}",
+        endpoint=f"tcp://{with_port(spec.access.own_address, TLS_PORT)}",
         restarted=reasons,
         accepts_hosts=not now.refuses_hosts,
     )

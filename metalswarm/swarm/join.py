@@ -373,7 +373,7 @@ class _Member:
         # A kept engine has our TLS port only if Metalswarm configured it before.
         if self.spec.role is Role.MANAGER and (not self.spec.keep or has_tls(self.ssh)):
             ensure_swarm_port(self.ssh, self.spec.swarm.port, deadline=port)
-            endpoint = f"tcp://{with_port(self.spec.access.address, self.spec.swarm.port)}"
+            endpoint = f"tcp://{with_port(self.spec.access.own_address, self.spec.swarm.port)}"
         else:
             remove_swarm_port(self.ssh, deadline=port)
         if not self._passes_consul_check():

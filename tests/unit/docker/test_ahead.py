@@ -10,7 +10,8 @@ import pytest
 from metalswarm.docker.ahead import prepare_restart
 from metalswarm.docker.config import AUTHORITIES, TLS_DIRECTORY, is_ahead
 from metalswarm.docker.engine import ensure_engine
-from metalswarm.docker.spec import STARTED, EngineSpec
+from metalswarm.docker.spec import DROP_IN, STARTED, EngineSpec
+from metalswarm.host.service import UNIT_FOLDER
 from metalswarm.runtime.provider.process import process
 from tests.unit.features.machine import Machine
 from tests.unit.providers.conftest import begin as begin
@@ -50,6 +51,13 @@ def test_the_host_remembers_a_change_until_the_resource_has_checked_it(engine):
         restarted = ensure_engine(ctx, each).restarted
         seen.append((bool(restarted), is_ahead(machine.read(STARTED).decode())))
     assert seen == [(False, False), (True, True), (False, True), (False, False)]
+
+
+def test_the_api_of_an_ipv6_host_stays_at_its_own_address_in_a_private_network(engine):
+    ctx, spec, machine = engine
+    access = replace(spec.access, address="198.18.0.2", outer="2001:db8::2")
+    assert ensure_engine(ctx, replace(spec, access=access)).endpoint == "tcp://[2001:db8::2]:2376"
+    assert b"-H tcp://[::]:2376" in machine.read(f"{UNIT_FOLDER}/{DROP_IN}")
 
 
 @pytest.mark.parametrize("edit", [{"ca": 2}, {"floating": "10.0.0.100"}])

@@ -2,12 +2,14 @@ from __future__ import annotations
 
 import json
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
 from metalswarm.docker.config import (
     accepts_hosts,
     daemon_json,
+    ensure_swarm_port,
     foreign_keys,
     listening_drop_in,
     port_units,
@@ -16,8 +18,10 @@ from metalswarm.docker.config import (
 from metalswarm.docker.engine import Started, restart_reasons
 from metalswarm.docker.spec import EngineSpec
 from metalswarm.errors import PlanRefused
+from metalswarm.host.selinux import Mode
 from metalswarm.pki.authority import trusted, trusted_for_users
 from metalswarm.settings.access import Access
+from metalswarm.wait import Run
 
 DEBIAN = """
 [Service]
@@ -140,6 +144,17 @@ def test_the_engine_of_a_host_with_an_ipv6_address_listens_on_both_families() ->
     assert unit.endswith("-H tcp://[::]:2376\n")
     socket, _ = port_units(2475, "/usr/lib/systemd/systemd-socket-proxyd", "fd00::1")
     assert "ListenStream=[::]:2475\n" in socket
+
+
+def test_the_swarm_port_of_an_ipv6_host_listens_on_both_families_in_a_private_network(monkeypatch) -> None:
+    written: dict[str, str] = {}
+    monkeypatch.setattr("metalswarm.docker.config.ensure_units", lambda ssh, texts, **_: written.update(texts))
+    monkeypatch.setattr("metalswarm.host.selinux.read_mode", lambda _: Mode.DISABLED)
+    for name in ("_proxy", "_listening", "stop", "ensure_active"):
+        monkeypatch.setattr(f"metalswarm.docker.config.{name}", lambda *_, **__: "")
+    ssh = SimpleNamespace(access=Access("n1", "198.18.0.1", outer="2001:db8::1"))
+    ensure_swarm_port(ssh, 2475, deadline=Run().deadline(30))
+    assert "ListenStream=[::]:2475\n" in written["metalswarm-swarm-port.socket"]
 
 
 def test_certificate_is_for_every_name_the_host_is_reached_by() -> None:
