@@ -23,6 +23,7 @@ from metalswarm.compose.schedules import is_scheduled
 from metalswarm.compose.traefik_labels import is_definition
 from metalswarm.features.firewall.published import firewalls_of
 from metalswarm.features.https.collisions import check_collisions
+from metalswarm.features.https.program.routes import is_enabled
 from metalswarm.features.https.program.settings import CHALLENGE_PORT, is_in_zones
 from metalswarm.features.https.proxy_checks import check_proxy
 from metalswarm.features.https.router_checks import certificates_of, check_routers
@@ -76,6 +77,11 @@ def _unseen_labels(service: CheckedService) -> Iterator[str]:
     switches = [str(value).lower() for label, value in of_containers.items() if label.lower() == _ENABLE]
     switch = of_service.get(_ENABLE, "".join(switches)).lower()
     if switch in ("false", "f", "0"):
+        if DOMAIN in of_service and not is_enabled(of_service):
+            yield (
+                f"{service.stack.name}: warning: the proxy does not serve the domain of {service.name}. "
+                f"Remove `{_ENABLE}` from its `deploy.labels`"
+            )
         return
     begin = f"{service.stack.name}: warning: the proxy does not see the Traefik labels of {service.name}."
     if any(is_definition(label) and label.lower() not in of_service for label in of_containers):

@@ -36,6 +36,8 @@ def check_routers(services: Sequence[CheckedService], https: HttpsSpec) -> Itera
     certified = {domain for service in services for domain in certificates_of(service)}
     for service in services:
         _check_api(service, options)
+        if "--providers.swarm.defaultrule" not in options:
+            yield from _without_router(service, services)
         for router in defined_by(service, "router"):
             _check_rule(service, router, options)
             _check_service(service, router)
@@ -58,6 +60,24 @@ def _check_api(service: CheckedService, options: str) -> None:
         if label.startswith("traefik.") and _API.search(value):
             allowed = "no such label; or `--api=true` in `https.options`, and a middleware that asks for a password"
             service.refuse(("deploy", "labels", label), "would publish Traefik's API", allowed, value=value)
+
+
+def _without_router(service: CheckedService, services: Sequence[CheckedService]) -> Iterator[str]:
+    """Warn of labels without a router, as after a typo in its prefix. The proxies then have no router to reject."""
+    written = service.settings.get("labels") or {}
+    if defined_by(service, "router") or defined_by(service, "middleware") or definitions_in(written, "router"):
+        return
+    references = {
+        value.removesuffix("@swarm")
+        for other in services
+        for label, value in service_labels(other.settings).items()
+        if label.startswith("traefik.") and label.endswith(".service")
+    }
+    if references.isdisjoint(target.name for target in defined_by(service, "service")):
+        yield (
+            f"{service.stack.name}: {WARNING}no router leads to {service.name}. "
+            "Give it a label like traefik.http.routers.NAME.rule in `deploy.labels`"
+        )
 
 
 def _check_rule(service: CheckedService, router: Definition, options: str) -> None:
