@@ -16,7 +16,7 @@ from metalswarm.compose.names import WORKLOADS
 from metalswarm.compose.routes import NETWORK
 from metalswarm.compose.safe_updates import UNGUARDED
 from metalswarm.compose.schedules import describe_schedule
-from metalswarm.compose.sites import Site, describe_outage, sites_in
+from metalswarm.compose.sites import Site, describe_outage, describe_removal, sites_in
 from metalswarm.compose.volumes import STAYS_WITH
 
 __all__ = ["Plans", "StacksUpdate"]
@@ -99,7 +99,8 @@ class StacksUpdate:
                 is_, its = ("are", "their") if len(gone) > 1 else ("is", "its")
                 after = f"no longer used; the hosts keep {its} data" if kind == "volume" else "removed"
                 removed = named(gone, Verb.REMOVE_SERVICE) if kind == "service" else ()
-                yield Line(f"{_several(kind, gone)} {is_} {after}", removed)
+                domains = describe_removal(gone, sites_in(self.last), self._sites) if kind == "service" else ""
+                yield Line(f"{_several(kind, gone)} {is_} {after}{domains}", removed)
 
     def _outages(self) -> Iterator[Line]:
         for service in self._kept_services:

@@ -79,3 +79,11 @@ def describe_outage(service: str, sites: Mapping[str, Site]) -> str:
         return f", which interrupts {names_in_short(site.domains)}"
     domains = sorted({domain for site in sites.values() if service in site.needs for domain in site.domains})
     return f", which may interrupt {names_in_short(domains)}" if domains else ""
+
+
+def describe_removal(services: Sequence[str], before: Mapping[str, Site], after: Mapping[str, Site]) -> str:
+    """Return what to append to the line about removed services. A successor, as after a rename, has to start first."""
+    staying = before.keys() & after.keys()
+    kept = {domain for name in staying for domain in before[name].domains if domain in after[name].domains}
+    domains = sorted({domain for name in services if name in before for domain in before[name].domains} - kept)
+    return f", which interrupts {names_in_short(domains)}" if domains else ""

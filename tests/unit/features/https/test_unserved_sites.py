@@ -6,6 +6,7 @@ import json
 
 import pytest
 
+from metalswarm.compose.changes import StacksUpdate
 from tests.unit.features.https import test_labels
 from tests.unit.features.https.label_cases import DOMAIN, site
 from tests.unit.features.https.test_labels import web
@@ -33,3 +34,13 @@ def test_a_service_that_no_router_leads_to_gets_a_warning(warnings, label):
 
 def test_a_domain_that_traefik_is_told_to_ignore_gets_a_warning(warnings):
     assert "does not serve the domain of web" in warnings(web(DOMAIN | {"traefik.enable": "false"}))
+
+
+def test_the_preview_names_the_domains_of_a_removed_service_unless_another_keeps_serving_them(prepare):
+    def losses(before, after):
+        return [*StacksUpdate(prepare(before).plan(bytes(32)), prepare(after).plan(bytes(32))).losses()]
+
+    renamed = {"app": web(DOMAIN)["web"]}
+    assert losses(web(DOMAIN), renamed) == ["service a_web is removed, which interrupts one.test"]
+    canary = {"canary": web(site("shop"))["web"]}
+    assert losses(web(site("shop")) | canary, web(site("shop"))) == ["service a_canary is removed"]
