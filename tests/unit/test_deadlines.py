@@ -211,7 +211,7 @@ def test_the_end_of_a_membership_has_time_for_the_drain_too(stage: Stage, waits:
 @pytest.mark.parametrize("role", [Role.MANAGER, Role.WORKER])
 def test_the_port_of_a_swarm_after_a_slow_join(stage: Stage, role: Role) -> None:
     seen: Any = SimpleNamespace(id="id", labels={}, swarm="s", node="id")
-    stage.does(node, _stale=(), copy_recorded=None, merged_labels={}, has_tls=True)
+    stage.does(node, _stale=(), copy_recorded=None, fit_ingress=None, merged_labels={}, has_tls=True)
     stage.put(node, "change", stage.long())
     stage.does(node._Member, _await_healthy=seen)
     stage.put(node, "ensure_swarm_port", begins)

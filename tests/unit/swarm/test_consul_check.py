@@ -24,7 +24,7 @@ PORT_SEEN = {"serfHealth": "passing", "swarm-gossip": "passing"}
 
 @pytest.mark.parametrize("checks", [{}, {"serfHealth": "passing", "swarm-gossip": "critical"}, PORT_SEEN])
 def test_a_node_has_joined_when_consul_has_seen_its_port(tmp_path, monkeypatch, checks: dict[str, str]) -> None:
-    for change in ("change", "remove_swarm_port", "copy_recorded"):
+    for change in ("change", "remove_swarm_port", "copy_recorded", "fit_ingress"):
         monkeypatch.setattr(join, change, lambda *a, **k: None)
     started: list[object] = []
     monkeypatch.setattr(join, "start_stopped", lambda ctx, ssh: started.append(ssh))

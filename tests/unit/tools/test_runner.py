@@ -418,12 +418,12 @@ def test_tests_that_need_root_are_refused_without_it(monkeypatch, suites):
         commands.run_tests(suites)
 
 
-def test_make_test_has_the_programs_and_states_of_released_versions():
+def test_every_ci_run_has_the_programs_and_states_of_released_versions():
     released = {path.name: path.read_text() for path in ROOT.glob("tests/**/test_released*.py")}
     assert {"test_released.py", "test_released_services.py", "test_released_surface.py"} <= released.keys()
     for name, text in released.items():
-        assert not re.search(r"mark\.(full|root|skip|lab|integration)", text), name
-        assert "mark.engine" not in text or "mark.quick" in text, name
+        assert not re.search(r"mark\.(full|root|skip|lab)", text), name
+    assert "mark.quick" in released["test_released.py"], "`make test` previews the newest release"
 
 
 @pytest.mark.parametrize("apt", ["exit 0", "exit 100", "kill -TERM $PPID"])
@@ -436,8 +436,11 @@ def test_installing_sshd_removes_its_own_mask_and_no_other(tmp_path, apt):
     done = subprocess.run(script, env={"PATH": str(tmp_path)}, capture_output=True, text=True)
     assert done.stdout.splitlines() == [
         "mask --runtime ssh.service",
-        "installing Debian packages: dnsmasq-base rsync nftables python3-venv restic openssh-server",
+        "mask --runtime knot.service",
+        "installing Debian packages: dnsmasq-base rsync nftables python3-venv restic openssh-server knot",
         "unmask --runtime ssh.service",
         "disable ssh.service",
+        "unmask --runtime knot.service",
+        "disable knot.service",
     ]
     assert (done.returncode == 0) == (apt == "exit 0")
