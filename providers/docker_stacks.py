@@ -81,6 +81,10 @@ class DockerStacksProvider(HostResource):
             nonlocal record
             record = record.with_failure(stack, services, props)
 
+        def note_versions(versions: Mapping[str, str]) -> None:
+            nonlocal record
+            record = record.with_failed_versions(versions)
+
         try:
             services = deploy_stacks(
                 process.ctx(str(props["owner"])),
@@ -91,6 +95,7 @@ class DockerStacksProvider(HostResource):
                 binding=binding,
                 record=note_release,
                 stop=note_failure,
+                blame=note_versions,
                 warn=process.warn,
                 before={PORTAINER: prepare_update, HTTPS: await_managers},
                 after={PORTAINER: register, HTTPS: partial(provide_certificates, warn=process.warn)},
@@ -158,8 +163,9 @@ class DockerStacks(Resource, module="metalswarm", name="DockerStacks"):
     Outputs: `deployed` and `services`, digests of the services after the last update and at the last refresh;
     `unsettled`, volumes whose binding needs a repair; `leftovers`, services of earlier updates that are back; `marked`,
     which releases up to 0.3 lack, because they left no markers on the hosts; `tried` and `unfinished`, the
-    services and stacks of updates that have failed since; `stopped`, the stacks whose version has failed.
-    :class:`Record` reads them. `unsupplied` has the hosts that lacked a built image at the last refresh.
+    services and stacks of updates that have failed since; `stopped`, the stacks whose version has failed; `failed`,
+    those versions by service. :class:`Record` reads them. `unsupplied` has the hosts that lacked a built image at the
+    last refresh.
     """
 
     def __init__(self, name: str, props: dict[str, Any], opts: pulumi.ResourceOptions | None = None) -> None:

@@ -24,7 +24,7 @@ from metalswarm.swarm.scheduled import forget_removed_jobs
 from metalswarm.swarm.services import Managers, await_ended, own_update_seconds
 from metalswarm.wait import Pending, wait_until
 
-__all__ = ["make_way", "read_contents", "remove_unused"]
+__all__ = ["finish_removals", "make_way", "read_contents", "remove_services", "remove_unused"]
 
 _PASSING = (EngineSilent, EngineUnready)
 # Time in which the tasks of an update leave a network.
@@ -38,6 +38,12 @@ def read_contents(api: DockerApi) -> Contents:
 
 def make_way(ctx: Context, cluster: str, managers: Managers, plan: StackPlan) -> None:
     """Remove what goes, before anything new needs its ports, names or subnets."""
+    remove_services(ctx, cluster, managers, plan)
+    finish_removals(ctx, cluster, managers, plan)
+
+
+def remove_services(ctx: Context, cluster: str, managers: Managers, plan: StackPlan) -> None:
+    """Do the part of :func:`make_way` that waits for nothing."""
     for name in plan.kept:
         ctx.run.progress(f"{cluster}: warning: service {name} is kept, because this Pulumi stack did not create it")
     for id_, name in plan.services.items():
@@ -45,6 +51,10 @@ def make_way(ctx: Context, cluster: str, managers: Managers, plan: StackPlan) ->
         ctx.run.record(Action(Verb.REMOVE_SERVICE, cluster, name))
         with managers() as api:
             api.service_remove(id_)
+
+
+def finish_removals(ctx: Context, cluster: str, managers: Managers, plan: StackPlan) -> None:
+    """Wait for the tasks of the removed services. Then remove the networks and ports."""
     if plan.services:
         await_ended(ctx, managers, plan.services)
     for id_, name in plan.networks.items():

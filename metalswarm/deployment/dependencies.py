@@ -21,10 +21,12 @@ class Clearing:
     """Services, networks and ports that have to go before some stacks are deployed.
 
     :ivar releases: the stacks that lose them or need their place. Nothing goes before all of these stacks are ready.
+    :ivar remover: the stack that carries it out; empty until then.
     """
 
     plan: StackPlan
     releases: Sequence[Release]
+    remover: str = ""
     is_done: bool = False
 
 

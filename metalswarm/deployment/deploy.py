@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
 from functools import partial
@@ -27,7 +27,7 @@ from metalswarm.deployment.manager import newest_manager
 from metalswarm.deployment.minimum import recreated_with_minimum
 from metalswarm.deployment.objects import Entry, labels_of, name_of
 from metalswarm.deployment.outcome import cancelled, combined, still_stopped
-from metalswarm.deployment.paused import diagnosed, with_versions
+from metalswarm.deployment.paused import diagnosed, version_of, with_versions
 from metalswarm.deployment.plan import StackPlan, plan_stacks
 from metalswarm.deployment.record import Scope
 from metalswarm.deployment.release import Release, plan_releases
@@ -68,6 +68,7 @@ def deploy_stacks(
     binding: Callable[[], AbstractContextManager[Bound]],
     record: Callable[[str, Mapping[str, str]], None],
     stop: Callable[[str, Collection[str]], None],
+    blame: Callable[[Mapping[str, str]], None],
     warn: Callable[[str], None],
     before: Mapping[str, Step],
     after: Mapping[str, Step],
@@ -80,35 +81,42 @@ def deploy_stacks(
     :param binding: brings the volumes to their hosts, and keeps them there during its block.
     :param record: gets each stack that has succeeded, with the digests of its services.
     :param stop: gets each stack whose new version has failed, with the services that have failed.
+    :param blame: gets the version of each service whose own containers have failed.
     :param before, after: steps before the first change, and when all tasks of a stack run, by the stack's name.
     :returns: the digests of all services, for :func:`observe_services`.
     :raises PlanRefused: nothing was changed, with the reasons.
     :raises ClusterError: some releases have failed.
     """
-    # 1. Plan, and build the images that nobody has.
+    # 1. Plan.
     managers, prepared = any_manager(ctx, cluster), _read_previewed(ctx, cluster, root, digests)
     seed = ctx.credentials.seed()
     wanted = [deployment_of(source, prepared.normal[source.name], seed) for source in prepared.sources]
     plan, services = _plan(ctx, cluster, prepared, wanted, scope)
-    if any(source.builds for source in prepared.sources):
-        supply_images(ctx, cluster, prepared, services, warn)
-        plan, services = _plan(ctx, cluster, prepared, wanted, scope)  # a build can take long
     plan = replace(plan, stacks=tuple(with_versions(stack, seed) for stack in plan.stacks))
     releases, turn = plan_releases(prepared, plan, scope, services, gate(ctx).watches), Turn(ctx, cluster, binding)
 
-    # 2. Release the stacks side by side. Each one fetches its images, runs its jobs, then updates its services.
-    steps = Steps(ctx, cluster, managers, releases, services, scope, turn, before, warn, gate)
+    # 2. Release the stacks side by side. Each one gets its images, runs its jobs, then updates its services.
+    supply = partial(supply_images, cluster=cluster, prepared=prepared, services=services, warn=warn)
+    steps = Steps(ctx, cluster, managers, releases, services, scope, turn, supply, before, warn, gate)
     steps.run(plan)
 
     # 3. Record which stacks have succeeded, and which versions have failed.
     stopped = [release for release in releases if _stays_stopped(release, scope)]
     for release in stopped:
         stop(release.name, release.failed_services)
+    blame({name: version for release in releases for name, version in _failed_versions(release, scope)})
     released = _record_successes(steps, after, record)
     if error := _explain(steps, prepared, {release.name for release in stopped}):
-        raise error
+        raise turn.as_reported(error)
 
-    # 4. Clean up only now: a service whose update has failed may go back to its old secret.
+    # 4. A change of one stack can break the routes of another.
+    if problems := gate(ctx).review(services, {name for release in releases for name in release.deployed}):
+        raise ClusterError(
+            "; ".join(problem.what for problem in problems.values()),
+            next_step="\n    ".join(problem.next_step for problem in problems.values()),
+        )
+
+    # 5. Clean up only now: a service whose update has failed may go back to its old secret.
     remove_unused(ctx, cluster, managers, wanted)
     remove_old_images(ctx, cluster, services)
     return released
@@ -118,6 +126,12 @@ def _stays_stopped(release: Release, scope: Scope) -> bool:
     """Files that have been released before stay the way back, also if they fail now."""
     is_at_fault = bool(release.unreachable) or blames_version(release.failures.values())
     return release.name in scope.stacks - scope.proved and is_at_fault
+
+
+def _failed_versions(release: Release, scope: Scope) -> Iterator[tuple[str, str]]:
+    if release.name in scope.stacks - scope.proved:
+        own = (name for name, state in release.failures.items() if blames_version([state]))
+        yield from ((name, version_of(release.services[name])) for name in own)
 
 
 def _record_successes(

@@ -29,5 +29,8 @@ class Gate(Protocol):
         :param before: the services before the update.
         """
 
+    def review(self, before: Sequence[Entry], judged: Collection[str]) -> dict[str, Problem]:
+        """Judge the other services after all releases have succeeded, if these releases may have affected them."""
+
     def close(self) -> None:
         """Remove what `admit` has left running."""

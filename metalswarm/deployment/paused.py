@@ -48,6 +48,10 @@ def with_versions(stack: Deployment, seed: bytes) -> Deployment:
     return replace(stack, document={**document, "services": services})
 
 
+def version_of(wanted: Entry) -> str:
+    return str(wanted["deploy"]["labels"][VERSION_LABEL])
+
+
 def has_version(entry: Entry, wanted: Entry) -> bool:
     """Return True if a service has the version of its file. Of a service without the label, only the image is known."""
     labels = labels_of(entry)
@@ -55,7 +59,7 @@ def has_version(entry: Entry, wanted: Entry) -> bool:
         return False
     if VERSION_LABEL not in labels:
         return bool(labels.get(IMAGE_LABEL) == wanted["image"])
-    return bool(labels[VERSION_LABEL] == wanted["deploy"]["labels"][VERSION_LABEL])
+    return bool(labels[VERSION_LABEL] == version_of(wanted))
 
 
 def find_paused(managers: Managers, wanted: Mapping[str, Entry]) -> set[str]:

@@ -30,6 +30,7 @@ class Scope:
     :ivar proved: stacks whose files are those of their last release that succeeded.
     :ivar unfinished: stacks whose last release did not finish, so that any of their services may restart.
     :ivar restarts: services whose tasks get other settings.
+    :ivar failed: the version of each service that is known to fail, except in stacks that are tried again.
     """
 
     stacks: frozenset[str] = frozenset()
@@ -41,6 +42,7 @@ class Scope:
     proved: frozenset[str] = frozenset()
     unfinished: frozenset[str] = frozenset()
     restarts: frozenset[str] = frozenset()
+    failed: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -54,6 +56,7 @@ class Record:
     :ivar tried: services in the files of those updates; None if the last update has succeeded.
     :ivar stopped: unfinished stacks whose version has failed, with the `digest` of its files and the failed `services`.
     :ivar retried: stacks that the user has named in this run. They are not stored.
+    :ivar failed: the version of each service that has failed since the last release of its stack.
     """
 
     stacks: Mapping[str, str]
@@ -67,6 +70,7 @@ class Record:
     tried: frozenset[str] | None
     stopped: Mapping[str, _Props] = field(default_factory=dict)
     retried: frozenset[str] = frozenset()
+    failed: Mapping[str, str] = field(default_factory=dict)
 
     @classmethod
     def of(cls, outputs: _Props, killed: _Props | None = None, retried: frozenset[str] = frozenset()) -> Record:
@@ -91,7 +95,7 @@ class Record:
         stopped = outputs.get("stopped") or {}
         if killed is not None:
             record, stopped = record.beginning(killed), killed.get("stopped", stopped)
-        return replace(record, stopped=stopped, retried=retried)
+        return replace(record, stopped=stopped, retried=retried, failed=outputs.get("failed") or {})
 
     @property
     def drifted(self) -> list[str]:
@@ -128,6 +132,7 @@ class Record:
             recorded=self.deployed,
             may_be_empty=inputs.get("rejoin", self.rejoin) != self.rejoin,
             restarts=StacksUpdate(self.plans, plans_in(inputs)).restarted,
+            failed={name: version for name, version in self.failed.items() if not stack_of(name, self.retried)},
         )
 
     def completing(self, update: StacksUpdate) -> StacksUpdate:
@@ -166,6 +171,9 @@ class Record:
         failure = {"digest": inputs["stacks"][stack], "services": sorted(services)}
         return replace(self, stopped={**self.stopped, stack: failure})
 
+    def with_failed_versions(self, versions: Mapping[str, str]) -> Record:
+        return replace(self, failed={**self.failed, **versions})
+
     def with_release(self, stack: str, digests: Mapping[str, str], inputs: _Props) -> Record:
         """Return the record after one stack's release has succeeded.
 
@@ -185,6 +193,7 @@ class Record:
             refreshed=renewed(self.refreshed),
             leftovers=self.leftovers.difference(digests),
             unfinished={name: images for name, images in self.unfinished.items() if name != stack},
+            failed={name: version for name, version in self.failed.items() if stack_of(name, known) != stack},
         )
 
     def outputs(self) -> dict[str, Any]:
@@ -202,6 +211,7 @@ class Record:
             "unfinished": sorted(self.unfinished),
             "tried": sorted(self.tried or ()),
             "stopped": dict(self.stopped),
+            **({"failed": dict(self.failed)} if self.failed else {}),
         }
 
 

@@ -105,6 +105,9 @@ class Release:
         """True if some of its services may still begin to answer."""
         return self.continues or bool(self.company and self.company.is_starting and not self.is_over)
 
+    def starts_first(self, service: str) -> bool:
+        return _starts_first(self.services[service])
+
     def part(self, services: Collection[str]) -> Deployment:
         """Return the stack with only these services."""
         document = self.stack.document

@@ -11,7 +11,7 @@ from metalswarm.compose.names import HTTPS
 from metalswarm.compose.stages import Stage
 from metalswarm.context import Context
 from metalswarm.deployment.changed import Bound, rebound, service_actions, with_bindings
-from metalswarm.deployment.cleanup import make_way, read_contents
+from metalswarm.deployment.cleanup import finish_removals, make_way, read_contents, remove_services
 from metalswarm.deployment.dependencies import Clearing, awaited_stack, neighbours_of, plan_clearings
 from metalswarm.deployment.drift import describe_left_alone, digest_service, is_as_recorded
 from metalswarm.deployment.gate import Gate
@@ -20,11 +20,12 @@ from metalswarm.deployment.ingress import open_ports
 from metalswarm.deployment.manager import deploy_stack, forget_hand_image, services_named, update_service
 from metalswarm.deployment.minimum import ReleaseGuard
 from metalswarm.deployment.objects import Entry, id_of, name_of
-from metalswarm.deployment.paused import await_recovery, find_paused
+from metalswarm.deployment.paused import await_recovery, find_paused, has_version, version_of
 from metalswarm.deployment.plan import StackPlan, external_objects
 from metalswarm.deployment.prefetch import images_before_deployment
 from metalswarm.deployment.record import Scope
 from metalswarm.deployment.release import Release
+from metalswarm.deployment.stopped import KNOWN_TO_FAIL
 from metalswarm.deployment.threads import side_by_side
 from metalswarm.deployment.turn import Turn
 from metalswarm.deployment.verify import REMOVED, await_rollbacks, await_running_job, failed_updates, wrong_versions
@@ -50,6 +51,7 @@ class Steps:
     """The releases of one update, and what they share.
 
     :ivar before: the services before the update, as the API lists them.
+    :ivar supply: builds the missing images of the stack with that name.
     :ivar preparations: steps before the first change of a stack, by its name.
     :ivar gate: makes the gate of one stack, which reports its progress to that context.
     :ivar digests: of each service after its last release. The steps renew those of the services that they change.
@@ -63,6 +65,7 @@ class Steps:
     before: Sequence[Entry]
     scope: Scope
     turn: Turn
+    supply: Callable[[Context, str], None]
     preparations: Mapping[str, Step]
     warn: Callable[[str], None]
     gate: Callable[[Context], Gate]
@@ -98,6 +101,8 @@ class Steps:
         """Remove the stacks that are gone. Bind the services that are not deployed, and wait until they run."""
         idle = [release for release in self.releases if release not in active and not release.is_stopped]
         try:
+            for release in idle:
+                self.supply(self.ctx, release.name)
             for name in self.preparations.keys() & {release.name for release in idle}:
                 self.preparations[name](self.ctx, self.cluster)
             # This goes along with the first deployment, so that no volume moves before the images are there.
@@ -105,6 +110,8 @@ class Steps:
             if active and not self.turn.is_requested and all(release.error for release in active):
                 return
             self.turn.deploy(self.ctx, _UNTOUCHED, partial(self._settle, clearings, untouched))
+            for clearing in clearings:
+                finish_removals(self.ctx, self.cluster, self.managers, clearing.plan)
             old_jobs = {name_of(entry) for entry in self.before if is_job(entry)}
             neighbours = {other for release in idle for other in neighbours_of(release, active)}
             starting = [*neighbours, *(release for release in active if release.services.keys() & untouched)]
@@ -122,7 +129,7 @@ class Steps:
     def _settle(self, clearings: Sequence[Clearing], untouched: Collection[str], bound: Bound) -> None:
         ctx, seed = self.ctx, self.ctx.credentials.seed()
         for clearing in clearings:
-            make_way(ctx, self.cluster, self.managers, clearing.plan)
+            remove_services(ctx, self.cluster, self.managers, clearing.plan)
         with self.managers() as api:
             entries = [entry for entry in api.services() if name_of(entry) in untouched]
             failed = failed_updates(api, entries)
@@ -151,6 +158,7 @@ class _StackSteps:
         self._unchanged: set[str] = set()
         self._last_stage = release.stages[-1].services
         self._late_removals = StackPlan(services=release.removals, ports=release.ports)
+        self._removed = StackPlan()
         neighbours = neighbours_of(release, steps.releases)
         self._company = Company(partial(steps.turn.give_way, release.name), partial(_any_starts, neighbours))
         release.company = self._company
@@ -177,6 +185,7 @@ class _StackSteps:
     def _prepare(self) -> None:
         """Do the slow things that change no service, while the old version serves."""
         steps, release, ctx = self._steps, self._release, self._ctx
+        steps.supply(ctx, release.name)
         after_jobs = release.waiting if len(release.stages) > 1 else ()
         stack = release.part(release.waiting)
         images_before_deployment(ctx, self._cluster, self._managers, [stack], steps.before, after_jobs)
@@ -207,18 +216,29 @@ class _StackSteps:
             return f"stack {others[0]} (a port, network or service changes hands)" if others else ""
 
         def clear(bound: Bound) -> None:
-            if not clearing.is_done:
-                make_way(self._ctx, self._cluster, self._managers, clearing.plan)
-                clearing.is_done = True
+            if not clearing.remover:
+                clearing.remover = self._release.name
+                remove_services(self._ctx, self._cluster, self._managers, clearing.plan)
+
+        def unfinished() -> str:
+            (remover,) = (other for other in clearing.releases if other.name == clearing.remover)
+            if remover.is_over and not clearing.is_done:
+                raise remover.error or ClusterError(f"stack {remover.name} has not made way")
+            return "" if clearing.is_done else f"stack {remover.name} (a port, network or service changes hands)"
 
         self._await_stacks(unready)
         self._steps.turn.deploy(self._ctx, self._release.name, clear)
+        if clearing.remover == self._release.name:  # other stacks can be deployed while the tasks stop
+            finish_removals(self._ctx, self._cluster, self._managers, clearing.plan)
+            clearing.is_done = True
+        self._await_stacks(unfinished)
 
     def _run_stage(self) -> None:
         """Deploy the next stage, and wait for the jobs or services that the stage after it needs."""
         release = self._release
         self._await_stacks(self._awaited_stack)
         self._guard_paused_updates()
+        self._guard_failed_versions()
         if not release.has_failed:
             self._admit(release.stages[0])
         if release.has_failed:
@@ -226,10 +246,12 @@ class _StackSteps:
         stage = release.stages[0]
         self._guard_of(stage).await_catch_up()
         scheduled = [entry for entry in self._steps.before if name_of(entry) in stage.services]
-        # A run may begin while the stage waits for its turn. The stage then waits again.
+        # The stage takes another turn if a run has begun meanwhile, or if it had to remove services first.
         while release.stages and release.stages[0] is stage:
             cuts_runs = not await_runs_of(self._ctx, self._cluster, scheduled)
             self._steps.turn.deploy(self._ctx, release.name, partial(self._deploy, stage, scheduled, cuts_runs))
+            removed, self._removed = self._removed, StackPlan()
+            finish_removals(self._ctx, self._cluster, self._managers, removed)
         if release.continues:
             self._await(stage.awaited, self._unchanged)
 
@@ -249,6 +271,21 @@ class _StackSteps:
             release.note_failures(await_recovery(self._ctx, self._cluster, self._managers, paused))
         elif paused:
             release.put_off(paused)
+
+    def _guard_failed_versions(self) -> None:
+        """Stop no working task for a version that Swarm has rolled back, whatever else has changed in the stack."""
+        release, failed = self._release, self._steps.scope.failed
+        services = release.stages[0].services
+        known = frozenset(
+            name
+            for entry in self._steps.before
+            if (name := name_of(entry)) in services and failed.get(name) == version_of(release.services[name])
+            if not (is_job(entry) or release.starts_first(name) or has_version(entry, release.services[name]))
+        )
+        if known and known == services:
+            release.note_failures(dict.fromkeys(known, ServiceState(Phase.FAILS, "not deployed", KNOWN_TO_FAIL)))
+        elif known:
+            release.put_off(known)
 
     def _admit(self, stage: Stage) -> None:
         """Let the gate try the new versions. That may take minutes, so other stacks can change services meanwhile."""
@@ -285,9 +322,10 @@ class _StackSteps:
             if not (is_idle or cuts_runs):
                 return
             self._guard_of(stage).check()
-            if release.waiting <= self._last_stage:
-                make_way(self._ctx, self._cluster, self._managers, self._late_removals)
-                self._late_removals = StackPlan()
+            if release.waiting <= self._last_stage and (self._late_removals.services or self._late_removals.ports):
+                remove_services(self._ctx, self._cluster, self._managers, self._late_removals)
+                self._removed, self._late_removals = self._late_removals, StackPlan()
+                return
             if stage.services or not release.deployed:  # else only jobs were restored
                 self._deploy_services(stage.services, bound)
             release.begin_stage()

@@ -15,9 +15,13 @@ if TYPE_CHECKING:
 RETRY = "METALSWARM_RETRY"
 """Variable with the Docker stacks whose failed releases the user wants to repeat, separated by commas."""
 
+KNOWN_TO_FAIL = "this version has failed before"
+
 # The container has run, or its image lacks its command or user. Other errors, as of a registry, a port or a node, say
 # nothing about the version.
-_OWN_FAULT = re.compile(f"non-zero exit|unhealthy container|{TIME_LIMIT}|exec: |unable to find (user|group) ")
+_OWN_FAULT = re.compile(
+    f"non-zero exit|unhealthy container|{TIME_LIMIT}|exec: |unable to find (user|group) |{KNOWN_TO_FAIL}"
+)
 
 
 def retried_in(environment: Mapping[str, str]) -> frozenset[str]:

@@ -91,6 +91,12 @@ class Turn:
             if not self._holders:
                 self._ctx.slots.end_release(self._cluster)
 
+    def as_reported(self, error: MetalError) -> MetalError:
+        """Return an error that is no refusal once a change was made. The state would say that nothing was changed."""
+        if isinstance(error, PlanRefused) and self._has_changed:
+            return ClusterError(error.what, host=error.host, seen=error.seen, next_step=error.next_step)
+        return error
+
     def _serve(self) -> None:
         """Make all requested changes. After an error of the volumes or of the turn, no further change is made."""
         served: list[_Request] = []
@@ -105,7 +111,7 @@ class Turn:
                         except MetalError as error:
                             request.error = error
         except MetalError as error:
-            self._error = _too_late_to_refuse(error) if self._has_changed else error
+            self._error = self.as_reported(error)
         except BaseException as error:
             self._error = ClusterError(f"the deployment has ended with {type(error).__name__}")
             raise
@@ -141,13 +147,6 @@ class Turn:
                     yield bound
                     return
             wait_until(f"no host of {self._cluster} is being changed", is_quiet, deadline=deadline, next_step=_CONTINUE)
-
-
-def _too_late_to_refuse(error: MetalError) -> MetalError:
-    """After a refusal, the state would say that nothing was changed."""
-    if isinstance(error, PlanRefused):
-        return ClusterError(error.what, host=error.host, seen=error.seen, next_step=error.next_step)
-    return error
 
 
 @contextmanager

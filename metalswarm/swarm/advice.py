@@ -162,7 +162,7 @@ class _Case:
             (r"unhealthy container", lambda _: self._edit("correct `healthcheck`, or what it checks,") + self._logs),
             (r"non-zero exit \(137\)", lambda _: self._edit("raise `resources.limits.memory`") + self._logs),
             (r"stopped at its time limit", lambda _: self._edit("correct the job, or raise `metalswarm.timeout`,")),
-            (r"non-zero exit", self._crash),
+            (r"non-zero exit|has failed before", self._crash),
             (r"^(manually requested )?rollback( completed)?$", self._rolled_back),
             (r"No such image: ([^\s()]+)(?: \((.*)\))?", self._image),
             (r"port already in use", self._port),

@@ -227,7 +227,7 @@ def test_a_failed_build_changes_nothing(stack: LabStack) -> None:
     before = stack.docker("/services")
     write_version(stack, 2, "echo rejected: $(cat /run/secrets/token); exit 1")
     failed = stack.up().expect(ok=False)
-    assert "nothing was deployed: the build of shop-" in failed.output
+    assert "nothing was deployed to stack shop: the build of shop-" in failed.output
     assert "rejected: ${token}" in failed.output
     assert stack.docker("/services") == before
     write_version(stack, 1)

@@ -33,6 +33,7 @@ def services(user: User) -> dict:
 @pytest.fixture
 def gate(user: User, monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
     gate = SimpleNamespace(close=lambda: None, admit=lambda *given: {}, confirm=lambda *given: {})
+    gate.review = lambda *given: {}
     gate.watches = lambda stack: stack.name == "blog" and "web" in stack.document["services"]
 
     def create(ctx, **given):
@@ -109,3 +110,10 @@ def test_the_routes_that_docker_has_changed_before_a_refusal_are_judged(
     error = user.fails("up")
     assert "stack blog: invalid mount" in error
     assert error.count(PROBLEM.what) == is_judged
+
+
+def test_a_broken_route_of_another_stack_fails_the_update(user, services, gate) -> None:
+    gate.review = lambda before, judged: {} if "shop_db" in judged else {"shop_db": PROBLEM}
+    services["web"] = service("blog:2")
+    assert PROBLEM.what in user.fails("up")
+    assert running(user, "blog_web") == ["blog:2"]

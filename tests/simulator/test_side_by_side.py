@@ -6,6 +6,7 @@ import copy
 
 import pytest
 
+from metalswarm.errors import PlanRefused
 from metalswarm.runtime.provider.process import process
 from tests.simulator import test_releases
 from tests.simulator.site import MIGRATE
@@ -100,3 +101,36 @@ def test_a_global_service_is_not_stopped_for_an_image_that_is_missing(user: User
     before, proxy["image"] = containers(user), "proxy:2"
     assert "nothing was deployed to stack shop" in user.fails("registry-fails; up")
     assert containers(user) == before
+
+
+@pytest.mark.parametrize("removal", ["service", "stack"])
+def test_a_task_that_is_slow_to_stop_holds_up_no_other_stack(user: User, monkeypatch, removal: str) -> None:
+    add_staging(user, "app:8")
+    user.simulation.stacks["site"]["services"]["mailer"] = {"image": "mailer:1", "deploy": {"replicas": 1}}
+    user.succeeds("up")
+    ((_, mailer),) = user.world.containers("site_mailer")
+    mailer.stops_at = user.world.clock.alarm(280)
+    if removal == "stack":
+        del user.simulation.stacks["site"]
+    else:
+        del user.simulation.stacks["site"]["services"]["mailer"]
+    user.simulation.stacks["staging"]["services"]["web"]["image"] = "app:9"
+    times = when_released(user, "staging", monkeypatch)
+    user.succeeds("up")
+    assert times[0] < 100
+    assert not user.world.containers("site_mailer")
+
+
+def test_a_slow_build_that_fails_stops_only_its_own_stack(user: User, monkeypatch: pytest.MonkeyPatch) -> None:
+    def supply(ctx, stack, **given):
+        if stack == "site":
+            user.world.clock.spend(600)
+            raise PlanRefused("the build has failed")
+
+    monkeypatch.setattr("metalswarm.deployment.deploy.supply_images", supply)
+    assert "the build has failed" in user.is_refused("version; up")
+    times = when_released(user, "shop", monkeypatch)
+    assert "the build has failed" in user.fails("image a; up")
+    assert times[0] < 100
+    assert (running(user), running(user, "shop_db")) == (["app:1"] * 2, ["db:2"])
+    assert states(user) == {"shop": "applied", "site": "not finished"}

@@ -123,3 +123,25 @@ def test_a_version_whose_command_cannot_start_stays_stopped(
     before = containers(user)
     assert "stack shop was not deployed" in user.fails("up")
     assert containers(user) == before
+
+
+def test_another_edit_of_its_stack_does_not_repeat_a_version_that_was_rolled_back(start: Start, monkeypatch) -> None:
+    user, update = start("small"), {"order": "stop-first", "failure_action": "rollback"}
+    services = {"front": {"image": "front:1", "deploy": {"replicas": 1, "update_config": update}}}
+    user.simulation.stacks["edge"] = {"services": services}
+    user.succeeds("up")
+    services["front"]["image"] = "front:crashing"
+    user.fails("up")
+    ((_, working),) = user.world.containers("edge_front")
+    for version in (1, 2):
+        services["cache"] = {"image": f"cache:{version}", "deploy": {"replicas": 1}}
+        error = user.fails("up")
+        assert "edge_front: not deployed: this version has failed before" in error
+        assert f"`{RETRY}=edge pulumi up`" in error
+        assert running(user, "edge_cache") == [f"cache:{version}"]
+        assert [one for _, one in user.world.containers("edge_front")] == [working]
+    monkeypatch.setenv(RETRY, "edge")
+    assert "non-zero exit" in user.fails("up")
+    monkeypatch.delenv(RETRY)
+    services["front"]["image"] = "front:2"
+    user.succeeds("up")

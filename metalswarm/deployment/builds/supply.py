@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass, field
 
 from metalswarm.compose.builds.spec import Build
@@ -22,6 +22,7 @@ from metalswarm.docker.api import DockerApi, EngineRefused
 from metalswarm.docker.layers import note_build
 from metalswarm.docker.registry import registry_login
 from metalswarm.errors import Cancelled, MetalError, PlanRefused
+from metalswarm.locks import cluster_lock
 from metalswarm.masking import masked_output
 from metalswarm.swarm.advice import pull_advice
 from metalswarm.swarm.images import connect, on_engines
@@ -33,22 +34,34 @@ _OTHER_PLATFORM = ("no matching manifest", "no match for platform", "the specifi
 
 
 def supply_images(
-    ctx: Context, cluster: str, prepared: Prepared, services: Sequence[Entry], warn: Callable[[str], None]
+    ctx: Context,
+    stack: str,
+    *,
+    cluster: str,
+    prepared: Prepared,
+    services: Sequence[Entry],
+    warn: Callable[[str], None],
 ) -> None:
-    """Give the hosts, or their registry, the images of all services with a build.
+    """Give the hosts, or their registry, the built images of one Docker stack.
 
     :param services: of the swarm. No registry is asked for an image that one of them has.
-    :raises PlanRefused: an image is missing. No service was changed.
+    :raises PlanRefused: an image is missing. No service of the stack was changed.
     """
     deployed = {labels_of(service).get(IMAGE_LABEL) for service in services}
-    for source in prepared.sources:
-        for build in source.builds:
-            supply = _Supply(ctx, cluster, source, build, prepared.normal[source.name]["services"], warn)
-            with _refusing(source):
-                if not build.has_registry:
-                    supply.to_hosts()
-                elif not deployed.issuperset(build.images):
-                    supply.to_registry()
+    (source,) = (source for source in prepared.sources if source.name == stack)
+    for build in source.builds:
+        supply = _Supply(ctx, cluster, source, build, prepared.normal[stack]["services"], warn)
+        with _refusing(source), _only_supplier(ctx, cluster, build.images[0]):
+            if not build.has_registry:
+                supply.to_hosts()
+            elif not deployed.issuperset(build.images):
+                supply.to_registry()
+
+
+def _only_supplier(ctx: Context, cluster: str, image: str) -> AbstractContextManager[None]:
+    """Two Docker stacks may have the same image, which is then built once."""
+    deadline = ctx.run.deadline(2 * ctx.fleet.deadlines.job)
+    return cluster_lock(f"image {image}", cluster, host="", deadline=deadline, what=f"another stack has built {image}")
 
 
 @contextmanager
@@ -58,10 +71,10 @@ def _refusing(source: Source) -> Iterator[None]:
     except Cancelled:
         raise
     except MetalError as error:
-        what = f"nothing was deployed: {error.what}"
+        what = f"nothing was deployed to stack {source.name}: {error.what}"
         raise PlanRefused(what, host=error.host, seen=error.seen or "", next_step=error.next_step) from error
     except OSError as error:
-        what = f"nothing was deployed: this machine cannot build the images of stack {source.name}"
+        what = f"nothing was deployed to stack {source.name}: this machine cannot build its images"
         raise PlanRefused(what, seen=str(error), next_step="correct the cause, and run `pulumi up` again") from error
 
 

@@ -14,7 +14,7 @@ from metalswarm.deployment.restore import container_of, restore_service
 from metalswarm.features.https.containers import LONG_PATIENCE, SHORT_PATIENCE, Container
 from metalswarm.features.https.managers import ask_proxies
 from metalswarm.features.https.probes import Probes
-from metalswarm.features.https.program.routes import CLOSED, PARTLY_CLOSED, RouteFault, declared_ports
+from metalswarm.features.https.program.routes import CLOSED, PARTLY_CLOSED, REJECTED, RouteFault, declared_ports
 from metalswarm.features.https.status import Routes, route_problem
 from metalswarm.wait import Pending, wait_until
 
@@ -56,12 +56,12 @@ class Confirmation:
             warn(f"{self._cluster.name}: no proxy runs, so nothing serves {', '.join(sorted(self._labels))}")
         for warning in routes.warnings():
             warn(warning)
-        return {name: self._undo(name, self._explain(fault)) for name, fault in sorted(failures.items())}
+        return {name: self._undo(name, self._explain(fault), fault.kind) for name, fault in sorted(failures.items())}
 
     def _await_routes(self) -> Routes:
         run = self._ctx.run
         is_changed = any(
-            _routing(labels) != _routing(self._former_labels(name)) for name, labels in self._labels.items()
+            routing_labels(labels) != routing_labels(self._former_labels(name)) for name, labels in self._labels.items()
         )
         refreshed, proxies = run.deadline(_REFRESH_SECONDS if is_changed else 0), run.deadline(_PROXY_SECONDS)
 
@@ -101,20 +101,24 @@ class Confirmation:
             return Problem(f"{fault.text}; {container.cause()}", container.cure(fault.service, fault.port))
         return route_problem(fault, fault.service)
 
-    def _undo(self, name: str, problem: Problem) -> Problem:
+    def _undo(self, name: str, problem: Problem, kind: str = CLOSED) -> Problem:
         """Undo the change. A service without rollbacks may have changed its data, so only its labels go back."""
         old, managers = self._before.get(name), self._probes.managers
         with managers() as api:
             new = api.service(name)
         if old is None or new is None or id_of(old) != id_of(new):
             return problem
-        former = _routing(labels_of(old))
-        has_new_labels = former != _routing(labels_of(new))
+        former = routing_labels(labels_of(old))
+        has_new_labels = former != routing_labels(labels_of(new))
         has_new_version = container_of(old["Spec"]) != container_of(new["Spec"])
         if has_new_version and (new["Spec"].get("UpdateConfig") or {}).get("FailureAction") == "rollback":
             is_back = restore_service(self._ctx, self._cluster_id, managers, old, new)
             result = "The service was rolled back" if is_back else "Its former version has not started again"
             return replace(problem, what=f"{problem.what}. {result}")
+        if has_new_version and kind == REJECTED:  # the new containers stay, and may listen on other ports
+            former |= {
+                key: value for key, value in labels_of(new).items() if key in former and declared_ports({key: value})
+            }
         if has_new_labels and former:
             update_service(self._ctx, managers, name, lambda entry: _with_routing(entry, former))
             return replace(problem, what=f"{problem.what}. The service has its former Traefik labels again")
@@ -131,10 +135,13 @@ def is_failure(routes: Routes, fault: RouteFault, foreign: Collection[str]) -> b
     return is_everywhere and fault.kind != PARTLY_CLOSED and not (missing and missing[1].lower() in foreign)
 
 
-def _routing(labels: Mapping[str, str]) -> dict[str, str]:
+def routing_labels(labels: Mapping[str, str]) -> dict[str, str]:
     return {key: value for key, value in labels.items() if key.lower().startswith(_ROUTING_LABELS)}
 
 
 def _with_routing(entry: Entry, routing: Mapping[str, str]) -> Entry:
     labels = labels_of(entry)
-    return {**entry["Spec"], "Labels": {**{key: labels[key] for key in labels.keys() - _routing(labels)}, **routing}}
+    return {
+        **entry["Spec"],
+        "Labels": {**{key: labels[key] for key in labels.keys() - routing_labels(labels)}, **routing},
+    }

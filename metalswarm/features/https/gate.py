@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import cached_property
 from pathlib import Path
@@ -16,7 +16,7 @@ from metalswarm.deployment.deploy import read_stacks
 from metalswarm.deployment.manager import deploy_stack
 from metalswarm.deployment.objects import Entry, labels_of, name_of
 from metalswarm.deployment.restore import container_of, restore_service
-from metalswarm.features.https.confirmation import Confirmation
+from metalswarm.features.https.confirmation import Confirmation, routing_labels
 from metalswarm.features.https.probes import Probes
 from metalswarm.features.https.program.routes import PROXY_SERVICE, declared_ports, is_enabled
 from metalswarm.features.https.trial import Candidate, Trial
@@ -70,6 +70,21 @@ class RouteGate:
         existing = {name_of(entry): entry for entry in before}
         confirmation = Confirmation(self._ctx, self._cluster, self._probes, labels, existing)
         return confirmation.judge(self._names_of_other_stacks(stack.name), self._warn)
+
+    def review(self, before: Sequence[Entry], judged: Collection[str]) -> dict[str, Problem]:
+        if self._ctx.fleet.clusters[self._cluster].https is None:
+            return {}
+        with self._probes.managers() as api:
+            now = {name_of(entry): entry for entry in api.services()}
+        own = {f"{stack}_{name}" for stack, name in self._routed_services()}
+        others = {name: labels_of(now[name]) for name in sorted(own.intersection(now).difference(judged))}
+        if not (others and any(_affects_others(entry, now.get(name_of(entry))) for entry in before)):
+            return {}
+        return Confirmation(self._ctx, self._cluster, self._probes, others, {}).judge((), self._warn)
+
+    def _routed_services(self) -> Iterator[tuple[str, str]]:
+        for stack, normal in read_stacks(self._ctx, self._cluster, self._root).normal.items():
+            yield from ((stack, name) for name, one in (normal.get("services") or {}).items() if is_routed(one))
 
     def close(self) -> None:
         if not self._trials:
@@ -165,3 +180,10 @@ class RouteGate:
         services = (service for normal in others for service in (normal.get("services") or {}).values())
         keys = (key.split(".") for service in services for key in service_labels(service))
         return {key[3] for key in keys if len(key) > 4 and key[0] == "traefik" and key[2] != "routers"}
+
+
+def _affects_others(before: Entry, now: Entry | None) -> bool:
+    """Return True for changed proxies, and for a service whose routers or middlewares have changed or gone."""
+    if name_of(before) == PROXY_SERVICE:
+        return now is not None and container_of(before["Spec"]) != container_of(now["Spec"])
+    return routing_labels(labels_of(before)) != routing_labels(labels_of(now) if now else {})

@@ -19,7 +19,7 @@ from tests.unit.small_fleet import small_fleet
     ("error", "refusal"),
     [
         (DockerFailed("the build has failed", seen="exit status 1"), "the build has failed"),
-        (FileNotFoundError("docker"), "this machine cannot build the images of stack shop"),
+        (FileNotFoundError("docker"), "this machine cannot build its images"),
     ],
 )
 def test_nothing_is_deployed_after_a_failed_build(tmp_path, monkeypatch, error, refusal):
@@ -34,5 +34,5 @@ def test_nothing_is_deployed_after_a_failed_build(tmp_path, monkeypatch, error, 
     source = SimpleNamespace(name="shop", builds=[build], builder="local")
     prepared = SimpleNamespace(sources=[source], normal={"shop": {"services": {}}})
     ctx = Context(small_fleet(tmp_path), Credentials.from_config({}, {}), Run(), None)
-    with pytest.raises(PlanRefused, match=f"nothing was deployed: {refusal}"):
-        supply.supply_images(ctx, "blue", prepared, [], print)
+    with pytest.raises(PlanRefused, match=f"nothing was deployed to stack shop: {refusal}"):
+        supply.supply_images(ctx, "shop", cluster="blue", prepared=prepared, services=[], warn=print)

@@ -13,6 +13,7 @@ from metalswarm.deployment.release import Release
 from metalswarm.errors import ClusterError
 from metalswarm.features.https import gate
 from metalswarm.features.https.confirmation import Confirmation
+from metalswarm.features.https.program.routes import CLOSED, REJECTED
 from metalswarm.features.https.trial import Candidate, Trial
 from metalswarm.masking import keep_secrets
 from metalswarm.wait import Run
@@ -111,3 +112,24 @@ def test_an_ordinary_word_that_is_a_secret_is_hidden_in_dockers_refusal(monkeypa
     gate.RouteGate(swarm, "blue", None, warnings.append)._create_trials(stage, {}, "never")
     assert warnings[0].endswith("which Docker refuses: invalid value ${PASSWORD}")
     assert Release(stage, [], refusal="invalid value horse").reason == "invalid value ${PASSWORD}"
+
+
+@pytest.mark.parametrize(("kind", "port"), [(REJECTED, "81"), (CLOSED, "80")])
+def test_new_containers_keep_their_port_if_only_a_router_is_rejected(kind, port):
+    new = entry("shop:2", 81, "pause")
+    new["Spec"]["Labels"]["traefik.http.routers.bad.rule"] = "Hots(`x`)"
+    swarm = Swarm(new)
+    confirmation = Confirmation(swarm, "blue", swarm.probes(swarm), {}, {"shop_web": entry("shop:1", 80, "pause")})
+    assert "has its former Traefik labels again" in confirmation._undo("shop_web", Problem("bad", ""), kind).what
+    assert swarm.current["Spec"]["Labels"] == entry("shop:2", port)["Spec"]["Labels"]
+
+
+@pytest.mark.parametrize(("removed", "judged", "asked"), [(0, (), []), (1, (), ["shop_web"]), (1, ["shop_web"], [])])
+def test_the_other_routes_are_judged_after_labels_have_gone(monkeypatch, removed, judged, asked):
+    swarm, gone = Swarm(entry("shop:1")), entry("auth:1")
+    gone["Spec"]["Name"], swarm.fleet.clusters["blue"].https = "auth_web", "on"
+    monkeypatch.setattr(gate, "Probes", swarm.probes)
+    monkeypatch.setattr(gate.RouteGate, "_routed_services", lambda self: [("shop", "web")])
+    monkeypatch.setattr(Confirmation, "judge", lambda self, *given: dict.fromkeys(self._labels))
+    before = [swarm.current, gone][: 1 + removed]
+    assert [*gate.RouteGate(swarm, "blue", None, print).review(before, judged)] == asked
