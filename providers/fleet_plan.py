@@ -146,7 +146,8 @@ class FleetPlanProvider(HostResource):
             ClusterVolumes(ctx, cluster, process.warn).check(
                 old.fleet.clusters[cluster].hosts, reinstalled, old.stacks.get(cluster, ())
             )
-        for feature in used_features(ctx.fleet.hosts.values()).values():
+        features = used_features(ctx.fleet.hosts.values()).values()
+        for feature in features:
             feature.before_update(ctx, old.fleet, reinstalled)
         fence_evicted(ctx, old.fleet)
         for line in back_up_at_risk(ctx, old, new, root=Path.cwd()):
@@ -154,7 +155,10 @@ class FleetPlanProvider(HostResource):
         for cluster in without_services(old, new):
             # Release 0.1 labelled each service with its owner. `DockerStacks` removes those known only by name.
             remove_stacks(ctx, cluster)
-        return _contents(before, observe_contents(ctx), kept=new.fleet.clusters) | marks
+        contents = _contents(before, observe_contents(ctx), kept=new.fleet.clusters)
+        for feature in features:
+            feature.after_guards(ctx, old.fleet)
+        return contents | marks
 
     def refresh(self, props: dict[str, Any]) -> dict[str, Any]:
         from metalswarm.swarm.contents import observe_contents

@@ -198,7 +198,10 @@ def _check_makers(stacks: Sequence[CheckedStack]) -> None:
 
 def _check_subnets(stacks: Sequence[CheckedStack], hosts: Sequence[HostSpec], ingress: Any) -> None:
     """Check that the subnets of networks overlap neither with each other nor with the hosts."""
-    addresses = {host.name: parse_address(host.access.address) for host in hosts}
+    # In a private network, a host has two addresses.
+    addresses = [
+        (host.name, parse_address(text)) for host in hosts for text in (host.access.address, host.access.own_address)
+    ]
     seen = {"ingress": ingress}
     for stack in stacks:
         for name, known, entry in stack.networks():
@@ -209,7 +212,7 @@ def _check_subnets(stacks: Sequence[CheckedStack], hosts: Sequence[HostSpec], in
                 except ValueError:
                     stack.refuse(path, "is not a subnet", "like 172.31.8.0/24", value=text)
                     continue
-                inside = [host for host, address in addresses.items() if address and address in subnet]
+                inside = [host for host, address in addresses if address and address in subnet]
                 others = [
                     other for other, its in seen.items() if its.version == subnet.version and its.overlaps(subnet)
                 ]

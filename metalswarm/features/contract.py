@@ -269,8 +269,15 @@ class OnHost(Step, Generic[Spec, Seen]):
         """
 
     @classmethod
+    def after_guards(cls, ctx: Context, old: Fleet) -> None:
+        """Change all hosts at once. Nothing refuses the update after this, so the state records its settings."""
+
+    @classmethod
     def before_erase(cls, ctx: Context, access: Access) -> None:
-        """Do the same for a running host, right before its installation. Called if any host has the feature."""
+        """Do the same as :meth:`before_update` for a running host, right before its installation.
+
+        Called if any host has the feature.
+        """
 
     @classmethod
     def before_join(cls, ctx: Context, change: MemberChange) -> None:

@@ -25,8 +25,10 @@ _SMALLEST = 28
 
 def _range(value: str) -> str:
     network = IPv4Network(value)
-    if network.prefixlen > _SMALLEST or network.is_multicast or network.is_loopback or network.is_reserved:
-        raise problem("is not a range for hosts", f"a network of /{_SMALLEST} or larger, like 198.18.0.0/16")
+    is_special = network.is_multicast or network.is_loopback or network.is_reserved or network.is_link_local
+    first = network.network_address
+    if network.prefixlen > _SMALLEST or is_special or first.is_global or first.packed[0] == 0:
+        raise problem("is not a range for hosts", f"a private network of /{_SMALLEST} or larger, like 198.18.0.0/16")
     return value
 
 

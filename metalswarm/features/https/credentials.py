@@ -11,7 +11,7 @@ from metalswarm.features.https.spec import HttpsRole
 from metalswarm.settings.codec import encode
 from metalswarm.settings.credentials import Credentials, correction
 
-_VARIABLE = re.compile(r"""(?:export\s+)?([A-Z][A-Z0-9_]*)=(["']?)([^\0]+)\2""")
+_VARIABLE = re.compile(r"""(?:export\s+)?([A-Z][A-Z0-9_]*)=(["']|(?!["']))([^\0]+?)\2(?:\s+#.*)?""")
 
 
 def read_variables(role: HttpsRole, credentials: Credentials) -> dict[str, str]:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
-
 from metalswarm.context import Context
 from metalswarm.errors import HostError, HostFault
 from metalswarm.features.contract import MemberChange, OnHost
@@ -89,7 +87,7 @@ class Host(OnHost[TunnelSpec, Seen]):
         SCRIPT.run(self.ssh, "confirm")
 
     @classmethod
-    def before_update(cls, ctx: Context, old: Fleet, erased: Collection[str]) -> None:
+    def after_guards(cls, ctx: Context, old: Fleet) -> None:
         if old.seed_number != ctx.fleet.seed_number:
             for cluster in (one for one in old.clusters.values() if one.private_network):
                 switch_keys(ctx, old, cluster.id)

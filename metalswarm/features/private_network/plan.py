@@ -15,7 +15,7 @@ from metalswarm.features.private_network.spec import NAME, TunnelSpec
 from metalswarm.host.script import revision_of
 from metalswarm.settings.networks import parse_address
 from metalswarm.settings.private_network import INTERFACE
-from metalswarm.settings.spec import Fleet, OnLeave, Purpose
+from metalswarm.settings.spec import Fleet, HostSpec, OnLeave, Purpose
 
 _SUBJECT = "private network"
 # The headers of IP, UDP and WireGuard.
@@ -57,7 +57,10 @@ class PrivateNetworkFeature(Feature[TunnelSpec, Seen]):
         for cluster in sorted(old.clusters.keys() & new.clusters.keys()):
             for was in old.members(cluster):
                 name, now = was.name, new.hosts.get(was.name)
-                if now is None or now.cluster == cluster or not (was.access.outer or now.access.outer):
+                if now is None or not (was.access.outer or now.access.outer):
+                    continue
+                if now.cluster == cluster:
+                    yield from _other_tunnel_address(was, now)
                     continue
                 # In these cases, all resources of the host are deleted first.
                 restarts = now.purpose is Purpose.FREE or now.power is not was.power
@@ -74,6 +77,16 @@ class PrivateNetworkFeature(Feature[TunnelSpec, Seen]):
         if not seen.installed:
             return Plan((Difference(_SUBJECT, "none", "installed"),))
         return Plan(tuple(Difference(_SUBJECT, fault) for fault in seen.faults))
+
+
+def _other_tunnel_address(was: HostSpec, now: HostSpec) -> Iterator[str]:
+    """Refuse a new entry in `addresses`. A host with a new address in the inventory is cut off already."""
+    if was.access.outer == now.access.outer and was.access.address != now.access.address:
+        yield (
+            f"{was.name} cannot change its tunnel address from {was.access.address} to {now.access.address}, because "
+            "that would cut it off before it is drained\n"
+            f"  next: undo that edit; or put {was.name} into a pool with `purpose: free` for one update first"
+        )
 
 
 def objections(cluster: str, spec: TunnelSpec, survey: Survey, *, first: bool) -> Iterator[tuple[str, str]]:

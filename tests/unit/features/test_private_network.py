@@ -78,6 +78,7 @@ def test_the_advice_cures_a_collision(load):
     [
         ({"private_network": "yes"}, "clusters.blue.private_network"),
         ({"private_network": {"range": "10.82.0.0/30"}}, "is not a range for hosts"),
+        *(({"private_network": {"range": f"{net}.0.0/16"}}, "is not a range") for net in ("0.0", "169.254", "8.8")),
         ({"private_network": {"range": "10.0.0.0/24"}}, "overlaps `swarm.address_pool`"),
         ({"swarm": {"address_pool": "198.18.0.0/15"}}, "overlaps `swarm.address_pool`"),
         ({"private_network": {"range": "203.0.113.0/24"}}, "overlaps the address of a"),
@@ -273,3 +274,18 @@ def test_init_protects_public_addresses_and_leaves_ssh_open(load, tmp_path, addr
     assert (bool(fleet.clusters["blue"].private_network), bool(firewall)) == (protected, protected)
     if firewall:
         assert [port for port in (22, 2376, 2475, 8501) if firewall.admits("192.0.2.200", f"{port}/tcp")] == [22]
+
+
+def test_a_member_keeps_its_tunnel_address(load):
+    edited = load(private_network={"addresses": {"b": "198.18.0.9"}})
+    (reason,) = FEATURE.refusals(load(), edited, ())
+    assert reason.startswith("b cannot change its tunnel address")
+    assert not [*FEATURE.refusals(edited, edited, ())]
+
+
+def test_a_subnet_of_a_docker_stack_cannot_contain_the_outer_address(load, tmp_path):
+    networks = {"default": {"ipam": {"config": [{"subnet": "203.0.113.0/24"}]}}}
+    compose = {"services": {"web": {"image": "web:1"}}, "networks": networks}
+    (tmp_path / "web.yml").write_text(yaml.safe_dump(compose))
+    with pytest.raises(SettingsError, match="contains the address of a"):
+        prepare_stacks(load(stacks={"web": "web.yml"}), "blue", tmp_path, {}, normalise=lambda _: compose)

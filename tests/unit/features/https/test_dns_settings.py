@@ -56,6 +56,9 @@ def test_the_secret_is_read_like_a_dotenv_file_and_other_text_is_refused_unseen(
     role = role_of(tmp_path, BY_DNS)
     text = '# zone\r\nexport A_KEY=\'x=y z\'\r\n\r\nB="{\'a\': 1}"\nC={"a": "b"}\n'
     assert read_variables(role, stored(text)) == {"A_KEY": "x=y z", "B": "{'a': 1}", "C": '{"a": "b"}'}
+    assert read_variables(role, stored('A="b #c" # prod\nD=e#f # old')) == {"A": "b #c", "D": "e#f"}
+    with pytest.raises(SettingsError, match="is not a list of variables"):
+        read_variables(role, stored('A=""'))
     with pytest.raises(SettingsError, match="secret-own: is not a list of variables") as refused:
         role_of(tmp_path, BY_DNS, "planted4token=")
     assert not leaks(str(refused.value))
