@@ -5,9 +5,10 @@ from __future__ import annotations
 import hashlib
 import os
 import shutil
+import sys
 from pathlib import Path
 
-from tools.cache import ToolError, cached, say
+from tools.cache import ROOT, ToolError, cached, say
 from tools.packages import run
 
 __all__ = ["FOLDER", "kernel"]
@@ -68,15 +69,7 @@ def _build(folder: Path) -> None:
 
 def _unpack_source(work: Path) -> Path:
     """Unpack the newest source of Debian's backports. Since Linux 6.16, User-mode Linux has a much faster mode."""
-    # Other tools are built before the environment exists that the lab needs.
-    from lab.sources import download_packages
-    from lab.spec import System
-
-    system = System.DEBIAN_13
-    backports = f"{system.suite}-backports"
-    download_packages(work, system, backports, ["linux-source"])
-    name = run(["dpkg-deb", "--field", next(work.glob("linux-source_*.deb")), "Depends"]).split()[0]
-    download_packages(work, system, backports, [name])
+    name = run([sys.executable, "-m", "lab.kernel_source", work], {"PYTHONPATH": str(ROOT)}).split()[-1]
     run(["dpkg-deb", "--extract", next(work.glob(f"{name}_*.deb")), work])
     run(["tar", "--extract", f"--file={work}/usr/src/{name}.tar.xz", f"--directory={work}"])
     return work / name

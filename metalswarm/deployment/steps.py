@@ -101,10 +101,7 @@ class Steps:
         """Remove the stacks that are gone. Bind the services that are not deployed, and wait until they run."""
         idle = [release for release in self.releases if release not in active and not release.is_stopped]
         try:
-            for release in idle:
-                self.supply(self.ctx, release.name)
-            for name in self.preparations.keys() & {release.name for release in idle}:
-                self.preparations[name](self.ctx, self.cluster)
+            self._prepare_idle(idle)
             # This goes along with the first deployment, so that no volume moves before the images are there.
             self.turn.await_first_deployment(self.ctx, lambda: all(release.is_over for release in active))
             if active and not self.turn.is_requested and all(release.error for release in active):
@@ -125,6 +122,12 @@ class Steps:
             self.errors.append(error)
         finally:
             self.turn.leave(_UNTOUCHED)
+
+    def _prepare_idle(self, idle: Sequence[Release]) -> None:
+        for release in idle:
+            self.supply(self.ctx, release.name)
+            if release.name in self.preparations:
+                self.preparations[release.name](self.ctx, self.cluster)
 
     def _settle(self, clearings: Sequence[Clearing], untouched: Collection[str], bound: Bound) -> None:
         ctx, seed = self.ctx, self.ctx.credentials.seed()
