@@ -16,7 +16,7 @@ def trace_after_deployment(steps: str) -> str:
 
 @pytest.mark.parametrize("update", ["availability n2 pause; up", "up refresh"])
 def test_a_restored_service_does_not_start_beside_its_renamed_successor(update):
-    restored = "start small 2114; keep-names a; rename-stack a; up; avoid a; up; restore"
+    restored = "start small 2114; keep-names a; rename-stack a; up; place a n3; up; restore"
     trace = trace_after_deployment(f"{restored}; by-hand a; {update}; up refresh; status")
     assert "n3: shop_db starts" not in trace
     assert "service shop_db is scaled to 0 replicas" in trace
