@@ -11,7 +11,7 @@ from metalswarm.compose.checked import CheckedCluster, CheckedService, CheckedSt
 from metalswarm.compose.constraints import Constraint, facts_of
 from metalswarm.compose.conversion_checks import check_conversion
 from metalswarm.compose.definition_checks import check_files, check_objects, check_service
-from metalswarm.compose.following_checks import check_followers
+from metalswarm.compose.following_checks import check_followers, warn_of_scattered
 from metalswarm.compose.label_checks import find_unknown_labels
 from metalswarm.compose.min_replicas import check_minimum
 from metalswarm.compose.names import HTTPS
@@ -69,6 +69,7 @@ def check_stacks(
     _check_makers(stacks)
     if not problems.lines:  # it needs valid values
         check_followers(stacks, services)
+        notes += (warning for stack in stacks for warning in warn_of_scattered(stack))
     _check_subnets(stacks, hosts, overlays(spec.swarm, {})["ingress"])
     _check_addresses(stacks, services)
     for feature in feature_modules("checks").values():

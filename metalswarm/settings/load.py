@@ -268,8 +268,21 @@ def load_fleet(
     problems.raise_if_any()
     fleet = _with_roles(resolve(intent, inventory, owner), problems)
     if warnings is not None:
-        warnings += network_warnings(intent, fleet) + exposure_warnings(fleet)
+        warnings += network_warnings(intent, fleet) + exposure_warnings(fleet) + _unused_firewall(intent)
     return fleet
+
+
+def _unused_firewall(intent: Intent) -> list[str]:
+    """Warn of a stack's firewall that all hosts replace, as after `init` for public addresses."""
+    places = []
+    for name, pool in intent.pools.items():
+        if pool and pool.hosts:
+            levels = {f"pools.{name}": pool, f"clusters.{pool.cluster}": intent.clusters.get(pool.cluster or "")}
+            places.append(next((path for path, level in levels.items() if "firewall" in feature_values(level)), ""))
+    if "firewall" not in intent.features or not places or not all(places):
+        return []
+    own = ", ".join(f"`{place}.firewall`" for place in dict.fromkeys(places))
+    return [f"the top-level `firewall` applies to no host, because rules are not merged\n  next: move them to {own}"]
 
 
 def _check_new_name(renamed: Renamed | None, stack: str, problems: Problems) -> None:

@@ -174,6 +174,8 @@ class _Watch:
             return "a node that fits" if self.awaits_node else "its tasks run, and are monitored"
         if self.state.awaited:
             return f"{self.state.awaited} has its data"
+        if "port already in use" in self.state.cause and any(map(_is_stopping, self.tasks)):
+            return "its old task still has the port"
         return self.doing or self.state.cause or self.state.problem
 
     def note_phase(self, state: ServiceState, now: float) -> None:
@@ -225,9 +227,7 @@ class _Watches:
         )
         now = self._ctx.run.clock()
         # A task that stops may hold the port for which another one waits.
-        is_stopping = any(
-            task.state in _ALIVE and task.wanted in ("shutdown", "remove") for own in tasks.values() for task in own
-        )
+        is_stopping = any(_is_stopping(task) for own in tasks.values() for task in own)
         for id_, watch in self._services.items():
             if watch.state.phase is Phase.FAILS:
                 continue
@@ -308,6 +308,10 @@ class _Watches:
             fits(service, node) for node in nodes if DRAINED_LABEL in node.labels
         ):
             watch.give_up()
+
+
+def _is_stopping(task: Task) -> bool:
+    return task.state in _ALIVE and task.wanted in ("shutdown", "remove")
 
 
 def _unless_idle(watch: _Watch, entry: Mapping[str, Any], state: ServiceState, now: float) -> ServiceState:

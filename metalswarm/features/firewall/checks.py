@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 
 from metalswarm.compose.checked import CheckedCluster, CheckedService
+from metalswarm.compose.names import WARNING
 from metalswarm.features.firewall.published import Published, firewalls_of, name_hosts
 from metalswarm.features.firewall.spec import covers
 from metalswarm.settings.spec import Fleet
@@ -25,7 +26,7 @@ def check_services(checked: CheckedCluster) -> Iterator[str]:
     for port in ports:
         unlisted = [host for host in port.hosts if host not in firewalls or not firewalls[host].entries(port.port)]
         if unlisted and (miss := _find_miss(port, rules, ports)):
-            yield _warning(checked.fleet, port, unlisted, *miss)
+            yield WARNING + _warning(checked.fleet, port, unlisted, *miss)
 
 
 def _published(service: CheckedService) -> Iterator[Published]:

@@ -33,6 +33,9 @@ _LABELS = ("deploy", "labels")
 _ENABLE = "traefik.enable"
 
 
+_NOT_IN_DEBIAN = ("acme-dns", "azure", "cloudflare")
+
+
 def check_services(checked: CheckedCluster) -> Iterator[str]:
     https = checked.cluster.https
     if https is None:
@@ -52,6 +55,11 @@ def check_services(checked: CheckedCluster) -> Iterator[str]:
     yield from check_collisions(routed)
     yield from check_proxy(checked, https, routed)
     yield from _closed_to_issuer(checked, https)
+    if https.dns and https.dns.provider in _NOT_IN_DEBIAN and not https.lego:
+        yield (
+            f"warning: Debian's lego lacks the provider {https.dns.provider}, so the update will stop on such "
+            f"managers. Name a download in `clusters.{checked.cluster.name}.https.lego`"
+        )
 
 
 def _unserved_domains(checked: CheckedCluster) -> Iterator[str]:
@@ -171,6 +179,6 @@ def _closed_to_issuer(checked: CheckedCluster, https: HttpsSpec) -> Iterator[str
     firewalls = firewalls_of(checked.fleet, checked.cluster.id)
     if closed := [name for name in checked.cluster.managers if name in firewalls and firewalls[name].limits("80/tcp")]:
         yield (
-            f"Let's Encrypt cannot validate domains, because the firewall of {', '.join(closed)} restricts port 80. "
-            "Set `80: all` in `firewall.ports`"
+            f"warning: Let's Encrypt cannot validate domains, because the firewall of {', '.join(closed)} restricts "
+            "port 80. Set `80: all` in `firewall.ports`"
         )

@@ -7,6 +7,7 @@ from metalswarm.compose.checks import check_stacks
 from metalswarm.compose.plan import plan_stack
 from metalswarm.compose.source import Source
 from metalswarm.features.firewall.plan import FEATURE
+from metalswarm.settings.load import load_fleet
 from metalswarm.settings.problems import Problems
 from tests.unit.small_fleet import document, small_fleet
 
@@ -73,3 +74,12 @@ def test_the_preview_says_who_reaches_a_port_when_it_or_the_rules_change(tmp_pat
     assert preview(without, guarded, db, db) == preview(guarded, guarded, publishing(), db) == lines
     assert preview(guarded, guarded, db, db) == preview(without, without, publishing(), db) == []
     assert "to everyone" in preview(guarded, without, db, db)[0]
+
+
+@pytest.mark.parametrize("of_cluster", [False, True])
+def test_a_firewall_that_applies_to_no_host_gets_a_warning(tmp_path, of_cluster):
+    wanted, said = document() | {"firewall": {"admins": ["10.77.9.1"]}}, []
+    wanted["pools"] = {"core": {"cluster": "blue", "hosts": ["n1", "n2", "n3"]}}
+    wanted["clusters"]["blue"] |= {"firewall": {"admins": ["10.77.9.2"]}} if of_cluster else {}
+    load_fleet(wanted, root=tmp_path, owner=small_fleet(tmp_path, wanted).owner, warnings=said)
+    assert any("move them to `clusters.blue.firewall`" in warning for warning in said) == of_cluster

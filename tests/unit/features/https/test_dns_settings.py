@@ -157,3 +157,9 @@ def test_release_0_5_keeps_its_inputs_its_account_and_its_certificates(tmp_path)
     assert records.served() == [certificate]
     assert records.attempt("shop.test").failures == 2
     assert records.account("a@b.test") == "account/6140622e74657374/5e76d31517ec"
+
+
+@pytest.mark.parametrize(("more", "warns"), [({}, True), ({"lego": client.RELEASE}, False)])
+def test_a_provider_that_debian_lacks_gets_a_warning(tmp_path, more, warns):
+    notes = prepare(tmp_path, domain(), TOKEN, https=BY_DNS | more).notes
+    assert any("Debian's lego lacks the provider cloudflare" in note for note in notes) == warns
