@@ -40,7 +40,7 @@ from metalswarm.deployment.verify import failed_updates
 from metalswarm.errors import Cancelled, ClusterError, MetalError, PlanRefused
 from metalswarm.swarm.managers import ReachableManagers, open_manager
 from metalswarm.swarm.mtu import detected_mtu
-from metalswarm.swarm.services import any_manager
+from metalswarm.swarm.services import any_manager, await_cards
 from metalswarm.swarm.spec import NAMESPACE, OWNER_LABEL
 
 __all__ = [
@@ -91,6 +91,7 @@ def deploy_stacks(
     managers, prepared = any_manager(ctx, cluster), _read_previewed(ctx, cluster, root, digests)
     seed = ctx.credentials.seed()
     wanted = [deployment_of(source, prepared.normal[source.name], seed) for source in prepared.sources]
+    await_cards(ctx, cluster, managers)
     plan, services = _plan(ctx, cluster, prepared, wanted, scope)
     plan = replace(plan, stacks=tuple(with_versions(stack, seed) for stack in plan.stacks))
     releases, turn = plan_releases(prepared, plan, scope, services, gate(ctx).watches), Turn(ctx, cluster, binding)

@@ -17,7 +17,7 @@ from metalswarm.ssh.session import Ssh
 from metalswarm.swarm.labels import Changes, Labels, change_labels
 from metalswarm.wait import Deadline
 
-__all__ = ["DEFAULT_MTU", "admit_card", "detected_mtu", "first_labels", "read_card"]
+__all__ = ["DEFAULT_MTU", "admit_card", "detected_mtu", "first_labels", "may_lower_mtu", "read_card"]
 
 DEFAULT_MTU = 1500
 _LABEL = "metalswarm.mtu"
@@ -78,6 +78,11 @@ def admit_card(ssh: Ssh, manager: DockerApi, advertised: str, *, cluster: str, d
         return {_LABEL: str(mtu)}
 
     change_labels(manager, lowered, deadline)
+
+
+def may_lower_mtu(manager: DockerApi) -> bool:
+    """Return True while a host that joins can still lower the swarm's MTU."""
+    return _LABEL in _labels(manager) and not manager.services()
 
 
 def _labels(manager: DockerApi) -> Mapping[str, str]:

@@ -20,6 +20,7 @@ from metalswarm.swarm.advice import advise, read_swarm
 from metalswarm.swarm.jobs import stop_job
 from metalswarm.swarm.listing import read_candidates, read_services, service_of, task_of
 from metalswarm.swarm.managers import ReachableManagers
+from metalswarm.swarm.mtu import may_lower_mtu
 from metalswarm.swarm.placement import MONITOR_SECONDS, NodeCandidate, Task, fits, has_exited, update_seconds
 from metalswarm.swarm.redundancy.observe import minimum_of
 from metalswarm.swarm.returning import is_global
@@ -42,6 +43,7 @@ __all__ = [
     "Company",
     "Managers",
     "any_manager",
+    "await_cards",
     "await_ended",
     "await_services",
     "diagnose",
@@ -516,6 +518,19 @@ def _joining(ctx: Context, cluster: str, manager: DockerApi) -> list[str]:
         and not (host.hold or ctx.is_settled(host.name) or ctx.slots.has_failed(host.name))
         and not ctx.slots.is_passed_over(host.name)
     ]
+
+
+def await_cards(ctx: Context, cluster: str, managers: Managers) -> None:
+    """Before the first services fix the swarm's MTU, wait for the hosts that join. One may have a smaller card."""
+
+    def probe() -> bool | Pending:
+        with managers() as api:
+            joining = _joining(ctx, cluster, api) if may_lower_mtu(api) else []
+        return Pending(f"not joined yet: {', '.join(joining)}", last=False) if joining else True
+
+    if ctx.fleet.clusters[cluster].swarm.mtu is None:
+        deadline = ctx.run.deadline(timeout(ctx, cluster))
+        wait_until("the MTU of all hosts is known", probe, deadline=deadline, passing=_PASSING)
 
 
 def await_ended(ctx: Context, managers: Managers, services: Collection[str]) -> None:

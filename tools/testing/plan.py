@@ -26,13 +26,15 @@ _TUTORIAL = "lab/tutorial (long)"
 """Job whose idle cluster needs up to one processor. Beside another job, it has too little left for its updates."""
 _THREE_SERVERS, _THREE_KERNELS = "lab/three_servers ordinary (long)", "lab/three_servers own_kernel (long)"
 """Jobs in which one cluster goes through all steps of a guide, with a reboot of each host and a replacement."""
+_STORY = "lab/main_path"
+"""Job in which one cluster goes from its first update to the repair of a dead host."""
 _EMULATED = ("boot_host", "boot_parts", "console", "first_rack", "media", "netboot", "over_ssh", "production")
 _OWN_KERNEL = ("application_ingress", "own_kernel", "power_cut")
 
 
 def is_too_long(job: str, seconds: float) -> bool:
     exempt = (_PRODUCTION, _OVER_SSH, _ENVIRONMENTS, _APPLICATIONS, _INGRESS, _APPLICATION_INGRESS)
-    return seconds > _LONGEST and job not in (*exempt, _THREE_SERVERS, _THREE_KERNELS)
+    return seconds > _LONGEST and job not in (*exempt, _STORY, _THREE_SERVERS, _THREE_KERNELS)
 
 
 @dataclass(frozen=True)
