@@ -29,7 +29,7 @@ def due_domains(records: Records, domains: list[str]) -> list[str]:
     due = [
         domain
         for domain, attempt in attempts.items()
-        if now >= attempt.next_time(_resolve(domain)) or any(map(_answers, records.missed_proxies(domain)))
+        if now >= attempt.next_time(_resolve(domain)) or _have_all_started(records.missed_proxies(domain))
     ]
     return sorted(due, key=lambda domain: attempts[domain].failures)
 
@@ -73,6 +73,11 @@ def _record_silent_proxies(store: Store, domain: str) -> None:
     silent = [] if settings.uses_dns(domain) else [address for address in settings.proxies if not _answers(address)]
     if silent != records.entries.get(name := records.name("silent", domain), []):
         store.save(name, silent)
+
+
+def _have_all_started(proxies: list[str]) -> bool:
+    """There is only one early retry, and DNS may name the proxy that starts last."""
+    return bool(proxies) and all(map(_answers, proxies))
 
 
 def _answers(proxy: str) -> bool:

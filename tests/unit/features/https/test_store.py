@@ -108,7 +108,10 @@ def test_an_order_that_has_failed_before_a_proxy_ran_is_repeated_at_once_but_onl
     orders.order(store, DOMAIN)
     assert orders.due_domains(store.records(), [DOMAIN]) == []
     running.add("n2")
+    assert orders.due_domains(store.records(), [DOMAIN]) == []
+    running.add("n3")
     assert orders.due_domains(store.records(), [DOMAIN]) == [DOMAIN]
+    running.remove("n3")
     orders.order(store, DOMAIN)
     running.add("n3")
     assert orders.due_domains(store.records(), [DOMAIN]) == []
