@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from metalswarm.compose.checked import CheckedService
 from metalswarm.compose.safe_updates import is_meant_to_end
 from metalswarm.compose.volumes import UPDATE_KEYS
+
+if TYPE_CHECKING:
+    from metalswarm.compose.checked import CheckedService
 
 MIN_REPLICAS = "metalswarm.min-replicas"
 

@@ -88,7 +88,7 @@ class ReleaseGuard:
         ) - restarts < count.minimum
 
     def _with_minimum(self, entry: Entry) -> Entry:
-        """The label in the file counts, so that one edit can lower it and release the service."""
+        """Take the label from the file, so that one edit can lower it and release the service."""
         labels = {**labels_of(entry), MIN_REPLICAS: str(self._minimums[name_of(entry)])}
         return {**entry, "Spec": {**entry["Spec"], "Labels": labels}}
 

@@ -113,7 +113,7 @@ def replicas_by_host(
 
 
 def _keeps_failing(task: Task, tasks: Iterable[Task]) -> bool:
-    """A single failure says little, because a power cut looks the same."""
+    """Return True after several failures in a row. A single one may have been a power cut."""
     same = (other for other in tasks if (other.service, place_of(other)) == (task.service, place_of(task)))
     earlier = sorted((other for other in same if other.created < task.created), key=lambda other: other.created)
     return [other.state in ("failed", "rejected") for other in earlier[-ATTEMPTS:]] == [True] * ATTEMPTS

@@ -419,11 +419,11 @@ def test_tests_that_need_root_are_refused_without_it(monkeypatch, suites):
 
 
 def test_every_ci_run_has_the_programs_and_states_of_released_versions():
-    released = {path.name: path.read_text() for path in ROOT.glob("tests/**/test_released*.py")}
-    assert {"test_released.py", "test_released_services.py", "test_released_surface.py"} <= released.keys()
+    released = {path: path.read_text() for path in ROOT.glob("tests/**/test_released*.py")}
+    assert {"test_released.py", "test_released_services.py", "test_released_surface.py"} <= {p.name for p in released}
     for name, text in released.items():
         assert not re.search(r"mark\.(full|root|skip|lab)", text), name
-    assert "mark.quick" in released["test_released.py"], "`make test` previews the newest release"
+    assert "mark.quick" in (ROOT / "tests/engine/test_released.py").read_text(), "`make test` has the newest release"
 
 
 @pytest.mark.parametrize("apt", ["exit 0", "exit 100", "kill -TERM $PPID"])
