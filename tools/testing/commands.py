@@ -39,6 +39,9 @@ _BMC = "tests/bmc"
 _UNKNOWN = 240.0
 _MODERN = ("dockerd", "uutils")
 """Builds for modern hosts. They would use up most of a time budget."""
+_SHORT_SECONDS = 25
+_LAB_MINUTES = 5
+"""Shortest time budget for which the preparation of virtual and emulated servers is worth its minutes."""
 _RETRY = 360
 """Seconds after the time budget in which failed long tests may run again."""
 
@@ -173,6 +176,13 @@ def _long(run: Run, folder: str | None, minutes: float | None, since: float | No
     groups = in_order(_groups(run, "long", "tests"), changed_files(ROOT), commit_day(ROOT))
     if folder:
         groups = _about(folder, groups)
+    if minutes and minutes < _LAB_MINUTES and not folder:
+        # Short jobs come first, because a run in which no test ends has failed.
+        checks = sorted(map(_of_group, _without_servers(run, groups)), key=lambda check: check.seconds > _SHORT_SECONDS)
+        until = (since or time.monotonic()) + minutes * 60
+        run.check(checks, lanes=2, until=until)
+        run.retry(checks, until=until + _RETRY)
+        return
     say("Missing Debian packages are installed and stay: those of `make test-integration`, QEMU and its firmware.")
     groups, builds = _with_builds(run, groups, has_budget=bool(minutes))
     jobs = preparation(for_tests=True, emulated=True)
@@ -204,6 +214,15 @@ def _with_builds(run: Run, groups: list[Group], *, has_budget: bool) -> tuple[li
     elif any(group.needs_built_kernel for group in groups):
         builds.append(tool("kernel", "kernel", seconds=900))
     return groups, builds
+
+
+def _without_servers(run: Run, groups: Sequence[Group]) -> list[Group]:
+    """Return the groups that need only Pulumi, and record the others as left out."""
+    say(f"With less than {_LAB_MINUTES} minutes, only long tests of the engine run.")
+    for group in groups:
+        if not group.needs_only_pulumi:
+            run.record(group.name, Result(left_out=group.size))
+    return [group for group in groups if group.needs_only_pulumi]
 
 
 def _without_modern_hosts(run: Run, groups: Sequence[Group]) -> list[Group]:

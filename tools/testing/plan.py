@@ -62,6 +62,10 @@ class Group:
         return self.path in (f"tests/lab/test_{name}.py" for name in (*_EMULATED, *_OWN_KERNEL))
 
     @property
+    def needs_only_pulumi(self) -> bool:
+        return self.path.startswith("tests/engine/")
+
+    @property
     def runs_alone(self) -> bool:
         return self.name in (_PRODUCTION, _TUTORIAL, _INGRESS, _THREE_KERNELS)
 

@@ -31,3 +31,18 @@ def test_a_time_budget_is_not_spent_on_builds(tmp_path, monkeypatch, minutes, ca
     assert run.results["lab/routed own_kernel (long)"].left_out == (not modern)
     assert run.results["lab/modern_host (long)"].left_out == (not modern)
     assert (tmp_path / "kind").read_text() == ("yes\n" if modern else "no\n")
+
+
+def test_a_short_time_budget_prepares_no_servers(tmp_path, monkeypatch):
+    prepared, engine = [], Group("long", "engine/setup", "tests/engine/test_setup.py")
+    passes = 'shift $(($# - 1)); echo \'["test", "passed", ""]\' >"${1#*=}"'
+    monkeypatch.setattr(commands, "_PYTEST", ("sh", "-c", passes, "sh", "pytest"))
+    monkeypatch.setattr(commands, "_groups", lambda *_: [*GROUPS, engine])
+    monkeypatch.setattr(commands, "_prepared", lambda run, jobs: prepared.extend(job.name for job in jobs) or True)
+    run = Run(tmp_path / "results.json", tmp_path)
+
+    commands._long(run, None, 1, None)
+
+    assert "virtual servers" not in prepared
+    assert [name for name, result in run.results.items() if result.passed] == [engine.name]
+    assert [result.left_out for result in run.results.values()] == [1, 1, 1, 0]
