@@ -19,6 +19,8 @@ from typing import Any
 
 import yaml
 
+from tests.engine.hanging import end_with_traces
+
 __all__ = ["Outcome", "Project"]
 
 CHECKOUT = Path(__file__).resolve().parents[2]
@@ -139,6 +141,7 @@ class Project:
         kept.pop("PYTHONDONTWRITEBYTECODE", None)
         if "PYTEST_VERSION" in os.environ:  # benchmarks pay what users pay
             kept["GOGC"] = "400"  # Pulumi lives for seconds: collecting its garbage costs more than its memory
+            kept["PYTHONFAULTHANDLER"] = "1"
         bundled = (self.pulumi.resolve().parent / "pulumi-resource-pulumi-python").exists()
         stock = [] if bundled else [str(self._stock_server())]
         # As in a shell with the Python environment.
@@ -164,18 +167,15 @@ class Project:
     def run(self, *arguments: str, timeout: float = 300) -> Outcome:
         """Run one pulumi command to its end."""
         started = time.monotonic()
-        done = subprocess.run(
-            self.command(*arguments),
-            cwd=self.folder,
-            env=self.variables,
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-            timeout=timeout,
-            check=False,
-        )
-        return Outcome(done.returncode, done.stdout, [], time.monotonic() - started)
+        with self.start(*arguments) as command:
+            try:
+                output, _ = command.communicate(timeout=timeout)
+            except subprocess.TimeoutExpired as late:
+                late.add_note(end_with_traces(command))
+                raise
+            finally:
+                command.kill()
+        return Outcome(command.returncode, output, [], time.monotonic() - started)
 
     def command(self, *arguments: str) -> list[str]:
         return [str(self.pulumi), *arguments, "--non-interactive"]
