@@ -164,6 +164,7 @@ class DockerStackArgs(TypedDict, total=False):
     build: Input[bool]
     builder: Input[Literal["local", "cluster"] | None]
     compose: Input[bool | None]
+    consul: Input[bool | Sequence[str]]
     environment: Input[Mapping[str, str | int]]
     files: Required[Input[str | Sequence[str]]]
     one_host: Input[bool]

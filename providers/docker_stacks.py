@@ -14,9 +14,10 @@ from pulumi.dynamic import CheckFailure, CheckResult, Resource
 
 from metalswarm.actions import Line
 from metalswarm.cluster.diff import plain
+from metalswarm.compose.consul import untrusted_rotations
 from metalswarm.compose.handovers import describe_handovers
 from metalswarm.compose.history import lost_dotenvs
-from metalswarm.deployment.record import Record, plans_in, services_in, stack_of
+from metalswarm.deployment.record import Record, plans_in, services_in, stack_of, with_consul_in
 from metalswarm.deployment.stopped import describe_retry, describe_stopped, retried_in
 from metalswarm.errors import MetalError, PlanRefused
 from metalswarm.machine.plan import OFF
@@ -46,7 +47,9 @@ class DockerStacksProvider(HostResource):
         return super().check(olds, news)
 
     def validate(self, olds: dict[str, Any], news: dict[str, Any]) -> list[CheckFailure]:
-        return [CheckFailure("", refusal) for refusal in lost_dotenvs(plans_in(olds), plans_in(news))]
+        last, now = plans_in(olds), plans_in(news)
+        refusals = (*lost_dotenvs(last, now), *untrusted_rotations(str(news["cluster"]), last, now))
+        return [CheckFailure("", refusal) for refusal in refusals]
 
     def apply(self, props: dict[str, Any], before: dict[str, Any]) -> dict[str, Any]:
         from metalswarm.compose.names import HTTPS, PORTAINER
@@ -117,15 +120,18 @@ class DockerStacksProvider(HostResource):
         return Record.of(outputs, killed.props if killed else None, retried_in(os.environ))
 
     def refresh(self, props: dict[str, Any]) -> dict[str, Any]:
+        from metalswarm.consul.stack_tokens import stacks_with_wrong_tokens
         from metalswarm.deployment.deploy import hosts_without_images, observe_services
         from metalswarm.volumes.update import ClusterVolumes
 
         ctx, cluster = process.ctx(str(props["owner"])), str(props["cluster"])
         services = observe_services(ctx, cluster, props["stacks"])
+        with_consul = with_consul_in(plans_in(props))
         faults = {
             "unsettled": ClusterVolumes(ctx, cluster, process.warn).unsettled(),
             "unsupplied": hosts_without_images(ctx, cluster),
             "leftovers": sorted(services.own - {*(props.get("deployed") or ())}),
+            "wrong_tokens": stacks_with_wrong_tokens(ctx, cluster, with_consul) if with_consul else [],
         }
         return {"services": services.digests, **{key: found for key, found in faults.items() if found or key in props}}
 
@@ -142,12 +148,14 @@ class DockerStacksProvider(HostResource):
             lines += describe_leftovers(leftovers, services_in(plans))
         if hosts := olds.get("unsupplied"):
             lines.append(Line(f"missing images are sent to {', '.join(hosts)}, and built first if no host has them"))
+        lines += (Line(f"Consul gets the present token of stack {name}") for name in olds.get("wrong_tokens") or ())
         process.preview.note_deployed(str(news["cluster"]), record, logins=record.has_other_logins(news))
         for line in (*lines, *describe_handovers(record.plans, plans)):
             process.preview.note_line(line.about([str(news["cluster"])], f"{news['cluster']}: {line}"))
         return ("services",) if lines else ()
 
     def delete_remote(self, props: dict[str, Any]) -> None:
+        from metalswarm.consul.stack_tokens import revoke_unused
         from metalswarm.deployment.deploy import remove_stacks
         from metalswarm.volumes.update import ClusterVolumes
 
@@ -155,6 +163,8 @@ class DockerStacksProvider(HostResource):
         remove_stacks(ctx, cluster, props.get("deployed") or ())
         if cluster in ctx.fleet.clusters:
             ClusterVolumes(ctx, cluster, process.warn).refresh(ctx.fleet.clusters[cluster].managers)
+            if Record.of(props).has_tokens:
+                revoke_unused(ctx, cluster, ())
 
 
 class DockerStacks(Resource, module="metalswarm", name="DockerStacks"):
@@ -165,7 +175,8 @@ class DockerStacks(Resource, module="metalswarm", name="DockerStacks"):
     which releases up to 0.3 lack, because they left no markers on the hosts; `tried` and `unfinished`, the
     services and stacks of updates that have failed since; `stopped`, the stacks whose version has failed; `failed`,
     those versions by service. :class:`Record` reads them. `unsupplied` has the hosts that lacked a built image at the
-    last refresh.
+    last refresh, and `wrong_tokens` the stacks whose token Consul lacked. After a failure, `has_tokens` says that
+    Consul may have some.
     """
 
     def __init__(self, name: str, props: dict[str, Any], opts: pulumi.ResourceOptions | None = None) -> None:

@@ -17,7 +17,7 @@ from metalswarm.compose.names import secret_name
 from metalswarm.compose.normal_form import has_docker, normalise_here
 from metalswarm.compose.output_cache import OutputCache
 from metalswarm.compose.prepare import prepare_stacks
-from metalswarm.deployment.values import digest_logins, read_values
+from metalswarm.compose.values import digest_logins, read_values
 from metalswarm.errors import SettingsError
 from metalswarm.features.backups.login import check_logins
 from metalswarm.features.timer_inputs import has_schedules, with_timers

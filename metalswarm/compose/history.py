@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from metalswarm.compose.builds.inheritance import BUILD_FACTS, build_facts
+from metalswarm.compose.consul import CONSUL
 from metalswarm.compose.last_plans import LastPlans
 from metalswarm.compose.names import WARNING
 from metalswarm.errors import SettingsError
@@ -19,8 +20,13 @@ ROUTES_CONTAINERS = "routes_containers"
 
 def remembered(source: Source) -> dict[str, Any]:
     """Return the facts for the plan of a Docker stack."""
-    facts = {_ADAPTED: source.is_adapted, _DOTENV: source.used_dotenv, _NO_DOTENV: source.missing_dotenv}
+    facts: dict[str, Any] = {
+        _ADAPTED: source.is_adapted,
+        _DOTENV: source.used_dotenv,
+        _NO_DOTENV: source.missing_dotenv,
+    }
     facts[ROUTES_CONTAINERS] = source.routes_containers
+    facts[CONSUL] = [*source.consul.trusted] if source.consul else []
     return {key: value for key, value in facts.items() if value} | build_facts(source.builds)
 
 

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from metalswarm.compose.checks import check_stacks
+from metalswarm.compose.consul import check_access, with_consul
 from metalswarm.compose.differences import find_differences
 from metalswarm.compose.history import remembered
 from metalswarm.compose.last_plans import LastPlans
@@ -101,6 +102,8 @@ def prepare_stacks(
     normal = with_routes(sources, normal)
     unplaced = check_stacks(fleet, cluster, sources, normal, problems)
     for source in sources:
+        if source.consul and source.name in normal:
+            check_access(fleet.clusters[cluster].name, source.name, source.consul, normal[source.name], problems)
         if source.unread and any(line.startswith(tuple(source.written)) for line in problems.lines):
             problems.lines.append(source.unread)
     problems.raise_if_any()
@@ -109,6 +112,9 @@ def prepare_stacks(
     for source in sources:
         found = [*source.notes, *(find_notes(source, normal[source.name]) if source.name in normal else ())]
         notes += [*find_differences(source, normal.get(source.name) or {}), *found]
+    normal |= {
+        one.name: with_consul(one.name, one.consul, normal[one.name]) for one in sources if one.consul and normal
+    }
     shown = tuple(_masked(note, sources) for note in (*notes, *unplaced))
     return _guarded(Prepared(sources, normal, shown), fleet.clusters[cluster].name)
 

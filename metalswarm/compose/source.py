@@ -13,6 +13,7 @@ from pathlib import Path, PurePosixPath
 from typing import Any, NamedTuple
 
 from metalswarm.compose.builds.spec import Build
+from metalswarm.compose.consul import ConsulAccess
 from metalswarm.compose.digest import digest_with
 from metalswarm.compose.document import Map, Text, check_aliases, entries, read_document, replace, write_document
 from metalswarm.compose.newer_forms import awaited_services, find_refused, older_forms
@@ -66,6 +67,7 @@ class Source:
     :ivar renamed: the name in `written` of each service that has another one in `files`.
     :ivar unread: note about a file that Compose would read, and that may explain a refusal.
     :ivar builds, builder: with `build: true`, the builds of its images, and that key of the stack.
+    :ivar consul: None without that key of the stack. `secrets` includes its secrets.
     """
 
     name: str
@@ -96,6 +98,7 @@ class Source:
     unread: str = ""
     builds: tuple[Build, ...] = field(default=(), repr=False)
     builder: str | None = None
+    consul: ConsulAccess | None = None
 
     def digest(self, seed: bytes) -> str:
         """Return a text that differs if anything of the stack does."""
@@ -108,6 +111,7 @@ class Source:
             **({"mtu": self.mtu} if self.mtu else {}),
             **({"safe_updates": True} if self.safe_updates else {}),
             **({"https": True} if self.is_proxied else {}),
+            **({"consul": [self.consul.services, self.consul.variables(self.name)]} if self.consul else {}),
         }
         return digest_with(seed, whole)
 

@@ -7,6 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from metalswarm.compose.builds.project_files import ProjectFiles
+from metalswarm.compose.consul import ConsulAccess
 from metalswarm.compose.last_plans import LastPlans
 from metalswarm.compose.names import HTTPS, PORTAINER, WORKLOADS
 from metalswarm.compose.output_cache import OutputCache
@@ -65,7 +66,7 @@ def read_sources(
     if spec.workloads:
         found.append(translate_workloads(spec, root, values, problems))
     problems.raise_if_any()
-    sources = tuple(_in_cluster(source, spec) for source in found if source is not None)
+    sources = tuple(_in_cluster(source, fleet, spec, values) for source in found if source is not None)
     keep_stack_secrets(cluster, secrets_of(sources, public=" ".join([spec.name, *fleet.hosts, *spec.stacks])))
     return sources
 
@@ -85,10 +86,13 @@ def _read_projects(cluster: ClusterSpec, workspace: Workspace, problems: Problem
     return sources
 
 
-def _in_cluster(source: Source, cluster: ClusterSpec) -> Source:
+def _in_cluster(source: Source, fleet: Fleet, cluster: ClusterSpec, values: Mapping[str, str]) -> Source:
+    consul = ConsulAccess.of(fleet, cluster, source.name, values)
     is_generated = source.name in (PORTAINER, HTTPS) and source.name not in cluster.stacks
     return replace(
         source,
+        consul=consul,
+        secrets={**source.secrets, **consul.secrets} if consul else source.secrets,
         mtu=cluster.swarm.mtu or 0,
         safe_updates=False if is_generated else cluster.safe_updates,
         is_proxied=bool(cluster.https) and may_have_routes(source),

@@ -28,6 +28,8 @@ __all__ = [
     "create_user_token",
     "discard_stale_keyring",
     "ensure_management",
+    "ensure_policy",
+    "ensure_token",
     "ensure_tokens",
     "has_agent_token",
     "has_stale_keyring",
@@ -70,7 +72,7 @@ def ensure_tokens(api: ConsulApi, spec: MemberSpec, secrets: ClusterSecrets) -> 
     """
     node = [{"NodeName": spec.host, "Datacenter": spec.datacenter}]
     use = f"registration of the swarm node {spec.host}"
-    _ensure_policy(api, _policy_name(spec, secrets), use, render_swarm_policy(spec))
+    ensure_policy(api, _policy_name(spec, secrets), use, render_swarm_policy(spec))
     agent = {
         "AccessorID": secrets.agent_accessor(spec.host),
         "SecretID": secrets.agent_token(spec.host),
@@ -83,7 +85,7 @@ def ensure_tokens(api: ConsulApi, spec: MemberSpec, secrets: ClusterSecrets) -> 
         "Description": use,
         "Policies": [{"Name": _policy_name(spec, secrets)}],
     }
-    return _ensure_token(api, agent) | _ensure_token(api, swarm)
+    return ensure_token(api, agent) | ensure_token(api, swarm)
 
 
 def has_agent_token(api: ConsulApi, spec: MemberSpec, secrets: ClusterSecrets) -> bool:
@@ -100,7 +102,7 @@ def create_user_token(api: ConsulApi, policy: str, owner: str, *, hours: int) ->
     :raises InputError: there is no such policy.
     """
     if policy == USER_POLICY:
-        _ensure_policy(api, policy, "people, by `metalswarm consul`", _USER_RULES)
+        ensure_policy(api, policy, "people, by `metalswarm consul`", _USER_RULES)
     else:
         known_names("--policy", [policy], [str(each["Name"]) for each in api.get("acl/policies")], "policy in Consul")
     body = {"Description": owner, "Policies": [{"Name": policy}], "ExpirationTTL": f"{hours}h"}
@@ -173,7 +175,7 @@ def _policy_name(spec: MemberSpec, secrets: ClusterSecrets) -> str:
     return f"swarm-node-{secrets.swarm_accessor(spec.host)}"
 
 
-def _ensure_policy(api: ConsulApi, name: str, description: str, rules: str) -> None:
+def ensure_policy(api: ConsulApi, name: str, description: str, rules: str) -> None:
     wanted = {"Name": name, "Description": description, "Rules": rules}
     seen = api.get(f"acl/policy/name/{name}")
     if seen is None:
@@ -182,7 +184,7 @@ def _ensure_policy(api: ConsulApi, name: str, description: str, rules: str) -> N
         api.put(f"acl/policy/{seen['ID']}", {"ID": seen["ID"], **wanted})
 
 
-def _ensure_token(api: ConsulApi, wanted: dict[str, Any]) -> bool:
+def ensure_token(api: ConsulApi, wanted: dict[str, Any]) -> bool:
     seen = _token(api, wanted["AccessorID"])
     if seen is None:
         api.put("acl/token", wanted)

@@ -12,20 +12,23 @@ from metalswarm.compose.deployment import Deployment, deployment_of
 from metalswarm.compose.normal_form import has_docker, normalise_here, with_mtu
 from metalswarm.compose.output_cache import OutputCache
 from metalswarm.compose.prepare import Prepared, prepare_stacks
+from metalswarm.compose.values import read_values
+from metalswarm.consul.stack_tokens import revoke_unused
 from metalswarm.context import Context
 from metalswarm.deployment.builds.stock import find_missing, remove_old_images
 from metalswarm.deployment.builds.supply import supply_images
 from metalswarm.deployment.changed import Bound
 from metalswarm.deployment.cleanup import make_way, read_contents, remove_unused
 from metalswarm.deployment.command import normalise_on
-from metalswarm.deployment.drift import CLOSED_PORT, FAILED_UPDATE, digest_services
+from metalswarm.deployment.consul import prepare_consul
+from metalswarm.deployment.drift import CLOSED_PORT, FAILED_UPDATE, UNLISTED_TASK, digest_services
 from metalswarm.deployment.failure import explain_failures
 from metalswarm.deployment.gate import Gate
 from metalswarm.deployment.ingress import closed_services
 from metalswarm.deployment.late_defaults import with_late_defaults
 from metalswarm.deployment.manager import newest_manager
 from metalswarm.deployment.minimum import recreated_with_minimum
-from metalswarm.deployment.objects import Entry, labels_of, name_of
+from metalswarm.deployment.objects import Entry, id_of, labels_of, name_of
 from metalswarm.deployment.outcome import cancelled, combined, still_stopped
 from metalswarm.deployment.paused import diagnosed, version_of, with_versions
 from metalswarm.deployment.plan import StackPlan, plan_stacks
@@ -35,9 +38,11 @@ from metalswarm.deployment.steps import Step, Steps
 from metalswarm.deployment.stopped import blames_version, retry_command
 from metalswarm.deployment.turn import Turn
 from metalswarm.deployment.unadapted import unasked_adaptations
-from metalswarm.deployment.values import read_values
 from metalswarm.deployment.verify import failed_updates
 from metalswarm.errors import Cancelled, ClusterError, MetalError, PlanRefused
+from metalswarm.swarm.health.state import Health
+from metalswarm.swarm.health.tasks import find_ailing
+from metalswarm.swarm.listing import read_tasks
 from metalswarm.swarm.managers import ReachableManagers, open_manager
 from metalswarm.swarm.mtu import detected_mtu
 from metalswarm.swarm.services import any_manager, await_cards
@@ -98,6 +103,8 @@ def deploy_stacks(
 
     # 2. Release the stacks side by side. Each one gets its images, runs its jobs, then updates its services.
     supply = partial(supply_images, cluster=cluster, prepared=prepared, services=services, warn=warn)
+    with_consul = ctx.fleet.clusters[cluster].stacks_with_consul
+    before = {**before, **{stack: partial(prepare_consul, stack=stack) for stack in with_consul}}
     steps = Steps(ctx, cluster, managers, releases, services, scope, turn, supply, before, warn, gate)
     steps.run(plan)
 
@@ -120,6 +127,8 @@ def deploy_stacks(
     # 5. Clean up only now: a service whose update has failed may go back to its old secret.
     remove_unused(ctx, cluster, managers, wanted)
     remove_old_images(ctx, cluster, services)
+    if with_consul or scope.has_tokens:
+        revoke_unused(ctx, cluster, with_consul)
     return released
 
 
@@ -236,7 +245,9 @@ def observe_services(ctx: Context, cluster: str, stacks: Collection[str]) -> Obs
     with open_manager(ctx, cluster) as (api, _):
         services = api.services()
         in_stacks = [service for service in services if labels_of(service).get(NAMESPACE) in stacks]
-        faults = dict.fromkeys(closed_services(ctx, cluster, api, in_stacks), CLOSED_PORT)
+        ailing = find_ailing(ctx, api, read_tasks(api, [*map(id_of, in_stacks)]))
+        faults = {one.name: UNLISTED_TASK for one in ailing if one.health is Health.UNLISTED and not one.obstacle}
+        faults |= dict.fromkeys(closed_services(ctx, cluster, api, in_stacks), CLOSED_PORT)
         faults |= dict.fromkeys(failed_updates(api, services), FAILED_UPDATE)
     digests = digest_services(services, stacks, ctx.credentials.seed())
     return ObservedServices(

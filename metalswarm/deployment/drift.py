@@ -17,6 +17,7 @@ from metalswarm.swarm.spec import NAMESPACE
 __all__ = [
     "CLOSED_PORT",
     "FAILED_UPDATE",
+    "UNLISTED_TASK",
     "VERSION_LABEL",
     "describe_drift",
     "describe_left_alone",
@@ -30,6 +31,8 @@ FAILED_UPDATE = " after a failed update"
 """A refresh adds this to the digest of a service whose last update was paused or rolled back."""
 CLOSED_PORT = " with a closed port"
 """A refresh adds this to the digest of a service whose published ports a node does not forward."""
+UNLISTED_TASK = " with a task outside the DNS"
+"""A refresh adds this to the digest of a service that has a running task which is missing from Swarm's DNS."""
 VERSION_LABEL = "metalswarm.version"
 """Label with a digest of what a service's tasks get from the files. Its arrival is no change of the service."""
 
@@ -91,8 +94,12 @@ def describe_drift(deployed: Mapping[str, str], seen: Mapping[str, str]) -> Iter
     for name in closed:
         text = f"service {name} restarts, because a node does not forward its published ports"
         yield Line(text, may=named([name], Verb.UPDATE_SERVICE, Verb.OUTAGE))
+    unlisted = sorted(name for name, digest in deployed.items() if seen.get(name) == digest + UNLISTED_TASK)
+    for name in unlisted:
+        text = f"service {name} restarts in whole or in part, because a task is missing from Swarm's DNS"
+        yield Line(text, may=named([name], Verb.UPDATE_SERVICE, Verb.OUTAGE))
     differing = {name for name, digest in deployed.items() if seen.get(name, digest) != digest}
-    changed = sorted(differing - {*failed, *closed})
+    changed = sorted(differing - {*failed, *closed, *unlisted})
     removed = sorted(deployed.keys() - seen.keys())
     for names, what, verb in ((removed, "removed", Verb.CREATE_SERVICE), (changed, "changed", Verb.UPDATE_SERVICE)):
         if names:

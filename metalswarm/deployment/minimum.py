@@ -14,13 +14,16 @@ from metalswarm.deployment.objects import Entry, id_of, labels_of, name_of
 from metalswarm.deployment.paused import has_version
 from metalswarm.deployment.plan import Refusal, StackPlan
 from metalswarm.deployment.record import Scope
+from metalswarm.deployment.restore import container_of
 from metalswarm.errors import ClusterError
+from metalswarm.swarm.health.state import Health
+from metalswarm.swarm.health.tasks import TaskHealth
 from metalswarm.swarm.listing import read_candidates
 from metalswarm.swarm.placement import NodeCandidate, fits
-from metalswarm.swarm.redundancy.count import Health, Redundancy
-from metalswarm.swarm.redundancy.guard import changing_hosts
+from metalswarm.swarm.redundancy.count import MAY_WORK, Redundancy
+from metalswarm.swarm.redundancy.guard import changing_hosts, restart_unlisted
 from metalswarm.swarm.redundancy.observe import read_redundancy
-from metalswarm.swarm.services import Managers
+from metalswarm.swarm.services import Managers, arriving_hosts
 from metalswarm.wait import Pending, wait_until
 
 
@@ -37,17 +40,25 @@ def recreated_with_minimum(plan: StackPlan) -> Iterator[Refusal]:
 class ReleaseGuard:
     """The services of one stage that have a minimum in their files."""
 
-    def __init__(self, ctx: Context, managers: Managers, stage: Deployment, scope: Scope) -> None:
-        self._ctx, self._managers, self._scope = ctx, managers, scope
+    def __init__(self, ctx: Context, cluster: str, managers: Managers, stage: Deployment, scope: Scope) -> None:
+        self._ctx, self._cluster, self._managers, self._scope = ctx, cluster, managers, scope
         self._minimums = minimums_in(stage.name, stage.document)
         self._wanted = {f"{stage.name}_{name}": service for name, service in stage.document["services"].items()}
 
     def await_catch_up(self) -> None:
         """Wait while the missing replicas are on their way."""
+        health = TaskHealth(self._ctx)
 
         def probe() -> bool | Pending:
-            short = self._without_spare()
-            is_worthwhile = short and all(count.is_catching_up(changing_hosts(self._ctx)) for count in short)
+            if not self._minimums:
+                return True
+            # Read first, because a host that arrives in between would be in neither answer.
+            with self._managers() as api:
+                coming = {*changing_hosts(self._ctx), *arriving_hosts(self._ctx, self._cluster, api)}
+            if short := self._without_spare():
+                with self._managers() as api:
+                    restart_unlisted(health, api, short)
+            is_worthwhile = short and all(count.is_catching_up(coming) for count in short)
             return Pending(_describe(short), last=False) if is_worthwhile else True
 
         deadline = self._ctx.run.deadline(self._ctx.fleet.deadlines.move)
@@ -80,12 +91,12 @@ class ReleaseGuard:
         """New constraints stop all tasks on hosts that no longer fit at once. Other changes stop one at a time."""
         placement = self._wanted[name_of(entry)]["deploy"].get("placement") or {}
         wanted = replace(count.service, constraints=tuple(placement.get("constraints") or ()))
-        working = count.hosts(Health.HEALTHY, Health.UNKNOWN)
+        working = count.hosts(*MAY_WORK)
         staying = working & {node.host for node in nodes if fits(wanted, node)}
         restarts = bool(staying & self._replaced(entry, tasks, {node.id: node.host for node in nodes}))
-        return (restarts or staying != working) and len(
-            staying & count.hosts(Health.HEALTHY)
-        ) - restarts < count.minimum
+        stops_a_replica = restarts or staying != working
+        fewest = len(staying & count.hosts(Health.HEALTHY)) - int(restarts)
+        return stops_a_replica and fewest < count.minimum
 
     def _with_minimum(self, entry: Entry) -> Entry:
         """Take the label from the file, so that one edit can lower it and release the service."""
@@ -94,9 +105,9 @@ class ReleaseGuard:
 
     def _replaced(self, entry: Entry, tasks: Sequence[Entry], hosts: Mapping[str, str]) -> set[str]:
         """Return the hosts whose task is not known to have the wanted version, as it has after a failed release."""
-        kept = [_container(spec["TaskTemplate"]) for spec in self._wanted_specs(entry)]
+        kept = [*map(container_of, self._wanted_specs(entry))]
         running = (task for task in tasks if task["ServiceID"] == id_of(entry) and task["DesiredState"] == "running")
-        return {hosts.get(task.get("NodeID", ""), "") for task in running if _container(task["Spec"]) not in kept}
+        return {hosts.get(task.get("NodeID", ""), "") for task in running if task["Spec"]["ContainerSpec"] not in kept}
 
     def _wanted_specs(self, entry: Entry) -> list[Entry]:
         """Return the service's present or previous settings, if they have the containers that its file asks for."""
@@ -107,10 +118,6 @@ class ReleaseGuard:
             return wanted if name in scope.restarts else specs[:1]
         # A change by hand keeps the version label, so the label says nothing if both have it.
         return wanted if len(wanted) == 1 else []
-
-
-def _container(template: Entry) -> Entry:
-    return dict(template["ContainerSpec"])
 
 
 def _cure(count: Redundancy) -> str:

@@ -9,8 +9,9 @@ from typing import Any
 
 from metalswarm.cluster.diff import BEGUN
 from metalswarm.compose.changes import Plans, StacksUpdate
+from metalswarm.compose.consul import CONSUL
 
-__all__ = ["Record", "Scope", "plans_in", "services_in", "stack_of"]
+__all__ = ["Record", "Scope", "plans_in", "services_in", "stack_of", "with_consul_in"]
 
 _Props = Mapping[str, Any]
 # Key in a stack's plan for the images of its unfinished release. Pulumi encrypts that output if it holds a secret.
@@ -31,6 +32,7 @@ class Scope:
     :ivar unfinished: stacks whose last release did not finish, so that any of their services may restart.
     :ivar restarts: services whose tasks get other settings.
     :ivar failed: the version of each service that is known to fail, except in stacks that are tried again.
+    :ivar has_tokens: Consul may have tokens of stacks from earlier updates.
     """
 
     stacks: frozenset[str] = frozenset()
@@ -43,6 +45,7 @@ class Scope:
     unfinished: frozenset[str] = frozenset()
     restarts: frozenset[str] = frozenset()
     failed: Mapping[str, str] = field(default_factory=dict)
+    has_tokens: bool = False
 
 
 @dataclass(frozen=True)
@@ -57,6 +60,7 @@ class Record:
     :ivar stopped: unfinished stacks whose version has failed, with the `digest` of its files and the failed `services`.
     :ivar retried: stacks that the user has named in this run. They are not stored.
     :ivar failed: the version of each service that has failed since the last release of its stack.
+    :ivar has_tokens: see :class:`Scope`.
     """
 
     stacks: Mapping[str, str]
@@ -71,6 +75,7 @@ class Record:
     stopped: Mapping[str, _Props] = field(default_factory=dict)
     retried: frozenset[str] = frozenset()
     failed: Mapping[str, str] = field(default_factory=dict)
+    has_tokens: bool = False
 
     @classmethod
     def of(cls, outputs: _Props, killed: _Props | None = None, retried: frozenset[str] = frozenset()) -> Record:
@@ -91,6 +96,7 @@ class Record:
             leftovers=frozenset(outputs.get("leftovers") or ()),
             unfinished={name: _images(plans.get(name, {})) for name in unfinished},
             tried=frozenset([*outputs.get("tried", ()), *services_in(plans)]) if failed else None,
+            has_tokens=bool(outputs.get("has_tokens") or with_consul_in(plans)),
         )
         stopped = outputs.get("stopped") or {}
         if killed is not None:
@@ -132,7 +138,8 @@ class Record:
             recorded=self.deployed,
             may_be_empty=inputs.get("rejoin", self.rejoin) != self.rejoin,
             restarts=StacksUpdate(self.plans, plans_in(inputs)).restarted,
-            failed={name: version for name, version in self.failed.items() if not stack_of(name, self.retried)},
+            failed={name: one for name, one in self.failed.items() if stack_of(name, wanted) not in self.retried},
+            has_tokens=self.has_tokens,
         )
 
     def completing(self, update: StacksUpdate) -> StacksUpdate:
@@ -164,6 +171,7 @@ class Record:
             unfinished={**self.unfinished, **{name: _images(plans.get(name, {})) for name in names}},
             tried=frozenset([*(self.tried or ()), *inputs.get("tried", ()), *services_in(plans)]),
             stopped={name: self.stopped[name] for name in scope.stopped},
+            has_tokens=self.has_tokens or bool(with_consul_in(plans)),
         )
 
     def with_failure(self, stack: str, services: Collection[str], inputs: _Props) -> Record:
@@ -212,6 +220,7 @@ class Record:
             "tried": sorted(self.tried or ()),
             "stopped": dict(self.stopped),
             **({"failed": dict(self.failed)} if self.failed else {}),
+            **({"has_tokens": True} if self.has_tokens else {}),
         }
 
 
@@ -252,6 +261,11 @@ def plans_in(props: _Props) -> Plans:
     """Return the plan of each stack in the inputs or outputs of `DockerStacks`."""
     plans: Plans = json.loads(str(props.get("plan") or "{}"))
     return plans
+
+
+def with_consul_in(plans: Plans) -> list[str]:
+    """Return the stacks whose services use Consul."""
+    return [name for name, plan in plans.items() if CONSUL in plan]
 
 
 def services_in(plans: Plans) -> list[str]:

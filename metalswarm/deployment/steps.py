@@ -31,6 +31,7 @@ from metalswarm.deployment.turn import Turn
 from metalswarm.deployment.verify import REMOVED, await_rollbacks, await_running_job, failed_updates, wrong_versions
 from metalswarm.errors import ClusterError, MetalError
 from metalswarm.locks import timeout
+from metalswarm.swarm.health.tasks import TaskHealth
 from metalswarm.swarm.record import open_record
 from metalswarm.swarm.scheduled import await_runs_of, holding_runs
 from metalswarm.swarm.service_state import Phase, ServiceState, is_job
@@ -97,6 +98,11 @@ class Steps:
         seed = self.ctx.credentials.seed()
         self.digests.update({name_of(entry): digest_service(entry, seed) for entry in entries})
 
+    def health(self, ctx: Context, unchanged: Collection[str]) -> TaskHealth:
+        """Return the judge of tasks for one wait. An unchanged service restarts only if the preview has named that."""
+        name = ctx.fleet.clusters[self.cluster].name
+        return TaskHealth(ctx, {*unchanged} - self.scope.repairs, lambda line: self.warn(f"{name}: {line}"))
+
     def _check_untouched(self, active: Sequence[Release], clearings: Sequence[Clearing], untouched: set[str]) -> None:
         """Remove the stacks that are gone. Bind the services that are not deployed, and wait until they run."""
         idle = [release for release in self.releases if release not in active and not release.is_stopped]
@@ -113,7 +119,14 @@ class Steps:
             neighbours = {other for release in idle for other in neighbours_of(release, active)}
             starting = [*neighbours, *(release for release in active if release.services.keys() & untouched)]
             company = Company(partial(self.turn.give_way, _UNTOUCHED), partial(_any_starts, starting))
-            failures = _await(self.ctx, self.cluster, self.managers, self._intact - old_jobs, company)
+            failures = _await(
+                self.ctx,
+                self.cluster,
+                self.managers,
+                self._intact - old_jobs,
+                company,
+                self.health(self.ctx, untouched),
+            )
             for release in self.releases:
                 release.note_failures(failures)
             for release in idle:
@@ -259,7 +272,9 @@ class _StackSteps:
             self._await(stage.awaited, self._unchanged)
 
     def _guard_of(self, stage: Stage) -> ReleaseGuard:
-        return ReleaseGuard(self._ctx, self._managers, self._release.part(stage.services), self._steps.scope)
+        return ReleaseGuard(
+            self._ctx, self._cluster, self._managers, self._release.part(stage.services), self._steps.scope
+        )
 
     def _guard_paused_updates(self) -> None:
         """Resume an update to the same version only if its new task works. The other services may be the cure."""
@@ -396,8 +411,9 @@ class _StackSteps:
         return frozenset(name_of(entry) for entry in entries if entry["Spec"] != before.get(name_of(entry)))
 
     def _await(self, services: Collection[str], unchanged: Collection[str] = ()) -> None:
+        health = self._steps.health(self._ctx, self._unchanged)
         self._release.note_failures(
-            _await(self._ctx, self._cluster, self._managers, services, self._company, unchanged)
+            _await(self._ctx, self._cluster, self._managers, services, self._company, health, unchanged)
         )
 
     def _await_stacks(self, obstacle: Callable[[], str]) -> None:
@@ -420,13 +436,14 @@ def _await(
     managers: Managers,
     services: Collection[str],
     company: Company,
+    health: TaskHealth,
     unchanged: Collection[str] = (),
 ) -> dict[str, ServiceState]:
     """Wait until the services run, and return the problems of the others."""
     if not services:
         return {}
     ids = [id_of(entry) for entry in _entries(managers, services)]
-    failures = await_services(ctx, cluster, managers, ids, company, unchanged)
+    failures = await_services(ctx, cluster, managers, ids, company, unchanged, health)
     removed = {*services} - {name_of(entry) for entry in _entries(managers, services)}
     return failures | dict.fromkeys(removed, ServiceState(Phase.FAILS, REMOVED))
 

@@ -125,6 +125,14 @@ class ClusterSecrets:
         """Return the accessor id (not secret) of :meth:`swarm_token`, a UUID."""
         return self._token("swarm-accessor", host)
 
+    def stack_token(self, stack: str) -> str:
+        """Return the secret id with which the services of a Docker stack use its keys, a UUID."""
+        return _kept_secret(self._token("stack", stack))
+
+    def stack_accessor(self, stack: str) -> str:
+        """Return the accessor id (not secret) of :meth:`stack_token`, a UUID."""
+        return self._token("stack-accessor", stack)
+
     @property
     def management_accessor(self) -> str:
         """Accessor id (not secret) of a rotated management token. Consul chooses the first one itself."""

@@ -11,7 +11,8 @@ from metalswarm.errors import ClusterError
 from metalswarm.portainer.api import Environment, PortainerApi, PortainerRefused, PortainerSilent, open_api
 from metalswarm.portainer.console import console_url
 from metalswarm.settings.spec import ClusterSpec, PortainerSpec
-from metalswarm.swarm.services import any_manager, replace_tasks
+from metalswarm.swarm.forced_update import replace_tasks
+from metalswarm.swarm.services import any_manager
 from metalswarm.wait import Deadline, Pending, wait_until
 
 __all__ = ["AGENTS_URL", "is_registered", "log_in", "register", "restart_agents"]

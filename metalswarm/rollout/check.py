@@ -9,6 +9,7 @@ from metalswarm.docker.api import DockerApi
 from metalswarm.docker.probe import start_container
 from metalswarm.errors import ClusterError
 from metalswarm.ssh.session import Ssh
+from metalswarm.swarm.health.tasks import TaskHealth
 from metalswarm.swarm.listing import read_candidates, service_of
 from metalswarm.swarm.placement import MONITOR_SECONDS, fits
 from metalswarm.swarm.returning import Missing, find_missing
@@ -99,7 +100,7 @@ def await_tasks(
     :param ended: see :func:`find_missing`.
     :raises Unhealthy: with the error of each service.
     """
-    errors = TaskErrors(ctx)
+    errors, health = TaskErrors(ctx), TaskHealth(ctx)
     since: dict[str, float] = {}
     missing: list[Missing] = []
 
@@ -120,7 +121,7 @@ def await_tasks(
         own = next((one for one in nodes if one.id == node), None)
         if own is None:
             return Pending("the managers do not list its node")
-        tasks = errors.explain(group_tasks(manager, list(entries)), nodes)
+        tasks = errors.explain(health.judge_each(manager, group_tasks(manager, list(entries))), nodes)
         found = [find_missing(entry, tasks.get(id_, ()), own, ended=ended) for id_, entry in entries.items()]
         if any(found):
             missing = [one for one in found if one]

@@ -14,6 +14,7 @@ from metalswarm.rollout.check import Unhealthy, await_container, await_restarts,
 from metalswarm.rollout.node import RolledNode
 from metalswarm.rollout.note import DrainNote, read_drain, write_drain
 from metalswarm.swarm.drain import await_whole
+from metalswarm.swarm.health.tasks import TaskHealth
 from metalswarm.swarm.plan import LocalState
 from metalswarm.swarm.redundancy.guard import await_started
 
@@ -176,4 +177,6 @@ def _await_tasks(node: RolledNode, manager: DockerApi, services: tuple[str, ...]
 def _await_whole(node: RolledNode, manager: DockerApi) -> None:
     deadline = node.ctx.run.deadline(node.ctx.fleet.deadlines.drain)
     what = "its services have all replicas"
-    await_whole(manager, node.whole, homeless=False, deadline=deadline, host=node.host, what=what)
+    await_whole(
+        manager, node.whole, health=TaskHealth(node.ctx), homeless=False, deadline=deadline, host=node.host, what=what
+    )

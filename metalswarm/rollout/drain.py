@@ -22,6 +22,7 @@ from metalswarm.swarm.drain import (
     drain_replaced,
     services_whole_on,
 )
+from metalswarm.swarm.health.tasks import TaskHealth
 from metalswarm.swarm.prefetch import images_before_drain
 from metalswarm.swarm.redundancy.guard import ReplicaGuard
 from metalswarm.swarm.scheduled import await_runs_on
@@ -109,5 +110,6 @@ def _empty(node: RolledNode, manager: DockerApi, id_: str, whole: tuple[str, ...
         ctx, cluster, manager, id_, lambda: node.set_availability(manager, "drain"), deadline=deadline, host=host
     )
     # A drain does not move containers outside services. They stop and start with the engine.
-    await_empty(manager, None, id_, returns=True, steady=steady, deadline=deadline, host=host)
-    await_whole(manager, whole, homeless=True, deadline=deadline, host=host, what="its services run on other nodes")
+    health, what = TaskHealth(ctx), "its services run on other nodes"
+    await_empty(manager, None, id_, health=health, returns=True, steady=steady, deadline=deadline, host=host)
+    await_whole(manager, whole, health=health, homeless=True, deadline=deadline, host=host, what=what)

@@ -14,8 +14,9 @@ from metalswarm.docker.probe import start_container
 from metalswarm.errors import HostError
 from metalswarm.rollout.note import read_drain
 from metalswarm.rollout.unchecked import end_trial
+from metalswarm.swarm.health.state import Health
 from metalswarm.swarm.plan import Role
-from metalswarm.swarm.redundancy.count import Health, Redundancy
+from metalswarm.swarm.redundancy.count import MAY_WORK, Redundancy
 from metalswarm.swarm.redundancy.observe import read_redundancy
 from metalswarm.swarm.state import Node, View
 from metalswarm.swarm.steady import read_replicas
@@ -104,7 +105,7 @@ def read_neighbours(ctx: Context, host: str, manager: DockerApi, view: View) -> 
         for node in own
         for each in read_replicas(manager, node.id)
     }
-    counts = (count for count in read_redundancy(ctx, manager) if host in count.hosts(Health.HEALTHY, Health.UNKNOWN))
+    counts = (count for count in read_redundancy(ctx, manager) if host in count.hosts(*MAY_WORK))
     quotas = {count.service.name: _quota(count, host) for count in counts}
     return Neighbours(away_hosts(ctx, host, view), services, any(node.leader for node in own), quotas)
 

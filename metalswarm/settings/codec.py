@@ -68,6 +68,9 @@ def _reader(kind: Any, items: Callable[[Any], Any]) -> Callable[[Any], Any]:
     :param items: returns the fields of a dataclass that the data may have.
     """
     origin, args = get_origin(kind), get_args(kind)
+    if origin in (Union, types.UnionType) and type(None) not in args:  # a switch, or a value in place of `true`
+        (other,) = (_reader(arg, items) for arg in args if arg is not bool)
+        return lambda data: data if isinstance(data, bool) else other(data)
     if origin in (Union, types.UnionType):
         (real,) = (_reader(arg, items) for arg in args if arg is not type(None))
         return lambda data: None if data is None or data in ("", {}) else real(data)

@@ -84,6 +84,8 @@ class DockerStackSpec(Setting):
     :ivar build: with `compose: true`, an update builds and delivers the images of services with `build`.
     :ivar builder: the Docker Engine that builds, on this machine or on a host. Default: this machine's, if
         it is running.
+    :ivar consul: true gives all services the addresses and the CA of the cluster's Consul, and a token for the keys
+        of this stack. A list gives them to these services only.
     """
 
     files: Annotated[tuple[Line, ...], Rules(before=_one_file, schema=_FILES)]
@@ -94,6 +96,7 @@ class DockerStackSpec(Setting):
     one_host: bool = field(default=False, kw_only=True)
     build: bool = field(default=False, kw_only=True)
     builder: Literal["local", "cluster"] | None = field(default=None, kw_only=True)
+    consul: bool | tuple[_ObjectName, ...] = field(default=False, kw_only=True)
 
     @classmethod
     def __get_pydantic_json_schema__(cls, core: CoreSchema, handler: GetJsonSchemaHandler) -> JsonSchemaValue:

@@ -289,6 +289,10 @@ class ClusterSpec:
         return bool(self.stacks or self.workloads or self.manager.portainer or self.https)
 
     @property
+    def stacks_with_consul(self) -> tuple[str, ...]:
+        return tuple(name for name, stack in self.stacks.items() if stack.consul)
+
+    @property
     def secrets(self) -> frozenset[str]:
         """Profile names of the secrets that its services use."""
         in_files = (secret for stack in self.stacks.values() for secret in stack.secrets.values())

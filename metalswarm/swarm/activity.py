@@ -6,9 +6,9 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from metalswarm.context import Context
-from metalswarm.docker.api import DockerApi
 from metalswarm.errors import Cancelled, MetalError
 from metalswarm.masking import masked_output
+from metalswarm.swarm.health.containers import find_container, open_engine
 from metalswarm.swarm.placement import NodeCandidate, Task
 from metalswarm.swarm.service_state import changed_at, is_job
 from metalswarm.swarm.task_errors import plain_lines
@@ -58,12 +58,10 @@ class Activity:
         if facts is None or facts.hold:
             return ""
         try:
-            ssh = ctx.ssh.connect(ctx.access(host), deadline=ctx.run.deadline(_TIMEOUT_SECONDS).look(_TIMEOUT_SECONDS))
-            with DockerApi(ssh, timeout=_TIMEOUT_SECONDS) as api:
-                for container in api.containers():
-                    if (container.get("Labels") or {}).get("com.docker.swarm.task.id") == task.id:
-                        answer = api.request("GET", f"/containers/{container['Id']}/json")
-                        return "" if answer.is_error else last_check(answer.json())
+            with open_engine(ctx, host, _TIMEOUT_SECONDS) as api:
+                if container := find_container(api, task.id):
+                    answer = api.request("GET", f"/containers/{container}/json")
+                    return "" if answer.is_error else last_check(answer.json())
         except Cancelled:
             raise
         except MetalError as error:

@@ -69,7 +69,7 @@ class SwarmServices:
     :ivar files: first Compose file of each Docker stack, by the stack's name.
     :ivar manager: host of the manager that was asked.
     :ivar unsupplied: hosts that lack the built image of a service, by its name.
-    :ivar closed_ports, redundancy: by the service's name.
+    :ivar closed_ports, redundancy, unlisted: by the service's name.
     """
 
     entries: Sequence[Mapping[str, Any]] = ()
@@ -82,6 +82,7 @@ class SwarmServices:
     unsupplied: Mapping[str, Sequence[str]] = field(default_factory=dict)
     closed_ports: Mapping[str, PortProblem] = field(default_factory=dict)
     redundancy: Mapping[str, Redundancy] = field(default_factory=dict)
+    unlisted: Mapping[str, Problem] = field(default_factory=dict)
 
 
 def read_swarm(api: DockerApi, fleet: Fleet | None = None, cluster: str = "") -> SwarmServices:

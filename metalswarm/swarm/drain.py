@@ -16,6 +16,9 @@ from metalswarm.errors import ClusterError, PlanRefused
 from metalswarm.locks import cluster_lock
 from metalswarm.settings.spec import OnStuck
 from metalswarm.swarm.advice import advise, read_swarm
+from metalswarm.swarm.forced_update import replace_tasks
+from metalswarm.swarm.health.state import task_in
+from metalswarm.swarm.health.tasks import TaskHealth
 from metalswarm.swarm.listing import read_candidates, read_services, read_tasks, task_of
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.nodes import change
@@ -30,7 +33,6 @@ from metalswarm.swarm.placement import (
 )
 from metalswarm.swarm.redundancy.guard import ReplicaGuard
 from metalswarm.swarm.replicas import Replicas
-from metalswarm.swarm.services import replace_tasks
 from metalswarm.swarm.spec import DRAINED_LABEL, HOST_LABEL, NodeSpec, SwarmRecord
 from metalswarm.swarm.state import node_of, observe_view, read_node
 from metalswarm.swarm.steady import read_replicas
@@ -56,8 +58,6 @@ __all__ = [
 ]
 
 
-# Label on every container of a service.
-_TASK_LABEL = "com.docker.swarm.task.id"
 _SHOWN = 10
 
 
@@ -93,6 +93,7 @@ def await_empty(
     own: DockerApi | None,
     node: str,
     *,
+    health: TaskHealth,
     returns: bool,
     deadline: Deadline,
     host: str,
@@ -113,7 +114,7 @@ def await_empty(
 
     def probe() -> bool | Pending:
         nonlocal stuck
-        stuck = [*_tasks(manager, node, steady), *_containers(own)]
+        stuck = [*_tasks(manager, node, steady, health), *_containers(own)]
         for one in [one for one in stuck if one.homeless and returns]:
             stuck.remove(one)
             if one.what not in reported:
@@ -148,14 +149,14 @@ def _release(manager: DockerApi, stuck: Sequence[Stuck], host: str) -> str:
     return "run the same command again, which waits until the replicas have started"
 
 
-def _tasks(manager: DockerApi, node: str, steady: Collection[str] | None) -> list[Stuck]:
+def _tasks(manager: DockerApi, node: str, steady: Collection[str] | None, health: TaskHealth) -> list[Stuck]:
     own = [task_of(entry) for entry in manager.tasks(node)]
     if not own:
         return []
     services = read_services(manager)
     left = left_on(own, node, {service.id: service.name for service in services})
     ids = {task.service for task in own} & {one.id for one in services if steady is None or one.id in steady}
-    moved = not_elsewhere(read_tasks(manager, ids), services, read_candidates(manager), node)
+    moved = not_elsewhere(health.judge(manager, read_tasks(manager, ids)), services, read_candidates(manager), node)
     return [*left, *moved]
 
 
@@ -163,7 +164,7 @@ def _containers(own: DockerApi | None) -> list[Stuck]:
     """Return the containers outside services. A drain does not move them (docker/docs#5800)."""
     if own is None:
         return []
-    plain = [one for one in own.containers() if _TASK_LABEL not in (one.get("Labels") or {})]
+    plain = [one for one in own.containers() if not task_in(one)]
     names = sorted(str((one.get("Names") or [one["Id"][:12]])[0]).removeprefix("/") for one in plain)
     return [Stuck(f"container {name} (not part of a service)") for name in names]
 
@@ -272,6 +273,7 @@ def await_parting(
             manager,
             own,
             node,
+            health=TaskHealth(ctx),
             returns=returns(ctx, spec.cluster, spec.host),
             deadline=deadline,
             host=spec.host,
@@ -318,7 +320,7 @@ def drain_replaced(
     """
     placed: set[str] = set()
     last: list[Replicas] = []
-    guard = ReplicaGuard(ctx, manager, host)
+    guard, health = ReplicaGuard(ctx, manager, host), TaskHealth(ctx)
 
     def probe() -> bool | Pending:
         nonlocal last
@@ -326,7 +328,7 @@ def drain_replaced(
         with cluster_lock("drain", cluster, host=host, deadline=deadline):
             if pending := guard.obstacle():
                 return pending
-            found = read_replicas(manager, node)
+            found = read_replicas(manager, node, health)
             changing = {name for each in found for name in each.closed if ctx.slots.holds(name)}
             closed = {name for each in found if not each.others for name in each.closed}
             # After a restart of the leader, nodes are unknown until they report to it or count as down.
@@ -431,7 +433,14 @@ def services_whole_on(manager: DockerApi, node: str) -> tuple[str, ...]:
 
 
 def await_whole(
-    manager: DockerApi, services: Collection[str], *, homeless: bool, deadline: Deadline, host: str, what: str
+    manager: DockerApi,
+    services: Collection[str],
+    *,
+    health: TaskHealth,
+    homeless: bool,
+    deadline: Deadline,
+    host: str,
+    what: str,
 ) -> None:
     """Wait until the services have all their replicas. Ignore services that were removed meanwhile.
 
@@ -443,7 +452,7 @@ def await_whole(
 
     def probe() -> bool | Pending:
         nonlocal lacking
-        lacking = [found for service in services if (found := _lacks(manager, service, tolerated=homeless))]
+        lacking = [found for service in services if (found := _lacks(manager, service, health, tolerated=homeless))]
         return Pending("; ".join(one.what for one in lacking)) if lacking else True
 
     wait_until(
@@ -455,7 +464,7 @@ def await_whole(
     )
 
 
-def _lacks(manager: DockerApi, service: str, *, tolerated: bool) -> Stuck | None:
+def _lacks(manager: DockerApi, service: str, health: TaskHealth | None = None, *, tolerated: bool) -> Stuck | None:
     """Return the missing replicas of a service. None if it is complete, not replicated, or removed."""
     found = manager.service(service)
     replicated = ((found or {}).get("Spec") or {}).get("Mode", {}).get("Replicated")
@@ -463,11 +472,12 @@ def _lacks(manager: DockerApi, service: str, *, tolerated: bool) -> Stuck | None
         return None
     wanted = int(replicated.get("Replicas", 1))
     tasks = manager.running_tasks(service)
-    placed = [task for task in tasks if _runs(task) or (tolerated and _is_homeless(task))]
-    if len(placed) >= wanted:
+    listed = [task_of(task) for task in tasks if _runs(task)]
+    working = sum(task.state == "running" for task in (health.judge(manager, listed) if health else listed))
+    if working + sum(tolerated and _is_homeless(task) for task in tasks) >= wanted:
         return None
     name, error = str(found["Spec"]["Name"]), _cause(manager, service)
-    seen = f"{name}: {sum(map(_runs, tasks))} of {wanted} run"
+    seen = f"{name}: {working} of {wanted} run"
     return Stuck(f"{seen}: {error}" if error else seen, service=name, error=error)
 
 

@@ -12,11 +12,12 @@ from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent, EngineUnready
 from metalswarm.errors import ClusterError
 from metalswarm.locks import cluster_lock
+from metalswarm.swarm.forced_update import replace_tasks
 from metalswarm.swarm.listing import read_candidates, read_services, read_tasks
 from metalswarm.swarm.managers import ReachableManagers
 from metalswarm.swarm.placement import LABEL, Service, gaining
 from metalswarm.swarm.service_state import STOPPED
-from metalswarm.swarm.services import diagnose, own_update_seconds, replace_tasks
+from metalswarm.swarm.services import diagnose, own_update_seconds
 from metalswarm.wait import Deadline, Pending, wait_until
 
 __all__ = ["CA_LABEL", "JOIN_LABEL", "authority_left", "rebalance", "rotate_swarm"]

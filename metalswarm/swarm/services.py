@@ -11,12 +11,14 @@ from typing import Any
 from metalswarm.advice import restart_docker
 from metalswarm.cluster.scheduled_job import time_limit_of
 from metalswarm.context import Context
-from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent, EngineUnready
+from metalswarm.docker.api import DockerApi, EngineSilent, EngineUnready
 from metalswarm.errors import ClusterError
 from metalswarm.locks import timeout
 from metalswarm.settings.spec import Availability
 from metalswarm.swarm.activity import HEALTH_CHECK, Activity
 from metalswarm.swarm.advice import advise, read_swarm
+from metalswarm.swarm.forced_update import replace_tasks
+from metalswarm.swarm.health.tasks import TaskHealth
 from metalswarm.swarm.jobs import stop_job
 from metalswarm.swarm.listing import read_candidates, read_services, service_of, task_of
 from metalswarm.swarm.managers import ReachableManagers
@@ -43,6 +45,7 @@ __all__ = [
     "Company",
     "Managers",
     "any_manager",
+    "arriving_hosts",
     "await_cards",
     "await_ended",
     "await_services",
@@ -51,7 +54,6 @@ __all__ = [
     "group_tasks",
     "job_seconds",
     "own_update_seconds",
-    "replace_tasks",
 ]
 
 Managers = Callable[[], AbstractContextManager[DockerApi]]
@@ -203,8 +205,10 @@ class _Watches:
         entries: Sequence[Mapping[str, Any]],
         company: Company | None = None,
         unchanged: Collection[str] = (),
+        health: TaskHealth | None = None,
     ) -> None:
         self._ctx = ctx
+        self._health = health or TaskHealth(ctx)
         self._company = company or Company()
         self._activity = Activity(ctx)
         self._progress_at = ctx.run.clock()
@@ -224,9 +228,8 @@ class _Watches:
         """
         entries = {str(entry["ID"]): entry for entry in api.services()}
         nodes = read_candidates(api)
-        tasks = self._errors.explain(
-            group_tasks(api, [id_ for id_ in self._services if id_ in entries]), nodes, overcome=True
-        )
+        listed = self._health.judge_each(api, group_tasks(api, [id_ for id_ in self._services if id_ in entries]))
+        tasks = self._errors.explain(listed, nodes, overcome=True)
         now = self._ctx.run.clock()
         # A task that stops may hold the port for which another one waits.
         is_stopping = any(_is_stopping(task) for own in tasks.values() for task in own)
@@ -351,6 +354,7 @@ def await_services(
     services: Collection[str],
     company: Company | None = None,
     unchanged: Collection[str] = (),
+    health: TaskHealth | None = None,
 ) -> dict[str, ServiceState]:
     """Wait until all tasks of the services run, and go on running for the time that updates are monitored.
 
@@ -359,6 +363,7 @@ def await_services(
 
     :param services: IDs.
     :param unchanged: names of services that have run with these settings before. They are not monitored.
+    :param health: by default, any of the services' tasks is restarted if it is missing from Swarm's DNS.
     :returns: the problem of each service that does not run, by name. The wait ends when no other attempt can help.
     """
     with managers() as api:
@@ -367,7 +372,7 @@ def await_services(
     if not entries:
         return {}
     company = company or Company()
-    watched = _Watches(ctx, cluster, entries, company, unchanged)
+    watched = _Watches(ctx, cluster, entries, company, unchanged, health)
     whole = max(own_update_seconds(entry, nodes, start=_seconds_until_rollback(entry)) for entry in entries)
 
     def has_workers() -> bool | Pending:
@@ -480,22 +485,6 @@ def own_update_seconds(entry: Mapping[str, Any], nodes: int, *, start: float = 0
     )
 
 
-def replace_tasks(api: DockerApi, entry: Mapping[str, Any]) -> bool:
-    """Replace all tasks of a service, as `docker service update --force` does.
-
-    Return False if another update is under way, which places the tasks again too.
-    """
-    template = dict(entry["Spec"]["TaskTemplate"])
-    template["ForceUpdate"] = int(template.get("ForceUpdate") or 0) + 1
-    try:
-        api.service_update(entry["ID"], int(entry["Version"]["Index"]), {**entry["Spec"], "TaskTemplate": template})
-    except EngineRefused as error:
-        if error.status != 404 and not error.is_outdated:
-            raise
-        return False
-    return True
-
-
 def diagnose(ctx: Context, cluster: str, manager: DockerApi, entry: Mapping[str, Any]) -> tuple[ServiceState, str]:
     """Return the state of a service, and what to do about its error.
 
@@ -510,10 +499,21 @@ def diagnose(ctx: Context, cluster: str, manager: DockerApi, entry: Mapping[str,
 def _joining(ctx: Context, cluster: str, manager: DockerApi) -> list[str]:
     """Return the hosts that this run still brings into the swarm. Until a node has its labels, it is drained."""
     there = {candidate.host for candidate in read_candidates(manager) if candidate.open}
+    return _expected(ctx, cluster, without=there)
+
+
+def arriving_hosts(ctx: Context, cluster: str, manager: DockerApi) -> list[str]:
+    """Return the hosts that this run still brings into the swarm, or makes managers."""
+    managers = ctx.fleet.clusters[cluster].managers
+    nodes = (node for node in read_candidates(manager) if node.open)
+    return _expected(ctx, cluster, {node.host for node in nodes if node.role == "manager" or node.host not in managers})
+
+
+def _expected(ctx: Context, cluster: str, without: Collection[str]) -> list[str]:
     return [
         host.name
         for host in ctx.fleet.members(cluster)
-        if host.name not in there
+        if host.name not in without
         and host.availability is Availability.ACTIVE
         and not (host.hold or ctx.is_settled(host.name) or ctx.slots.has_failed(host.name))
         and not ctx.slots.is_passed_over(host.name)

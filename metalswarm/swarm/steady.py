@@ -7,6 +7,7 @@ from datetime import datetime
 from typing import Any
 
 from metalswarm.docker.api import DockerApi, EngineRefused
+from metalswarm.swarm.health.tasks import TaskHealth
 from metalswarm.swarm.listing import read_candidates, read_tasks, service_of
 from metalswarm.swarm.placement import Task
 from metalswarm.swarm.replicas import Replicas, count_replicas
@@ -15,9 +16,15 @@ from metalswarm.swarm.returning import is_global, restarted, steady_on
 __all__ = ["read_clock", "read_replicas", "read_steady", "read_steady_globals"]
 
 
-def read_replicas(manager: DockerApi, node: str) -> tuple[Replicas, ...]:
-    """Read the running replicas of all services that run on a node, except those that keep crashing there."""
+def read_replicas(manager: DockerApi, node: str, health: TaskHealth | None = None) -> tuple[Replicas, ...]:
+    """Read the running replicas of all services that run on a node, except those that keep crashing there.
+
+    :param health: judges the replicas on other nodes. Without it, Swarm's state counts.
+    """
     entries, tasks = _running_on(manager, node)
+    if health:
+        elsewhere = health.judge(manager, [task for task in tasks if task.node != node])
+        tasks = (*(task for task in tasks if task.node == node), *elsewhere)
     crashing = {task.service for task in restarted(tasks) if task.node == node}
     if crashing:
         crashing -= steady_on(tasks, node, read_clock(manager))

@@ -8,6 +8,7 @@ from dataclasses import replace
 from functools import partial
 
 from metalswarm.compose.stacks import read_sources
+from metalswarm.compose.values import read_values
 from metalswarm.context import Context
 from metalswarm.errors import Cancelled, MetalError, SettingsError
 from metalswarm.escape_codes import strip_escape_codes
@@ -105,7 +106,7 @@ class TaskErrors:
             if knows_stack_secrets(cluster):
                 continue
             try:
-                values = {profile: ctx.credentials.secret(profile) for profile in ctx.fleet.clusters[cluster].secrets}
+                values = read_values(ctx.fleet.clusters[cluster], ctx.credentials)
                 read_sources(ctx.fleet, cluster, ctx.folder, values, partial(ctx.last_plans, cluster))
             except SettingsError as error:
                 cause = error.problems[0].partition("; allowed")[0]

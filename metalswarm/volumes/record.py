@@ -11,11 +11,11 @@ from metalswarm.compose.volumes import HERE, VOLUME_LABEL, bound_volumes, with_v
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi, EngineRefused, EngineSilent, EngineUnready
 from metalswarm.settings.codec import encode
+from metalswarm.swarm.forced_update import replace_tasks
 from metalswarm.swarm.jobs import retire_before_update
 from metalswarm.swarm.labels import Changes, change_labels
 from metalswarm.swarm.listing import service_of
 from metalswarm.swarm.managers import ReachableManagers
-from metalswarm.swarm.services import replace_tasks
 from metalswarm.volumes.hosts import RunNotes
 from metalswarm.volumes.observe import UNASKED_LABEL, Seen, consumer_of, observe, read_bindings
 from metalswarm.volumes.spec import Binding

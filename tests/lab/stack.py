@@ -246,6 +246,22 @@ class LabStack:
             check=False,
         )
 
+    def shell(self, script: str, timeout: float = 300) -> str:
+        """Type commands in the project's folder, with this stack selected. They must succeed."""
+        variables = {**self.project.variables, "PULUMI_STACK": self.project.stack}
+        done = subprocess.run(
+            ["bash", "-euo", "pipefail", "-c", script],
+            cwd=self.project.folder,
+            env=variables,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=timeout,
+            check=False,
+        )
+        assert done.returncode == 0, f"{script}\n{done.stdout}{done.stderr}"
+        return done.stdout.strip()
+
     def tls(self, cluster: str = "blue", *, certificate: bool = True) -> ssl.SSLContext:
         authority = Authority.of(base64.b64decode(SEED), cluster, self.identity(cluster).ca)
         context = ssl.create_default_context(cadata=authority.certificate)

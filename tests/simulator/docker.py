@@ -6,7 +6,7 @@ import json
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from tests.simulator.hosts import DATA, Directory, Host
+from tests.simulator.hosts import DATA, Container, Directory, Host
 from tests.simulator.swarm import VERSION, Node, Swarm, date_of
 
 if TYPE_CHECKING:
@@ -57,12 +57,18 @@ def _local(world: World, host: Host, method: str, path: str, params: dict[str, A
                     "Names": [f"/{one.service}.{one.task}"],
                     "Labels": {"com.docker.swarm.service.name": one.service, "com.docker.swarm.task.id": one.task},
                     "Mounts": [{"Name": name, "Destination": "/data", "RW": True} for name in one.mounts],
+                    "State": "running",
+                    "Status": f"Up 1 second{_health(world, host, one)}",
+                    "NetworkSettings": {"Networks": {"default": _endpoint(one)}},
                 }
                 for one in host.containers.values()
             ]
         case "GET", "containers", id_, "json":
             is_healthy = _found(host.containers.get(id_)).is_healthy(host, world.clock.now)
             return {"State": {"Status": "running", "Health": {"Status": "healthy" if is_healthy else "starting"}}}
+        case "GET", "networks", _:
+            listed = [_endpoint(one) for one in host.containers.values() if one.is_listed]
+            return {"Driver": "overlay", "Services": {"all": {"Tasks": listed}}}
         case "POST", "containers", id_, "stop":
             if id_ in host.containers:
                 world.stop(host, host.containers[id_])
@@ -100,6 +106,16 @@ def _local(world: World, host: Host, method: str, path: str, params: dict[str, A
         case _:
             return _managed(leading(host), method, path, params, body)
     return None
+
+
+def _health(world: World, host: Host, container: Container) -> str:
+    if container.healthy_at is None:
+        return ""
+    return " (healthy)" if container.is_healthy(host, world.clock.now) else " (health: starting)"
+
+
+def _endpoint(container: Container) -> dict[str, str]:
+    return {"NetworkID": "default", "EndpointID": container.task, "IPAddress": "10.0.1.2"}
 
 
 def leading(host: Host) -> Swarm:

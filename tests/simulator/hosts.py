@@ -42,6 +42,7 @@ class Container:
     :ivar stops_at: when it ends after its SIGTERM. It writes until then.
     :ivar was_cut_off: its host has lost the network. Swarm starts its successor without waiting for its end.
     :ivar healthy_at: when its health check first passes; None if it has none.
+    :ivar is_listed: Swarm's DNS has it.
     """
 
     task: str
@@ -52,6 +53,7 @@ class Container:
     stops_at: float | None = None
     was_cut_off: bool = False
     healthy_at: float | None = None
+    is_listed: bool = False
 
     def is_healthy(self, host: Host, now: float) -> bool:
         return self.healthy_at is None or (self.healthy_at <= now and STALLED not in host.faults)

@@ -70,7 +70,9 @@ def minimum_of(world: World) -> int:
 
 def healthy_hosts(world: World) -> set[str]:
     found = world.containers(SERVICE)
-    return {host.name for host, one in found if host.reachable and one.is_healthy(host, world.clock.now)}
+    return {
+        host.name for host, one in found if host.reachable and one.is_listed and one.is_healthy(host, world.clock.now)
+    }
 
 
 def check_minimum(world: World) -> None:

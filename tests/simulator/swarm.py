@@ -220,7 +220,7 @@ class Swarm:
             self.leader = leader
             self.next()
             for task in self.tasks.values():
-                if task.state == "starting":  # its agent does not wait for the health check again: moby, issue 35508
+                if self._awaits_health(task):  # its agent does not wait for the health check again: moby, issue 35508
                     self._set(task, state="running", updates=False)
         if self.leader and self.removed:
             retire_removed(self)
@@ -396,6 +396,12 @@ class Swarm:
         elif node and self.is_connected(node):
             self._execute(task, self.world.hosts[node.host])
 
+    def _awaits_health(self, task: Task) -> bool:
+        if task.state != "starting" or task.node not in self.nodes:
+            return False
+        host = self.world.hosts[self.nodes[task.node].host]
+        return task.id in host.containers and not host.containers[task.id].is_healthy(host, self.world.clock.now)
+
     def _is_over(self, task: Task) -> bool:
         return task.state in ENDED or task.node not in self.nodes or self.nodes[task.node].state == "down"
 
@@ -452,6 +458,7 @@ class Swarm:
             self._note_running(task)
 
     def _note_running(self, task: Task) -> None:
+        self.world.hosts[self.nodes[task.node].host].containers[task.id].is_listed = True
         self._set(task, state="running", updates=False, failures=0)
         for old in task.ends:
             self._set(old, desired="shutdown")

@@ -10,9 +10,9 @@ from metalswarm.commands.report.facts import page_of
 from metalswarm.commands.report.page import render_page
 from metalswarm.commands.status.report import Check
 from metalswarm.compose.stacks import read_sources
+from metalswarm.compose.values import read_values
 from metalswarm.context import Context
 from metalswarm.debug_log import logged
-from metalswarm.deployment.values import read_values
 from metalswarm.runtime.provider.session import Session
 from metalswarm.settings.credentials import Credentials
 from metalswarm.swarm.task_errors import TaskErrors

@@ -56,9 +56,10 @@ from metalswarm.settings.spec import ClusterSpec, Fleet, HostSpec
 from metalswarm.stackengine.driver import RingNode
 from metalswarm.stackengine.ring import read_nodes
 from metalswarm.swarm.advice import SwarmServices, read_swarm
+from metalswarm.swarm.health.tasks import as_starting, describe_unlisted, find_ailing
 from metalswarm.swarm.managers import open_manager
 from metalswarm.swarm.plan import LocalState
-from metalswarm.swarm.redundancy.observe import read_redundancy
+from metalswarm.swarm.redundancy.observe import count_replicas
 from metalswarm.swarm.services import group_tasks
 from metalswarm.swarm.state import Node, SwarmState, View
 from metalswarm.swarm.steady import read_clock
@@ -320,12 +321,17 @@ def _read_services(
     """
     seen = read_swarm(api, fleet, cluster.id)
     tasks = TaskErrors(ctx).explain(group_tasks(api, [str(entry["ID"]) for entry in seen.entries]), seen.nodes)
-    closed_ports = port_problems(ctx, cluster.id, api, seen.entries)
-    redundancy = {count.service.name: count for count in read_redundancy(ctx, api, seen.entries)}
-    seen = replace(
-        seen, unsupplied=find_missing(ctx, cluster.id, api), closed_ports=closed_ports, redundancy=redundancy
+    every = [task for own in tasks.values() for task in own]
+    ailing = find_ailing(ctx, api, every)
+    return replace(
+        seen,
+        tasks={service: as_starting(own, ailing) for service, own in tasks.items()},
+        digests=digest_services(seen.entries, stacks, ctx.credentials.seed()),
+        unsupplied=find_missing(ctx, cluster.id, api),
+        closed_ports=port_problems(ctx, cluster.id, api, seen.entries),
+        redundancy={count.service.name: count for count in count_replicas(ctx, seen.entries, every, seen.nodes)},
+        unlisted=describe_unlisted(ailing),
     )
-    return replace(seen, tasks=tasks, digests=digest_services(seen.entries, stacks, ctx.credentials.seed()))
 
 
 def _observe_host(

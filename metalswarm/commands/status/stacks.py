@@ -169,7 +169,7 @@ def compare_stacks(
     for entry in sorted(seen.entries, key=_name):
         if stack := _stack_of(entry):
             status = _with_restarts(_service(entry, seen, deployed), entry, seen, now or datetime.now(UTC))
-            status = _with_closed_ports(_with_missing_image(status, seen), seen)
+            status = _with_closed_ports(_with_missing_image(_with_unlisted(status, seen), seen), seen)
             found.setdefault(stack, []).append(_with_redundancy(status, seen))
     for name in sorted(deployed.keys() - {_name(entry) for entry in seen.entries}):
         # The name of a stack may have the character _ too.
@@ -225,6 +225,12 @@ def _with_missing_image(status: ServiceStatus, seen: SwarmServices) -> ServiceSt
         return status
     error = f"cannot start on {names_in_short(hosts)}, where its image {status.image} is missing"
     return replace(status, error=error, next_step=f"{UP}: it delivers the image of {status.name}")
+
+
+def _with_unlisted(status: ServiceStatus, seen: SwarmServices) -> ServiceStatus:
+    """Replace any other error, which would be that of the task's predecessor."""
+    problem = seen.unlisted.get(status.name)
+    return replace(status, error=problem.what, next_step=problem.next_step) if problem else status
 
 
 def _with_closed_ports(status: ServiceStatus, seen: SwarmServices) -> ServiceStatus:

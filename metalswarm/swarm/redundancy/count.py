@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from enum import StrEnum
 
 from metalswarm.compose.min_replicas import healthy_replicas
+from metalswarm.swarm.health.state import Health
 from metalswarm.swarm.placement import NodeCandidate, Service, Task, fits, place_of
 from metalswarm.swarm.service_state import ATTEMPTS
 
@@ -14,14 +14,8 @@ from metalswarm.swarm.service_state import ATTEMPTS
 _UNDER_WAY = ("assigned", "accepted", "preparing", "ready", "starting")
 
 
-class Health(StrEnum):
-    """The state of the replica on one host, the best first."""
-
-    HEALTHY = "is healthy"
-    UNKNOWN = "cannot be checked"
-    STARTING = "is starting"
-    MISSING = "is not working"
-    AWAY = "is out of service with its host"
+MAY_WORK = (Health.HEALTHY, Health.UNKNOWN, Health.FAILING)
+"""States of a replica that must not be stopped as a broken one. One failed check may be a passing fault."""
 
 
 @dataclass(frozen=True)
@@ -46,11 +40,17 @@ class Redundancy:
 
     def needs(self, host: str) -> bool:
         """Return True if the host's replica must not stop. A broken replica is never needed."""
-        return host in self.hosts(Health.HEALTHY, Health.UNKNOWN) and not self.holds_without(host)
+        return host in self.hosts(*MAY_WORK) and not self.holds_without(host)
 
     @property
     def has_spare(self) -> bool:
         return len(self.hosts(Health.HEALTHY)) > self.minimum
+
+    @property
+    def under_way(self) -> frozenset[str]:
+        """The hosts whose replica is starting, or is about to be restarted because it is missing from the DNS."""
+        is_curable = self.service.is_endless and not self.service.updating
+        return self.hosts(Health.STARTING, *([Health.UNLISTED] if is_curable else []))
 
     def is_catching_up(self, changing: Collection[str] = ()) -> bool:
         """Return True if more replicas may become healthy without anybody's help.
@@ -58,7 +58,7 @@ class Redundancy:
         :param changing: hosts that this update is working on.
         """
         returning = {*changing} - self.hosts(Health.HEALTHY)
-        return self.is_updating or bool(returning or self.hosts(Health.STARTING))
+        return self.is_updating or bool(returning or self.under_way or self.hosts(Health.FAILING))
 
     def describe(self, *, without: str = "") -> str:
         healthy = sorted(self.hosts(Health.HEALTHY, without=without))
@@ -75,7 +75,9 @@ class Redundancy:
     def cure(self) -> str:
         """The way to more healthy replicas."""
         name = self.service.name
-        if ailing := sorted(self.hosts(Health.STARTING, Health.MISSING)):
+        if self.hosts(Health.UNLISTED):
+            return f"run `metalswarm status`, which has the cure for the replica of {name} that {Health.UNLISTED}"
+        if ailing := sorted(self.hosts(Health.STARTING, Health.FAILING, Health.MISSING)):
             return (
                 f"repair the replica of {name} on {', '.join(ailing)}, or wait until it is healthy. "
                 f"`metalswarm logs {name}` shows its output"

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from metalswarm.context import Context
 from metalswarm.docker.api import DockerApi
 from metalswarm.errors import ClusterError
 from metalswarm.locks import cluster_lock
-from metalswarm.swarm.listing import read_candidates
+from metalswarm.swarm.health.state import Health
+from metalswarm.swarm.health.tasks import TaskHealth
+from metalswarm.swarm.listing import read_candidates, read_tasks
 from metalswarm.swarm.placement import NodeCandidate, fits
-from metalswarm.swarm.redundancy.count import Health, Redundancy
+from metalswarm.swarm.redundancy.count import Redundancy
 from metalswarm.swarm.redundancy.observe import read_redundancy
 from metalswarm.wait import Pending, wait_until
 
@@ -61,9 +63,11 @@ class ReplicaGuard:
 
     def await_catch_up(self) -> None:
         """Wait while other replicas are on their way. A new one may have to copy all data first."""
+        health = TaskHealth(self.ctx)
 
         def probe() -> bool | Pending:
             pending = self.obstacle()
+            restart_unlisted(health, self.manager, self.needed)
             is_worthwhile = all(count.is_catching_up(changing_hosts(self.ctx) - {self.host}) for count in self.needed)
             return replace(pending, last=False) if pending and is_worthwhile else True
 
@@ -95,6 +99,12 @@ class ReplicaGuard:
             change()
 
 
+def restart_unlisted(health: TaskHealth, manager: DockerApi, counts: Iterable[Redundancy]) -> None:
+    """Restart the replicas that are missing from Swarm's DNS, which never become healthy by themselves."""
+    if services := [count.service.id for count in counts if count.hosts(Health.UNLISTED)]:
+        health.judge(manager, read_tasks(manager, services))
+
+
 def changing_hosts(ctx: Context) -> set[str]:
     """Return the hosts that this update has taken out of service, and will bring back."""
     slots = ctx.slots
@@ -106,12 +116,13 @@ def await_started(ctx: Context, manager: DockerApi, host: str, services: Collect
 
     :param services: IDs; default: all.
     """
-    appearing = ctx.run.deadline(_APPEAR_SECONDS)
+    appearing, health = ctx.run.deadline(_APPEAR_SECONDS), TaskHealth(ctx)
 
     def probe() -> bool | Pending:
-        counts = (one for one in read_redundancy(ctx, manager) if services is None or one.service.id in services)
-        awaited = (Health.STARTING,) if appearing.passed else (Health.STARTING, Health.MISSING)
-        names = [count.service.name for count in counts if host in count.hosts(*awaited)]
+        counts = [one for one in read_redundancy(ctx, manager) if services is None or one.service.id in services]
+        restart_unlisted(health, manager, counts)
+        also = () if appearing.passed else (Health.MISSING,)
+        names = [count.service.name for count in counts if host in count.under_way | count.hosts(*also)]
         return Pending(f"not yet: {', '.join(names)}", last=False) if names else True
 
     wait_until("its replicas are healthy", probe, deadline=ctx.run.deadline(ctx.fleet.deadlines.move), host=host)

@@ -6,7 +6,7 @@ import base64
 
 import pytest
 
-from metalswarm.deployment.values import digest_logins
+from metalswarm.compose.values import digest_logins
 from metalswarm.errors import SettingsError
 from metalswarm.settings.credentials import Credentials
 

@@ -87,11 +87,16 @@ def test_a_drain_names_the_missing_image_and_not_the_port_that_its_tasks_still_h
     assert stuck.error == image
 
 
+TRUSTING: Any = SimpleNamespace(judge=lambda _, tasks: tasks)
+
+
 def test_replicas_that_start_elsewhere_need_time_and_no_restart() -> None:
     service = {"Spec": {"Name": "web", "Mode": {"Replicated": {"Replicas": 1}}}}
     manager: Any = SimpleNamespace(service=lambda _: service, running_tasks=lambda _: [], service_tasks=lambda _: [])
     with pytest.raises(WorkLeft) as late:
-        await_whole(manager, ["s"], homeless=False, deadline=Run().deadline(0), host="n4", what="web runs")
+        await_whole(
+            manager, ["s"], health=TRUSTING, homeless=False, deadline=Run().deadline(0), host="n4", what="web runs"
+        )
     assert late.value.next_step.startswith("run the same command again")
 
 
@@ -100,7 +105,7 @@ def test_only_a_host_that_leaves_can_be_put_back_into_its_pool(returns: bool) ->
     manager: Any = SimpleNamespace(tasks=lambda _: [])
     own: Any = SimpleNamespace(containers=lambda: [{"Id": "1", "Names": ["/batch"]}])
     with pytest.raises(WorkLeft) as late:
-        await_empty(manager, own, "a", returns=returns, deadline=Run().deadline(0), host="n4")
+        await_empty(manager, own, "a", health=TRUSTING, returns=returns, deadline=Run().deadline(0), host="n4")
     assert late.value.next_step.startswith("run `metalswarm ssh n4 'docker stop batch'`; or set ")
     assert ("To keep n4, put it back into its pool" in late.value.next_step) is not returns
 

@@ -1,0 +1,55 @@
+"""The health of a task's container, from the answers of its host. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from enum import StrEnum
+from typing import Any
+
+_Entry = Mapping[str, Any]
+
+TASK_LABEL = "com.docker.swarm.task.id"
+
+
+class Health(StrEnum):
+    """The state of a replica, the best first."""
+
+    HEALTHY = "is healthy"
+    UNKNOWN = "cannot be checked"
+    STARTING = "is starting"
+    FAILING = "has failed its last health check"
+    UNLISTED = "is missing from Swarm's DNS"
+    MISSING = "is not working"
+    AWAY = "is out of service with its host"
+
+
+def task_in(container: _Entry) -> str:
+    """Return the ID of a listed container's task; empty for a container outside services."""
+    return str((container.get("Labels") or {}).get(TASK_LABEL, ""))
+
+
+def health_of(container: _Entry) -> Health:
+    """Judge a listed container by its health check. One without a check is healthy while it runs."""
+    status = str(container.get("Status", ""))
+    if container.get("State") != "running" or status.endswith("(unhealthy)"):
+        return Health.MISSING
+    return Health.STARTING if status.endswith("(health: starting)") else Health.HEALTHY
+
+
+def has_failed_last_check(inspected: _Entry) -> bool:
+    """Return True also while Docker still calls the container healthy, because its check has retries left."""
+    return bool((inspected["State"].get("Health") or {}).get("FailingStreak"))
+
+
+def checked_endpoints(container: _Entry) -> dict[str, str]:
+    """Return the endpoints of a container that has passed a health check, by the ID of their network."""
+    if not str(container.get("Status", "")).endswith("(healthy)"):
+        return {}
+    networks = ((container.get("NetworkSettings") or {}).get("Networks") or {}).values()
+    return {network["NetworkID"]: network["EndpointID"] for network in networks if network.get("IPAddress")}
+
+
+def lacks_endpoint(network: _Entry, endpoint: str) -> bool:
+    """Return True if an overlay network, as its verbose inspection shows it, sends no traffic to an endpoint."""
+    tasks = (task for service in (network.get("Services") or {}).values() for task in service.get("Tasks") or ())
+    return network.get("Driver") == "overlay" and not any(task["EndpointID"] == endpoint for task in tasks)

@@ -1,0 +1,194 @@
+"""Tasks that Swarm calls running although they do not work, and their restart."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from metalswarm.advice import UP, Problem
+from metalswarm.cluster.scheduled_job import schedule_of
+from metalswarm.compose.min_replicas import minimum_in
+from metalswarm.context import Context
+from metalswarm.docker.api import DockerApi
+from metalswarm.errors import Cancelled, MetalError
+from metalswarm.swarm.forced_update import replace_tasks
+from metalswarm.swarm.health.containers import find_container, open_engine, read_health
+from metalswarm.swarm.health.state import Health
+from metalswarm.swarm.listing import read_candidates, read_tasks
+from metalswarm.swarm.placement import NodeCandidate, Task, place_of
+from metalswarm.swarm.restarts import is_endless, is_periodic
+from metalswarm.swarm.service_state import is_job
+
+_Entry = Mapping[str, Any]
+
+# Each further restart of one replica would need another election.
+_MOST_RESTARTS = 2
+# Source: Docker's default of `stop_grace_period`.
+_GRACE_NANOSECONDS = 10 * 10**9
+_STOP_SECONDS = 30.0
+
+
+@dataclass(frozen=True)
+class Ailing:
+    """A task that Swarm calls running, but whose container is starting or is missing from Swarm's DNS.
+
+    :ivar service: as the API lists it.
+    """
+
+    task: Task
+    service: _Entry
+    host: str
+    health: Health
+
+    @property
+    def name(self) -> str:
+        return str(self.service["Spec"]["Name"])
+
+    @property
+    def update_state(self) -> str:
+        return str((self.service.get("UpdateStatus") or {}).get("State") or "")
+
+    @property
+    def obstacle(self) -> str:
+        """The step without which this task cannot restart safely; empty if there is none."""
+        if self.update_state in ("paused", "rollback_paused"):  # its successor would have the failed version
+            return f"correct or revert the failed release of {self.name}"
+        # Only an update of all tasks would replace it, and that ignores the minimum.
+        if minimum_in(self.service["Spec"].get("Labels") or {}) and not is_endless(self.service):
+            return f"remove `restart_policy` of {self.name}"
+        return ""
+
+    @property
+    def cure(self) -> str:
+        return f"{self.obstacle}, and {UP}" if self.obstacle else f"{UP}: it restarts that task of {self.name}"
+
+    def __str__(self) -> str:
+        return f"its task on {self.host} {self.health}"
+
+
+class _Working(set[str]):
+    """The IDs of the tasks that this run has seen working. Swarm itself ends such a task when it turns unhealthy."""
+
+
+def find_ailing(
+    ctx: Context, manager: DockerApi, tasks: Iterable[Task], silent: set[str] | None = None
+) -> list[Ailing]:
+    """Ask the hosts about the tasks that are meant to run. Without an answer, Swarm's state counts.
+
+    :param silent: hosts that are not asked. Those that do not answer now are added.
+    """
+    working, silent = ctx.shared(_Working), set() if silent is None else silent
+    unseen = [task for task in tasks if _is_meant_to_run(task) and task.id not in working]
+    if not unseen:
+        return []
+    hosts = {node.id: node.host for node in read_candidates(manager) if _may_answer(node, silent)}
+    asked = {task.id: hosts[task.node] for task in unseen if task.node in hosts}
+    answers = read_health(ctx, asked)
+    working.update(task for task, health in answers.items() if health is Health.HEALTHY)
+    silent.update(asked[task] for task, health in answers.items() if health is Health.UNKNOWN)
+    suspects = [task for task in unseen if answers.get(task.id) in (Health.STARTING, Health.UNLISTED)]
+    if not suspects:
+        return []
+    # A task also leaves the DNS when it begins to stop, which may have happened since the caller has read it.
+    services = {task.service for task in suspects}
+    entries = {entry["ID"]: entry for entry in manager.services() if entry["ID"] in services and _serves(entry)}
+    current = {task.id for task in read_tasks(manager, entries) if _is_meant_to_run(task)}
+    return [
+        Ailing(task, entries[task.service], asked[task.id], answers[task.id]) for task in suspects if task.id in current
+    ]
+
+
+def as_starting(tasks: Iterable[Task], ailing: Iterable[Ailing]) -> list[Task]:
+    """Return the tasks, with the state `starting` for the ailing ones."""
+    ids = {one.task.id for one in ailing}
+    return [replace(task, state="starting") if task.id in ids else task for task in tasks]
+
+
+def describe_unlisted(ailing: Iterable[Ailing]) -> dict[str, Problem]:
+    """Return the problem of each service that has a task outside the DNS, by its name."""
+    return {one.name: Problem(str(one), one.cure) for one in ailing if one.health is Health.UNLISTED}
+
+
+def _is_meant_to_run(task: Task) -> bool:
+    return task.state == task.wanted == "running"
+
+
+def _may_answer(node: NodeCandidate, silent: Collection[str]) -> bool:
+    return node.keeps_tasks and node.host not in silent
+
+
+def _serves(entry: _Entry) -> bool:
+    """Return False for a service whose tasks are meant to end. Their work must not be cut off, or done twice."""
+    never_restarts = (entry["Spec"]["TaskTemplate"].get("RestartPolicy") or {}).get("Condition") == "none"
+    return not (is_job(entry) or schedule_of(entry["Spec"]) or is_periodic(entry) or never_restarts)
+
+
+@dataclass
+class TaskHealth:
+    """Corrects Swarm's list of tasks during one wait, and restarts the tasks that are missing from its DNS.
+
+    A container that is still starting is left alone until it is healthy, because it may be migrating or copying data.
+
+    :ivar spared: names of the services that must not restart, because the preview has not named that.
+    :ivar warn: gets a line for each of their tasks that is missing from the DNS.
+    """
+
+    ctx: Context
+    spared: Collection[str] = ()
+    warn: Callable[[str], None] = lambda _line: None
+    _handled: set[str] = field(default_factory=set)
+    _restarts: Counter[object] = field(default_factory=Counter)
+    _silent: set[str] = field(default_factory=set)
+
+    def judge(self, manager: DockerApi, tasks: Sequence[Task]) -> list[Task]:
+        """Return the tasks, with the state `starting` for those that do not work yet."""
+        waiting = []
+        for ailing in find_ailing(self.ctx, manager, tasks, self._silent):
+            if ailing.health is Health.UNLISTED and (ailing.name in self.spared or ailing.obstacle):
+                self._report(ailing)
+                continue
+            waiting.append(ailing)
+            if ailing.health is Health.UNLISTED:
+                self._restart(manager, ailing)
+        return as_starting(tasks, waiting)
+
+    def judge_each(self, manager: DockerApi, tasks: Mapping[str, Sequence[Task]]) -> dict[str, list[Task]]:
+        """Do the same for tasks by the ID of their service."""
+        judged: dict[str, list[Task]] = {service: [] for service in tasks}
+        for task in self.judge(manager, [task for own in tasks.values() for task in own]):
+            judged[task.service].append(task)
+        return judged
+
+    def _report(self, ailing: Ailing) -> None:
+        if ailing.task.id not in self._handled:
+            self._handled.add(ailing.task.id)
+            self.warn(f"service {ailing.name}: {ailing}; {ailing.cure}")
+
+    def _restart(self, manager: DockerApi, ailing: Ailing) -> None:
+        task, replica = ailing.task, (ailing.task.service, place_of(ailing.task))
+        # Swarm takes a task that ends during an update for a failure of the new version.
+        is_monitored = ailing.update_state in ("updating", "rollback_started")
+        if task.id in self._handled or is_monitored or self._restarts[replica] >= _MOST_RESTARTS:
+            return
+        self.ctx.run.progress(f"{ailing.host}: restarting a task of {ailing.name}, which {ailing.health}")
+        if _stop_container(self.ctx, ailing) if is_endless(ailing.service) else replace_tasks(manager, ailing.service):
+            self._handled.add(task.id)
+            self._restarts[replica] += 1
+
+
+def _stop_container(ctx: Context, ailing: Ailing) -> bool:
+    """Stop a task as Swarm would, so that its restart policy starts a successor. Return False without an answer."""
+    template = ailing.service["Spec"]["TaskTemplate"]["ContainerSpec"]
+    grace = int(template.get("StopGracePeriod", _GRACE_NANOSECONDS)) // 10**9
+    try:
+        with open_engine(ctx, ailing.host) as api:
+            if container := find_container(api, ailing.task.id):
+                api.request("POST", f"/containers/{container}/stop", params={"t": grace}, timeout=grace + _STOP_SECONDS)
+    except Cancelled:
+        raise
+    except MetalError as error:
+        ctx.run.progress(f"{ailing.host}: the task of {ailing.name} has not stopped: {error.brief}")
+        return False
+    return True
