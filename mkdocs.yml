@@ -41,10 +41,12 @@ nav:
       - applications/https.md
       - applications/routes.md
       - applications/floating-address.md
+      - applications/consul.md
       - applications/portainer.md
       - applications/stackengine.md
   - Data:
       - data/volumes.md
+      - data/postgres.md
       - data/replicas.md
       - data/move-database.md
       - data/volume-backups.md

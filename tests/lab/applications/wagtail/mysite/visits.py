@@ -2,6 +2,7 @@
 
 import time
 
+from django.contrib.auth.models import Group
 from django.core.files.base import ContentFile
 from django.core.files.storage import default_storage
 from django.http import HttpResponse, StreamingHttpResponse
@@ -16,6 +17,14 @@ VERSION = "1"
 
 def version(request):
     return HttpResponse(f"version {VERSION} with {Page.objects.count()} pages")
+
+
+def alive(request):
+    return HttpResponse("yes")
+
+
+def note(request):
+    return HttpResponse(Group.objects.create(name=request.GET["text"]).name)
 
 
 def slow(request):
@@ -39,4 +48,4 @@ def upload(request):
     return HttpResponse(str(default_storage.size("upload")))
 
 
-urlpatterns = [*(path(view.__name__, view) for view in (version, slow, stream, upload)), *of_wagtail]
+urlpatterns = [*(path(view.__name__, view) for view in (version, alive, note, slow, stream, upload)), *of_wagtail]

@@ -1,0 +1,121 @@
+#!/bin/sh
+# The commands of the database's containers. Run `database` without arguments for those that a person needs.
+# shellcheck disable=SC3040  # Debian 13's sh has pipefail
+set -euo pipefail
+
+READY=/tmp/was-ready
+
+own_address() { hostname -i | cut -d ' ' -f 1; }
+
+# Patroni reads its secrets and addresses from the environment.
+configure() {
+    : "${CONSUL_HTTP_ADDR:?is not set. Add \`consul: [postgres]\` to the Docker stack}"
+    # A Consul server on this host fails only together with this replica, so it is the best one to ask.
+    for server in $CONSUL_SERVERS; do
+        case $server in
+        "$PATRONI_NAME"=*:*) CONSUL_HTTP_ADDR="https://[${server#*=}]:8501" ;;
+        "$PATRONI_NAME"=*) CONSUL_HTTP_ADDR="https://${server#*=}:8501" ;;
+        esac
+    done
+    address=$(own_address)
+    token=$(cat "$CONSUL_HTTP_TOKEN_FILE")
+    export PATRONI_CONSUL_URL="$CONSUL_HTTP_ADDR" PATRONI_CONSUL_CACERT="$CONSUL_CACERT" PATRONI_CONSUL_TOKEN="$token"
+    export PATRONI_NAMESPACE="/$CONSUL_KEY_PREFIX"
+    export PATRONI_RESTAPI_CONNECT_ADDRESS="$address:8008" PATRONI_POSTGRESQL_CONNECT_ADDRESS="$address:5432"
+    export PATRONI_SUPERUSER_USERNAME="$PGUSER" PATRONI_SUPERUSER_PASSWORD="$PGPASSWORD"
+    export PATRONI_REPLICATION_USERNAME=replicator PATRONI_REPLICATION_PASSWORD="$PGPASSWORD"
+    export PATRONI_RESTAPI_USERNAME=patroni PATRONI_RESTAPI_PASSWORD="$PGPASSWORD"
+    export DB_NAME="$PGDATABASE"
+    unset CONSUL_HTTP_ADDR PGDATABASE PGUSER PGPASSWORD  # Patroni's libraries would read them too
+}
+
+fail() {
+    echo "$1" >&2
+    exit 1
+}
+
+ask() { curl --fail --silent --max-time 5 "http://127.0.0.1:8008/$1"; }
+
+streams() { ask "replica$1" | grep '"replication_state": "streaming"' >/dev/null; }
+
+check() {
+    if [ ! -e $READY ]; then
+        ask primary >/dev/null || { streams '?lag=1MB' && ask quorum >/dev/null; } ||
+            fail "this replica has not caught up with a primary yet"
+        touch $READY
+        return
+    fi
+    streams '' || ask primary >/dev/null || fail "this replica does not stream from a primary"
+    # A task that was starting while the swarm elected a leader never gets into the DNS. Its successor does.
+    getent ahostsv4 tasks.postgres | grep -wF "$(own_address)" >/dev/null || fail "this replica is missing from the DNS"
+}
+
+# A proxy gets connections once it has reached the primary. It stays while the primary changes.
+check_proxy() {
+    if [ ! -e $READY ]; then
+        pg_isready --quiet --host 127.0.0.1 || fail "no primary answers yet"
+        touch $READY
+        return
+    fi
+    getent ahostsv4 tasks.db | grep -wF "$(own_address)" >/dev/null || fail "this proxy is missing from the DNS"
+}
+
+# Patroni calls this with a connection string, after it has created a new database cluster.
+create() {
+    psql "$1" --set ON_ERROR_STOP=1 --set name="$DB_NAME" <<'SQL'
+SELECT format('CREATE DATABASE %I', :'name') WHERE NOT EXISTS (SELECT FROM pg_database WHERE datname = :'name') \gexec
+SQL
+}
+
+# A change of the primary ends a dump, so it gets more attempts.
+dump() {
+    for _ in 1 2 3; do
+        database dump-once && return
+        sleep 60
+    done
+    database dump-once
+}
+
+# Each file is replaced only by a complete one, because a backup may read the volume at any time.
+dump_once() {
+    export PGHOST=db PGCONNECT_TIMEOUT=10
+    cd /var/lib/postgresql/data
+    pg_dumpall --globals-only --file .partial
+    mv .partial roles.sql
+    psql --no-align --tuples-only --command 'SELECT datname FROM pg_database WHERE NOT datistemplate' |
+        while IFS= read -r name; do
+            PGDATABASE=$name pg_dump --format custom --compress 0 --file .partial
+            mv .partial "./$name.dump"
+        done
+}
+
+# One transaction, which pg_restore commits only after the whole dump.
+load() {
+    file=$(mktemp)
+    trap 'rm -f "$file"' EXIT
+    cat >"$file"
+    source=$(pg_restore --list "$file" | sed -n 's/^; *dbname: //p')
+    [ "$source" = "$PGDATABASE" ] || fail "this is a dump of the database $source, not of $PGDATABASE; nothing was changed"
+    {
+        echo 'BEGIN; SET LOCAL client_min_messages = error; DROP SCHEMA public CASCADE;'
+        echo 'CREATE SCHEMA public AUTHORIZATION pg_database_owner; GRANT USAGE ON SCHEMA public TO PUBLIC;'
+        pg_restore --single-transaction --clean --if-exists --file - "$@" "$file"
+    } | psql --host db --quiet --set ON_ERROR_STOP=1 --output /dev/null
+}
+
+command=${1:-}
+[ $# = 0 ] || shift
+case $command in
+start) configure; exec patroni /etc/database/patroni.yaml ;;
+ctl) configure; exec patronictl --config-file /etc/database/patroni.yaml "$@" ;;
+psql) exec psql --host db "$@" ;;
+check) check ;;
+check-proxy) check_proxy ;;
+create) create "$1" ;;
+dump) dump ;;
+dump-once) dump_once ;;
+load) load "$@" ;;
+*) fail "usage: database psql [OPTION...]   run psql on the primary
+       database load [OPTION...]   replace the database with the dump on standard input; options of pg_restore
+       database ctl COMMAND        run patronictl, for example with list or switchover" ;;
+esac

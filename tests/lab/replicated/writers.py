@@ -1,0 +1,59 @@
+"""Clients that write through a site without retries, and remember which writes it has acknowledged."""
+
+from __future__ import annotations
+
+import itertools
+import time
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from threading import Event, Thread
+
+from tests.acme import Page
+
+_PAUSE_SECONDS = 0.25
+
+
+@dataclass
+class Writes:
+    """:ivar acknowledged: the time of the answer, by the text that was written."""
+
+    acknowledged: dict[str, float] = field(default_factory=dict)
+
+    def since(self, start: float) -> list[float]:
+        return sorted(at for at in self.acknowledged.copy().values() if at > start)
+
+    def longest_pause(self, start: float) -> float:
+        """Return the most seconds without any acknowledged write, from `start` until now."""
+        return max(
+            later - earlier for earlier, later in itertools.pairwise([start, *self.since(start), time.monotonic()])
+        )
+
+
+@contextmanager
+def writing(send: Callable[[str, str], Page], hosts: Sequence[str]) -> Iterator[Writes]:
+    """Start four writes a second, through each host in turn. A write that hangs does not delay the next one.
+
+    :param send: gets a host and a new text.
+    """
+    writes, done = Writes(), Event()
+
+    def write(host: str, text: str) -> None:
+        if not send(host, text).error:
+            writes.acknowledged[text] = time.monotonic()
+
+    def start_writes() -> None:
+        with ThreadPoolExecutor(64) as threads:
+            for number, host in enumerate(itertools.cycle(hosts)):
+                if done.wait(_PAUSE_SECONDS):
+                    return
+                threads.submit(write, host, f"note-{number}")
+
+    starter = Thread(target=start_writes)
+    starter.start()
+    try:
+        yield writes
+    finally:
+        done.set()
+        starter.join()

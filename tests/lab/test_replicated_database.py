@@ -1,0 +1,156 @@
+"""Wagtail on `examples/postgres`, while clients write through HTTPS. The tests continue one another."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from lab.bmc.client import PowerAct
+from tests.acme import Pebble
+from tests.lab.labs import host_identity, small_lab
+from tests.lab.replicated.site import CONTAINER, HOSTS, ReplicatedSite
+from tests.lab.replicated.writers import Writes
+from tests.lab.stack import LabStack
+from tests.waiting import wait_for
+
+pytestmark = [pytest.mark.lab, pytest.mark.engine, pytest.mark.full]
+COVERS = ("examples/postgres", "metalswarm/swarm/redundancy", "metalswarm/compose/consul.py")
+
+
+@pytest.fixture(scope="module")
+def site(pulumi_bin: Path, compose_bin: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[ReplicatedSite]:
+    with (
+        small_lab(hosts=3) as lab,
+        Pebble(tmp_path_factory.mktemp("acme") / "pebble", str(lab.spec.mirror_address)) as pebble,
+    ):
+        site = ReplicatedSite(LabStack(lab.spec.directory / "stack", pulumi_bin, lab), pebble.start())
+        site.describe()
+        site.up().expect()
+        yield site
+
+
+@pytest.fixture(scope="module")
+def writes(site: ReplicatedSite) -> Iterator[Writes]:
+    with site.written_to() as writes:
+        await_writes(writes)
+        yield writes
+
+
+@pytest.fixture
+def no_write_is_lost(site: ReplicatedSite, writes: Writes) -> Iterator[None]:
+    began = time.monotonic()
+    yield
+    site.await_whole()
+    await_writes(writes)
+    acknowledged = {*writes.acknowledged.copy()}
+    print(f"{len(writes.since(began))} writes, longest pause {writes.longest_pause(began):.1f} s")
+    assert acknowledged <= site.notes()
+
+
+def await_writes(writes: Writes) -> None:
+    now = time.monotonic()
+    wait_for("the site accepts writes", lambda: len(writes.since(now)) >= 10, seconds=300, interval=1)
+
+
+def await_other_primary(site: ReplicatedSite, old: str) -> None:
+    witness = next(host for host in HOSTS if host != old)
+
+    def has_changed() -> bool:
+        return any(member["role"] == "leader" and host != old for host, member in site.members(witness).items())
+
+    wait_for("another replica is the primary", has_changed, seconds=300, interval=2)
+
+
+def test_wagtail_runs_on_three_copies(site: ReplicatedSite) -> None:
+    site.await_whole()
+    assert "Welcome to your new Wagtail site" in site.visit("cms").text
+    assert site.database("ctl list").count("streaming") == 2
+
+
+@pytest.mark.usefixtures("no_write_is_lost")
+def test_a_power_cut_of_the_primary(site: ReplicatedSite, writes: Writes) -> None:
+    host = site.stack.lab.host(primary := site.primary())
+    host.kill()
+    try:
+        await_other_primary(site, primary)
+        await_writes(writes)
+    finally:
+        host.power(PowerAct.ON)
+        host.wait_for_ssh()
+
+
+@pytest.mark.usefixtures("no_write_is_lost")
+def test_a_partition_of_the_primary(site: ReplicatedSite, writes: Writes) -> None:
+    host = site.stack.lab.host(primary := site.primary())
+    host.unplug_network()
+    try:
+        await_other_primary(site, primary)
+        await_writes(writes)
+    finally:
+        host.plug_network()
+        host.wait_for_ssh()
+
+
+@pytest.mark.usefixtures("no_write_is_lost")
+@pytest.mark.parametrize(
+    ("edit", "renewed"),
+    [({"reboot": "once"}, "boot id"), ({"generation": 2}, "machine id")],
+    ids=["reboot", "reinstall"],
+)
+def test_a_rolling_change_of_all_hosts(site: ReplicatedSite, edit: dict, renewed: str) -> None:
+    before = {host: host_identity(site.stack.lab, host)[renewed] for host in HOSTS}
+    site.stack.fleet["pools"]["core"] |= edit
+    site.up().expect()
+    assert all(host_identity(site.stack.lab, host)[renewed] != before[host] for host in HOSTS)
+
+
+def test_a_replica_that_stops_streaming_is_restarted(site: ReplicatedSite) -> None:
+    replica = next(host for host in HOSTS if host != site.primary())
+    container = site.stack.ssh(replica, f"echo {CONTAINER}")
+    # This replica can store no more changes, but Patroni still answers.
+    site.stack.ssh(replica, f"docker exec {container} chmod 0 /var/lib/postgresql/data/patroni/pg_wal")
+    site.database("psql -c 'SELECT pg_switch_wal()'")
+    wait_for("the replica is stopped", lambda: container not in site.stack.ssh(replica, "docker ps -q"), seconds=300)
+    assert "no replica to spare" in " ".join(site.status().stdout.split())
+    site.stack.ssh(replica, "chmod 700 /var/lib/docker/volumes/cms_postgres/_data/patroni/pg_wal")
+    site.await_whole()
+
+
+def test_a_dump_undoes_a_dropped_table_and_a_cut_dump_changes_nothing(site: ReplicatedSite) -> None:
+    type_, dump = site.stack.shell, "/var/lib/postgresql/data/wagtail.dump"
+    site.database("psql -c 'CREATE TABLE precious AS SELECT 42 AS answer'")
+    type_("metalswarm run --write-volumes postgres-dump")
+    site.database("psql -c 'DROP TABLE precious; CREATE TABLE later ()'")
+    tables = "psql -Atc \"SELECT tablename FROM pg_tables WHERE tablename IN ('precious', 'later')\""
+
+    type_(f"metalswarm run -T postgres-dump cat {dump} >wagtail.dump")
+    assert type_("head -c -200 wagtail.dump | metalswarm exec -T postgres database load || echo failed") == "failed"
+    type_(f"metalswarm run -T postgres-dump cat {dump.replace('wagtail', 'postgres')} >other.dump")
+    assert "not of wagtail" in type_("metalswarm exec -T postgres database load <other.dump 2>&1 || true")
+    assert site.database(tables) == "later"
+    type_("metalswarm exec -T postgres database load <wagtail.dump")
+    assert site.database(tables) == "precious"
+
+
+def test_the_dump_restores_a_database_whose_three_copies_are_lost(site: ReplicatedSite) -> None:
+    stack, data = site.stack, "/var/lib/docker/volumes/cms_postgres/_data/patroni"
+    for host in HOSTS:
+        stack.ssh(host, f"docker pause {CONTAINER}")
+    for host in HOSTS:
+        stack.ssh(host, f"rm -r {data}; docker kill {CONTAINER}")
+
+    stack.shell("metalswarm run -T postgres-dump cat /var/lib/postgresql/data/roles.sql >roles.sql")
+
+    def all_wait() -> bool:
+        return [member["state"] for member in site.members().values()] == ["stopped"] * 3
+
+    wait_for("the empty replicas wait for a primary", all_wait, seconds=300, interval=3)
+    stack.shell("printf 'postgres\\nYes I am aware\\n' | metalswarm run -T postgres database ctl remove postgres")
+    site.await_whole()
+    stack.shell("metalswarm exec -T postgres database psql <roles.sql")
+    stack.shell("metalswarm exec -T postgres database load <wagtail.dump")
+    assert site.database("psql -Atc 'SELECT answer FROM precious'") == "42"
+    wait_for("the site is back", lambda: "Welcome" in site.visit("cms").text)
